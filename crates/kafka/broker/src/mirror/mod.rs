@@ -1,7 +1,7 @@
 //! The IO of mirrors: this broker's part in following other clusters. `ottla_mirror` has the decisions.
 //!
 //! A thread starts with the first mirror. For each mirror it copies the [`records`] of the partitions that this broker leads, and the
-//! `offsets` of the groups that it coordinates. The live broker with the lowest id also copies `topics` and ACLs.
+//! `offsets` of the groups that it coordinates. The live broker with the lowest id also copies `topics`, rules, ACLs and `erasures`.
 
 mod erasures;
 mod offsets;
@@ -91,6 +91,7 @@ impl MetadataPublisher for MirrorPublisher {
         let has_news = !was_current
             || delta.previous.mirrors() != image.mirrors()
             || delta.changed_partitions().next().is_some()
+            || delta.changed_configs().next().is_some()
             || delta.deleted_topics().next().is_some();
         if has_news {
             broker.mirrors.image.send_replace(Arc::clone(image));

@@ -10,7 +10,7 @@ use ottla_client::{OffsetAndMetadata, TopicPartition};
 use ottla_controller::image::MetadataImage;
 use ottla_group::Response;
 use ottla_mirror::messages::OffsetsStatus;
-use ottla_mirror::offsets::replaces;
+use ottla_mirror::offsets::{positions_topic, replaces};
 use ottla_mirror::{Part, Phase, listed};
 use ottla_record::Offset;
 use ottla_wire::api::offset_commit::{
@@ -118,6 +118,8 @@ async fn copy(task: &LinkTask, source: &Source, seen: &mut Seen) -> Result<Offse
         for ((group, offsets), result) in wanted.into_iter().zip(results) {
             match result {
                 Ok(()) => status.groups += 1,
+                Err(ErrorCode::UnknownMemberId)
+                    if positions_topic(&group).is_some_and(|topic| topics.contains(topic.as_str())) => {}
                 Err(ErrorCode::UnknownMemberId) => status.groups_with_members.push(group.clone()),
                 Err(error) => {
                     failures.push(format!("{group} ({})", error.name()));

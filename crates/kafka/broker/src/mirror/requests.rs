@@ -26,7 +26,7 @@ pub fn is_for_controller(request: &MirrorRequest) -> bool {
 /// Answers a request that is not for the controller.
 pub async fn handle(broker: &Arc<Broker>, request: MirrorRequest) -> MirrorResponse {
     if request.action == Action::Survey as i8 {
-        let survey = Box::pin(survey::survey(broker, &request.name, &request.settings())).await;
+        let survey = Box::pin(survey::survey(broker, &request)).await;
         return survey.unwrap_or_else(|error| MirrorResponse::error(ErrorCode::InvalidRequest, error));
     }
     let (is_status, wanted) =

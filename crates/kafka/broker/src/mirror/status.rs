@@ -26,6 +26,7 @@ pub(super) enum Work {
     Topics,
     Names,
     Configs,
+    Rules,
     Offsets,
     Markers,
     Erasures,
@@ -41,6 +42,7 @@ pub struct LinkState {
     pub(super) copies: Mutex<Copies>,
     bytes: AtomicU64,
     topics_generation: AtomicI64,
+    orders_generation: AtomicI64,
     /// With the time of the last complete copy.
     offsets: Mutex<(OffsetsStatus, Timestamp)>,
     problems: Mutex<BTreeMap<Work, String>>,
@@ -57,6 +59,7 @@ impl LinkState {
             copies: Mutex::default(),
             bytes: AtomicU64::new(0),
             topics_generation: AtomicI64::new(-1),
+            orders_generation: AtomicI64::new(-1),
             offsets: Mutex::new((OffsetsStatus::default(), Timestamp(clock.now_ms()))),
             problems: Mutex::default(),
             acl_notes: Mutex::default(),
@@ -74,6 +77,10 @@ impl LinkState {
 
     pub(super) fn set_topics_generation(&self, generation: i64) {
         self.topics_generation.store(generation, Ordering::Release);
+    }
+
+    pub(super) fn set_orders_generation(&self, generation: i64) {
+        self.orders_generation.store(generation, Ordering::Release);
     }
 
     pub(super) fn set_acl_notes(&self, notes: Vec<KafkaString>) {
@@ -138,13 +145,14 @@ pub fn status(broker: &Broker) -> Vec<LinkStatus> {
 fn link_status(broker: &Broker, image: &MetadataImage, link: &Link, state: &LinkState) -> LinkStatus {
     let (copies, here) = (state.copies.lock(), broker.partitions.topics());
     let now = state.now();
-    let of_partition = |partition: &Arc<Partition>, mirrored: &MirroredTopic| {
+    let of_partition = |partition: &Arc<Partition>, mirrored: &MirroredTopic, breach: &KafkaString| {
         let copied = copies.get(&TopicIdPartition { topic: mirrored.id, partition: partition.index() });
         let in_state = |state: State| PartitionStatus { state: state as i8, ..PartitionStatus::default() };
         let status = match copied.filter(|copied| Some(copied.epoch) == partition.leader_epoch()) {
             _ if mirrored.phase != Phase::Following => in_state(State::Stopped),
             _ if link.is_paused() => in_state(State::Paused),
             _ if link.is_restore() => in_state(State::Copying),
+            _ if !breach.is_empty() => PartitionStatus { error: breach.clone(), ..in_state(State::Retrying) },
             Some(copied) => copied.copy.status(now),
             None => in_state(State::Starting),
         };
@@ -153,11 +161,14 @@ fn link_status(broker: &Broker, image: &MetadataImage, link: &Link, state: &Link
     let topics = link.topics().filter_map(|(_, mirrored)| {
         let topic = image.topics().topic(mirrored.id).filter(|topic| mirrored.holds(topic.id))?;
         let partitions = here.by_id(topic.id).into_iter().flat_map(|topic| topic.partitions());
+        let breach = breach(image, &topic.name);
         Some(TopicStatus {
             name: topic.name.clone(),
             phase: mirrored.phase as i8,
             partition_count: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
-            partitions: partitions.filter_map(|partition| of_partition(partition, &mirrored)).collect(),
+            partitions: partitions
+                .filter_map(|partition| of_partition(partition, &mirrored, &breach))
+                .collect(),
         })
     });
     let (offsets, copied_at) = state.offsets.lock().clone();
@@ -168,7 +179,10 @@ fn link_status(broker: &Broker, image: &MetadataImage, link: &Link, state: &Link
         bytes_per_second: link.bytes_per_second(),
         bytes: state.bytes.load(Ordering::Relaxed).cast_signed(),
         generation: link.generation(),
-        topics_generation: state.topics_generation.load(Ordering::Acquire),
+        topics_generation: state
+            .topics_generation
+            .load(Ordering::Acquire)
+            .min(state.orders_generation.load(Ordering::Acquire)),
         offsets: link
             .settings()
             .copies(Part::Offsets)
@@ -177,6 +191,15 @@ fn link_status(broker: &Broker, image: &MetadataImage, link: &Link, state: &Link
         topics_of_early_producers: topics_of_early_producers(broker, link),
         topics: topics.collect(),
     }
+}
+
+/// Why the region of a topic stops its copy; empty if it does not.
+fn breach(image: &MetadataImage, topic: &str) -> KafkaString {
+    if !image.has_replica_outside_region(topic) {
+        return KafkaString::EMPTY;
+    }
+    let (region, remedy) = (image.region_of(topic), "run ottla balance here, or delete the topic here");
+    format!("nothing is copied while a replica is outside {:.1000}; {remedy}", region.to_string()).into()
 }
 
 /// The other topics to which producers have written that got their ids here before the mirror started. If such a producer writes to a

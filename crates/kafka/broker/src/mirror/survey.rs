@@ -2,16 +2,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_mirror::messages::{MirrorResponse, SourceTopic};
-use ottla_mirror::topics::{Relation, relation};
+use ottla_backup::schemas::{SCHEMAS_TOPIC, Schemas};
+use ottla_client::admin::Results;
+use ottla_config::Definition;
+use ottla_controller::image::{ConfigResource, MetadataImage};
+use ottla_mirror::messages::{MirrorRequest, MirrorResponse, SourceTopic};
+use ottla_mirror::origin::ORIGIN;
+use ottla_mirror::topics::{Configuration, Relation, is_local_key, relation};
 use ottla_mirror::{Filter, Link, Part, Settings, count, listed};
+use ottla_residency::{PLACEMENT, PREFIXES, Region};
 use ottla_security::{AccessRule, PatternType, ResourceType};
 use ottla_wire::KafkaString;
 use ottla_wire::api::metadata::MetadataResponse;
 
 use super::source::{Source, selected_topics};
-use super::topics::{default_replication_factor, is_copied, topic_defaults};
+use super::topics::{default_replication_factor, is_copied, selected_rules, topic_defaults};
 use crate::broker::Broker;
+
+type Configurations = Results<KafkaString, Configuration>;
 
 #[derive(Default)]
 struct Survey {
@@ -21,11 +29,8 @@ struct Survey {
 }
 
 /// Fails for what would keep the mirror from copying.
-pub(super) async fn survey(
-    broker: &Broker,
-    name: &str,
-    settings: &Settings,
-) -> Result<MirrorResponse, String> {
+pub(super) async fn survey(broker: &Broker, request: &MirrorRequest) -> Result<MirrorResponse, String> {
+    let settings = &request.settings();
     settings.check()?;
     let source = Source::new(settings)?;
     let metadata = source.metadata(None).await?;
@@ -37,13 +42,17 @@ pub(super) async fn survey(
     }
     let topics = selected_topics(&metadata, &settings.topic_filter()?);
     let mut survey = Survey::default();
-    survey.topics(
-        broker,
-        &broker.metadata.image().mirrors().link(name).cloned().unwrap_or_default(),
-        &topics,
-    );
+    let link = broker.metadata.image().mirrors().link(&request.name).cloned().unwrap_or_default();
+    let configurations = source.configurations(&topics, &topic_defaults(broker)).await;
+    survey.topics(broker, &link, &topics, &configurations);
     if settings.copies(Part::Configs) {
-        survey.configs(broker, &source, &topics).await?;
+        survey.lost_rules(&broker.metadata.image(), &link, &topics, &configurations);
+        survey.configs(configurations)?;
+        survey.rules(&source, settings).await?;
+    }
+    let has_schemas = metadata.topics.iter().any(|topic| topic.name.as_deref() == Some(SCHEMAS_TOPIC));
+    if has_schemas && topics.iter().all(|topic| topic.name != SCHEMAS_TOPIC) {
+        survey.schemas(&source, &topics, request).await;
     }
     if settings.copies(Part::Offsets) {
         let (groups, sharing) = source.groups(&settings.group_filter()?).await?;
@@ -82,7 +91,13 @@ impl Survey {
         }
     }
 
-    fn topics(&mut self, broker: &Broker, link: &Link, topics: &[SourceTopic]) {
+    fn topics(
+        &mut self,
+        broker: &Broker,
+        link: &Link,
+        topics: &[SourceTopic],
+        configurations: &Configurations,
+    ) {
         let image = broker.metadata.image();
         let related = |wanted: &[Relation]| -> Vec<&SourceTopic> {
             let is_so = |topic: &&SourceTopic| {
@@ -90,7 +105,14 @@ impl Survey {
             };
             topics.iter().filter(is_so).collect()
         };
-        let copied = related(&[Relation::New, Relation::Anew, Relation::Following, Relation::Returning]);
+        // The command replaces the topics that have taken a name, or does not start.
+        let copied = related(&[
+            Relation::New,
+            Relation::Anew,
+            Relation::Following,
+            Relation::Returning,
+            Relation::Taken,
+        ]);
         let partitions: i64 = copied.iter().map(|topic| i64::from(topic.partitions)).sum();
         self.findings.push(match copied.is_empty() {
             true => {
@@ -109,27 +131,102 @@ impl Survey {
             names(related(&[Relation::Returning])),
         );
         self.taken_names = names(related(&[Relation::Taken]));
-        self.replicas(
-            image.cluster().brokers.len(),
-            default_replication_factor(broker),
-            &related(&[Relation::New]),
+        let brokers = &image.cluster().brokers;
+        let with_room = related(&[Relation::New, Relation::Taken]).into_iter().map(|topic| {
+            let values = configurations.get(&topic.name).and_then(|found| found.as_ref().ok());
+            let own = values.and_then(|found| found.values.get(PLACEMENT));
+            let region = Region::stored(own.map(String::as_str)).intersection(&image.region_of(&topic.name));
+            (topic, brokers.values().filter(|broker| region.allows(broker.rack.as_deref())).count())
+        });
+        self.replicas(brokers.len(), default_replication_factor(broker), &with_room.collect::<Vec<_>>());
+    }
+
+    /// Names the rules that topics have here and not at the source, as after a failover to an earlier release.
+    fn lost_rules(
+        &mut self,
+        image: &MetadataImage,
+        link: &Link,
+        topics: &[SourceTopic],
+        configurations: &Configurations,
+    ) {
+        let mut lost = Vec::new();
+        for topic in topics {
+            let is_returning =
+                relation(link, topic, image.topics().topic_id(&topic.name)) == Relation::Returning;
+            let Some(Ok(wanted)) = configurations.get(&topic.name).filter(|_| is_returning) else { continue };
+            let is_lost = |key: &String| {
+                Definition::TOPIC
+                    .key(key)
+                    .is_some_and(|key| key.internal && ![PLACEMENT, ORIGIN].contains(&key.name))
+                    && !is_local_key(key)
+                    && !wanted.values.contains_key(key)
+            };
+            let own = image.configs().texts(&ConfigResource::topic(topic.name.clone())).into_keys();
+            lost.extend(own.filter(is_lost).map(|key| format!("{key} of {}", topic.name)));
+        }
+        self.warn_of(
+            "the source lacks these keys, so they are removed here; to keep them, set them there first",
+            lost,
         );
     }
 
-    /// Names the new topics that get another replication factor than at the source, or a single replica on several brokers.
-    fn replicas(&mut self, brokers: usize, default: i16, topics: &[&SourceTopic]) {
+    async fn rules(&mut self, source: &Source, settings: &Settings) -> Result<(), String> {
+        let (rules, error) = selected_rules(source, settings).await?;
+        if !rules.0.is_empty() {
+            self.findings.push(format!("{} of groups and prefixes", count(rules.0.len(), "rule")));
+        }
+        self.warnings.extend(error.map(|error| {
+            format!("keys of groups and {PREFIXES} are copied only with DESCRIBE_CONFIGS on the source's cluster and groups: {error:.500}")
+        }));
+        Ok(())
+    }
+
+    /// Names the topics whose schemas have other ids in the registry here. The request has the checksums of those.
+    async fn schemas(&mut self, source: &Source, topics: &[SourceTopic], request: &MirrorRequest) {
+        let schemas = match Schemas::of_cluster(&source.admin).await {
+            Ok(schemas) => schemas,
+            Err(error) => {
+                return self.warnings.push(format!("the ids of schemas are not compared: {error:.500}"));
+            }
+        };
+        let here = request.topics.iter().flat_map(|topic| topic.configs.iter().flatten());
+        let here: BTreeMap<i32, u32> =
+            here.filter_map(|pair| Some((pair.key.parse().ok()?, pair.value.parse().ok()?))).collect();
+        let differs = |topic: &&SourceTopic| {
+            schemas.of_topic(&topic.name).any(|(id, checksum)| here.get(&id) != Some(&checksum))
+        };
+        self.warn_of(
+            "the registry here has other schemas, or none, under the ids in these topics, so its clients misread them or fail; \
+             copy _schemas too, or keep the clients on the source's registry",
+            topics.iter().filter(differs).map(|topic| &topic.name).collect(),
+        );
+    }
+
+    /// Names the new topics that get another replication factor than at the source, or a single replica on several brokers. Each comes
+    /// with the number of brokers in its region.
+    fn replicas(&mut self, brokers: usize, default: i16, topics: &[(&SourceTopic, usize)]) {
         let floor = usize::from(default.unsigned_abs()).min(brokers).max(1);
         let (mut fewer, mut more, mut single) = (Vec::new(), Vec::new(), Vec::new());
-        for topic in topics {
+        let (mut nowhere, mut limited) = (Vec::new(), Vec::new());
+        for &(topic, in_region) in topics {
             let at_source = usize::from(topic.replication_factor.unsigned_abs()).max(1);
-            if at_source > brokers {
+            if in_region == 0 {
+                nowhere.push(&topic.name);
+            } else if in_region < at_source.max(floor).min(brokers) {
+                limited.push(format!("{} to {in_region}", topic.name));
+            } else if at_source > brokers {
                 fewer.push(&topic.name);
             } else if at_source < floor {
                 more.push(&topic.name);
-            } else if at_source == 1 && brokers > 1 {
+            } else if at_source == 1 && in_region > 1 {
                 single.push(&topic.name);
             }
         }
+        self.warn_of(
+            "these topics are not copied until a broker here has a broker.rack in their region; --exclude leaves them out",
+            nowhere,
+        );
+        self.warn_of("the brokers in their regions limit the replicas of these topics", limited);
         let brokers = count(brokers, "broker");
         self.warn_of(&format!("this cluster has only {brokers}, so these topics get fewer replicas"), fewer);
         self.warn_of(
@@ -142,14 +239,9 @@ impl Survey {
         );
     }
 
-    async fn configs(
-        &mut self,
-        broker: &Broker,
-        source: &Source,
-        topics: &[SourceTopic],
-    ) -> Result<(), String> {
+    fn configs(&mut self, configurations: Configurations) -> Result<(), String> {
         let (mut left_out, mut inherited, mut hidden) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-        for (topic, configuration) in source.configurations(topics, &topic_defaults(broker)).await {
+        for (topic, configuration) in configurations {
             let remedy = "which needs DESCRIBE_CONFIGS on it, or --without configs";
             let configuration = configuration
                 .map_err(|error| format!("the configuration of {topic} cannot be read, {remedy}: {error}"))?;
@@ -226,12 +318,23 @@ mod tests {
         let warnings = |brokers, default, replication_factor| {
             let topic = SourceTopic { name: "t".into(), replication_factor, ..SourceTopic::default() };
             let mut survey = Survey::default();
-            survey.replicas(brokers, default, &[&topic]);
+            survey.replicas(brokers, default, &[(&topic, brokers)]);
             survey.warnings.join("\n")
         };
         assert_eq!([warnings(3, 3, 3), warnings(1, 3, 1), warnings(3, 1, 2)], [""; 3]);
         assert!(warnings(2, 1, 3).contains("get fewer replicas"));
         assert!(warnings(2, 3, 0).contains("get 2 replicas"));
         assert!(warnings(3, 1, 0).contains("get a single replica"));
+    }
+
+    #[test]
+    fn region_limits_the_announced_replicas() {
+        let topic = SourceTopic { name: "t".into(), replication_factor: 1, ..SourceTopic::default() };
+        let mut survey = Survey::default();
+        survey.replicas(3, 3, &[(&topic, 1)]);
+        assert_eq!(
+            survey.warnings,
+            ["the brokers in their regions limit the replicas of these topics: t to 1"]
+        );
     }
 }

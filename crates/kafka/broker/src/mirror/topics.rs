@@ -1,17 +1,20 @@
-//! Copies topics, their configurations and ACLs, by requests to the controller.
+//! Copies topics, their configurations, the rules for groups and prefixes, and ACLs, by requests to the controller.
 //!
 //! The live broker with the lowest id does it. If two take themselves for that one, they send the same requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use ottla_backup::rules_of;
+use ottla_client::ClientError;
 use ottla_config::{Definition, Written};
 use ottla_controller::image::{ConfigResource, MetadataImage};
 use ottla_mirror::messages::{Action, CARRIER_VERSION, MirrorRequest, MirrorResponse, Pair, SourceTopic};
 use ottla_mirror::origin::ORIGIN;
+use ottla_mirror::rules::{Rule, Rules};
 use ottla_mirror::topics::{Relation, is_local_key, name_clash, raised_epoch, relation};
-use ottla_mirror::{Link, Part, listed};
-use ottla_residency::{PLACEMENT, PREFIXES, Region};
+use ottla_mirror::{Link, Part, Settings, listed};
+use ottla_residency::{PLACEMENT, Region};
 use ottla_security::{AccessRule, ResourceType};
 use ottla_wire::{KafkaString, Uuid};
 use tokio::time::{Instant, timeout};
@@ -43,6 +46,7 @@ pub(super) async fn run(task: &LinkTask, source: &Source) {
             let topics = copy_topics(task, source, configs_due <= now).await;
             if topics.is_ok() && configs_due <= now {
                 configs_due = now + CONFIGS_INTERVAL;
+                task.state.report(Work::Rules, copy_rules(task, source).await.err());
             }
             let acls = if topics.is_ok() && acls_due <= now { copy_acls(task, source).await } else { Ok(()) };
             if topics.is_ok() && acls.is_ok() {
@@ -51,7 +55,7 @@ pub(super) async fn run(task: &LinkTask, source: &Source) {
             }
             task.state.report(Work::Topics, topics.and(acls).err());
         } else {
-            [Work::Topics, Work::Configs, Work::Names]
+            [Work::Topics, Work::Configs, Work::Rules, Work::Names]
                 .into_iter()
                 .for_each(|work| task.state.report(work, None));
             task.state.set_acl_notes(Vec::new());
@@ -99,8 +103,7 @@ async fn copy_topics(task: &LinkTask, source: &Source, checks_configs: bool) -> 
         // A topic is not created without its configuration: retention could delete what compaction must keep.
         topics.retain_mut(|topic| match configurations.remove(&topic.name) {
             Some(Ok(wanted)) => {
-                let pair = |(key, value): (String, String)| Pair { key: key.into(), value: value.into() };
-                topic.configs = Some(wanted.values.into_iter().map(pair).collect());
+                topic.configs = Some(pairs(wanted.values));
                 true
             }
             failed => {
@@ -112,35 +115,24 @@ async fn copy_topics(task: &LinkTask, source: &Source, checks_configs: bool) -> 
     }
     let mut warnings = Vec::new();
     if !task.settings.copies(Part::Configs) {
-        // This cluster's rules for prefixes are then all that keeps a topic in its region.
         let keys = [PLACEMENT, ORIGIN].map(|key| (key.to_owned(), String::new())).into();
-        for (name, configuration) in source.configurations(&topics, &keys).await {
-            let is_following = following.contains(&name);
-            let values = match configuration {
-                Ok(configuration) => configuration.values,
-                Err(error) if error.code().is_retriable() && !is_following => {
+        let mut configurations = source.configurations(&topics, &keys).await;
+        topics.retain_mut(|topic| {
+            match configurations.remove(&topic.name) {
+                Some(Ok(wanted)) => {
+                    topic.configs = with_region(&image, &topic.name, wanted.values).map(pairs)
+                }
+                Some(Err(error)) if error.code().is_retriable() && !following.contains(&topic.name) => {
+                    let name = &topic.name;
                     warnings
                         .push(format!("{name} is not copied yet: its region cannot be read: {error}").into());
-                    topics.retain(|topic| topic.name != name);
-                    continue;
+                    return false;
                 }
                 // A mirror without configurations needs no right to read them.
-                Err(_) => continue,
-            };
-            let region = Region::stored(values.get(PLACEMENT).map(String::as_str));
-            if image.region_of(&name).is_within(&region) {
-                continue;
+                _ => {}
             }
-            let state = if is_following { "is still copied, but" } else { "is not copied:" };
-            let remedy = format!("copy configurations, or set {PREFIXES} here");
-            warnings.push(format!("{name} {state} it must stay in {region}; {remedy}").into());
-            topics.retain(|topic| is_following || topic.name != name);
-        }
-    }
-    for name in following.iter().filter(|name| image.has_replica_outside_region(name)) {
-        let remedy = "run ottla balance here, or stop the mirror and delete the topic";
-        let region = image.region_of(name);
-        warnings.push(format!("{name} is still copied, but has replicas outside {region}; {remedy}").into());
+            true
+        });
     }
     topics.retain(|topic| relation(topic) != Relation::Following || differs(&image, &link, topic));
     for request in MirrorRequest::new(Action::SyncTopics, &task.name).for_topics(topics) {
@@ -158,6 +150,63 @@ async fn copy_topics(task: &LinkTask, source: &Source, checks_configs: bool) -> 
         "configurations cannot be read, which needs DESCRIBE_CONFIGS, or --without configs: {}",
         listed(unreadable)
     ))
+}
+
+fn pairs(values: BTreeMap<String, String>) -> Vec<Pair> {
+    values.into_iter().map(|(key, value)| Pair { key: key.into(), value: value.into() }).collect()
+}
+
+/// The values of a topic whose configuration is not copied: its region and its origin belong to the records. `None` if they stay.
+fn with_region(
+    image: &MetadataImage,
+    topic: &str,
+    of_source: BTreeMap<String, String>,
+) -> Option<BTreeMap<String, String>> {
+    if image.topics().topic_id(topic).is_none() {
+        return Some(of_source);
+    }
+    let (own, wanted) =
+        (image.region_of(topic), Region::stored(of_source.get(PLACEMENT).map(String::as_str)));
+    if own.is_within(&wanted) {
+        return None;
+    }
+    let mut values = image.configs().texts(&ConfigResource::topic(topic));
+    values.retain(|key, _| !is_local_key(key));
+    values.insert(PLACEMENT.to_owned(), own.intersection(&wanted).value().or_else(|| wanted.value())?);
+    Some(values)
+}
+
+/// The source's rules that a mirror copies, and why others could not be read. Prefixes concern all topics of a cluster.
+pub(super) async fn selected_rules(
+    source: &Source,
+    settings: &Settings,
+) -> Result<(Rules, Option<ClientError>), String> {
+    let (groups, (mut rules, error)) = (settings.group_filter()?, rules_of(&source.admin).await);
+    rules.0.retain(|rule, _| match rule {
+        Rule::Group { name, .. } => groups.selects(name),
+        Rule::Prefix(_) => settings.topics.is_none(),
+    });
+    Ok((rules, error))
+}
+
+async fn copy_rules(task: &LinkTask, source: &Source) -> Result<(), String> {
+    if !task.settings.copies(Part::Configs) {
+        return Ok(());
+    }
+    let ((read, error), copied) = (selected_rules(source, &task.settings).await?, task.link().rules());
+    // Many sources hide them from the mirror's user, as `start` has said. What cannot be read is not removed.
+    let mut rules = if error.is_some() { copied.clone() } else { Rules::default() };
+    rules.0.extend(read.0);
+    if rules == copied {
+        return Ok(());
+    }
+    let request =
+        MirrorRequest { settings: rules.pairs(), ..MirrorRequest::new(Action::SyncRules, &task.name) };
+    let response = ask_controller(task, &request).await;
+    let warnings = response
+        .map_err(|cause| format!("keys of groups and rules for prefixes are not copied: {cause}"))?
+        .warnings;
+    if warnings.is_empty() { Ok(()) } else { Err(listed(warnings)) }
 }
 
 /// Whether the controller would change a topic that follows.

@@ -27,6 +27,7 @@ use ottla_wire::api::{Request, RequestBody};
 use ottla_wire::metadata::MetadataRecord;
 use ottla_wire::metadata::config::ConfigRecord;
 use ottla_wire::metadata::partition::PartitionRecord;
+use ottla_wire::metadata::register_broker::RegisterBrokerRecord;
 use ottla_wire::metadata::topic::TopicRecord;
 
 use crate::testing::answer;
@@ -41,6 +42,15 @@ fn publish(rig: &Rig, leader_epoch: i32, entries: impl IntoIterator<Item = Entry
 }
 
 fn publish_partition(rig: &Rig, partition: PartitionRecord, entries: impl IntoIterator<Item = Entry>) {
+    publish_with(rig, partition, entries, Vec::new());
+}
+
+fn publish_with(
+    rig: &Rig,
+    partition: PartitionRecord,
+    entries: impl IntoIterator<Item = Entry>,
+    others: Vec<MetadataRecord>,
+) {
     let topic = TopicRecord { name: TOPIC.into(), topic_id: TOPIC_ID, ..TopicRecord::default() };
     let record = |entry: Entry| {
         let (name, value) = (entry.key.into(), entry.value.map(Into::into));
@@ -53,8 +63,11 @@ fn publish_partition(rig: &Rig, partition: PartitionRecord, entries: impl IntoIt
         }
         .into()
     };
-    let records: Vec<MetadataRecord> =
-        [topic.into(), partition.into()].into_iter().chain(entries.into_iter().map(record)).collect();
+    let records: Vec<MetadataRecord> = [topic.into(), partition.into()]
+        .into_iter()
+        .chain(entries.into_iter().map(record))
+        .chain(others)
+        .collect();
     let mut loader = MetadataLoader::new();
     for (offset, record) in (0..).map(Offset).zip(&records) {
         loader.replay(Provenance { offset, ..Provenance::NONE }, record).unwrap();
@@ -181,6 +194,30 @@ async fn other_producer_with_the_same_id_is_no_repetition() {
     };
     let later = batch_at(1, Timestamp(NOW.0 + 1), settings);
     assert_eq!(produce(&target, &later), Err(ErrorCode::OutOfOrderSequenceNumber));
+}
+
+#[tokio::test(start_paused = true)]
+async fn copy_waits_while_a_replica_is_outside_the_region() {
+    let (source, target) = (source_in(0), target());
+    source.append(0, 3);
+    for (rack, state, end_offset) in [("us-1", State::Retrying, 0), ("eu-1", State::Copying, 3)] {
+        let broker = RegisterBrokerRecord { broker_id: NODE, rack: Some(rack.into()), ..Default::default() };
+        let region = ConfigRecord {
+            resource_type: 2,
+            resource_name: TOPIC.into(),
+            name: "ottla.placement".into(),
+            value: Some("eu-*".into()),
+            ..Default::default()
+        };
+        let partition = PartitionRecord {
+            leader_epoch: EPOCH_LEAD,
+            partition_epoch: EPOCH_LEAD,
+            ..partition_record(TOPIC_ID, 0)
+        };
+        publish_with(&target, partition, [in_phase(Phase::Following)], vec![broker.into(), region.into()]);
+        let status = copy(&source, &target).await;
+        assert_eq!((status.state(), status.end_offset), (state, end_offset), "{}", status.error);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -229,9 +229,9 @@ impl<'a> Copier<'a> {
         }
         let mut copies = self.state.copies.lock();
         let (mut former, mut topics) = (std::mem::take(&mut *copies), BTreeMap::new());
-        for (_, mirrored) in
-            link.topics().filter(|(_, topic)| topic.phase == Phase::Following && !link.is_paused())
-        {
+        let following =
+            link.topics().filter(|(_, topic)| topic.phase == Phase::Following && !link.is_paused());
+        for (_, mirrored) in following.filter(|(name, _)| !image.has_replica_outside_region(name)) {
             for partition in here.by_id(mirrored.id).into_iter().flat_map(|topic| topic.partitions()) {
                 let Some(epoch) = partition.leader_epoch() else { continue };
                 let id = TopicIdPartition { topic: mirrored.id, partition: partition.index() };
