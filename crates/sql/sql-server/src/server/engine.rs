@@ -39,8 +39,6 @@ pub(super) struct Running {
     pub(super) stores: Stores,
     pub(super) plan: Arc<Plan>,
     pub(super) sink: Arc<Source>,
-    /// The number of partitions of its stores.
-    pub(super) partitions: usize,
     /// The topics to delete when the query ends.
     pub(super) internal_topics: Vec<String>,
     pub(super) group: String,
@@ -370,7 +368,9 @@ impl Engine {
             if let Ok(Err(error)) = deleted.await {
                 tracing::warn!(%error, group, "cannot delete the state of a terminated query");
             }
-            start::leave_group(&admin, &group, &members).await;
+            crate::tasks::leave_group(&admin, &group, &members).await;
+            // It stays while it has the members of other servers.
+            let _ = admin.delete_groups(&[group.as_str().into()]).await;
             let topics: Vec<_> =
                 internal_topics.iter().map(|topic| TopicSelector::Name(topic.as_str().into())).collect();
             if !topics.is_empty()

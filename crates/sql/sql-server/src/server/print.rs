@@ -26,6 +26,7 @@ const LINES_MAX: usize = 100;
 pub(super) async fn print(engine: &Engine, rights: &Rights, print: &Print) -> Result<Response, ApiError> {
     let (partitions, _) = topic_size(&engine.clients.admin(rights.caller())?, &print.topic).await?;
     let mut consumer = engine.clients.login(rights.caller()).consumer(&[
+        ("allow.auto.create.topics", "false"),
         ("client.id", "ottla-sql-print"),
         ("isolation.level", "read_committed"),
         ("auto.offset.reset", if print.from_beginning { "earliest" } else { "latest" }),

@@ -136,7 +136,7 @@ fn materialized(engine: &Engine, query: &Pull) -> Result<Option<Materialized>, A
         return Err(ApiError::new(50300, message));
     }
     let (plan, stores) = (Arc::clone(&maker.plan), maker.stores.clone());
-    Ok(Some(Materialized { plan, stores, partitions: maker.partitions, group: maker.group.clone() }))
+    Ok(Some(Materialized { plan, stores, partitions: maker.stores.count(), group: maker.group.clone() }))
 }
 
 /// Whether a summary would lack records of a `SOURCE TABLE` that its stores do not get soon, as after its `CREATE`.

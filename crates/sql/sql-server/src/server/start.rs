@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_client::admin::{DescribeTopicsOptions, NewTopic, OffsetSpec, TopicSelector};
-use ottla_client::{Admin, CallOptions, ClientError, OffsetAndMetadata, Target, TopicPartition};
+use ottla_client::{Admin, ClientError, OffsetAndMetadata, TopicPartition};
 use ottla_record::Offset;
 use ottla_residency::{PLACEMENT, Region};
 use ottla_service::{Caller, Regions, ResourceType, ServiceResource};
@@ -16,7 +16,6 @@ use ottla_sql::plan::{
 };
 use ottla_sql::topics::{self, list_offsets, partitions_of};
 use ottla_wire::ErrorCode;
-use ottla_wire::api::leave_group::{LeaveGroupRequest, MemberIdentity};
 
 use super::commands::Command;
 use super::config::ServerConfig;
@@ -24,12 +23,19 @@ use super::engine::{Engine, Running};
 use super::error::ApiError;
 use super::{history, residency};
 use crate::rights::Needs;
-use crate::tasks::{Job, Pace, Runners, Status, Stores, repartition_sizes};
+use crate::tasks::{
+    Job, KEPT_MS, PARTITIONED_LIKE, Pace, Runners, Status, Stores, create_positions_topic, repartition_sizes,
+};
 
 const DAY_MS: i64 = 86_400_000;
 
 /// Deleted records leave the disk with their segment, so segments are small, as in Kafka Streams.
 const REPARTITION_SEGMENT_BYTES: u32 = 50 << 20;
+
+/// A runner may have to read the whole positions topic, and compaction leaves the last segment alone.
+const POSITIONS_SEGMENT_BYTES: u32 = 8 << 20;
+
+const COMPACTION_LAG: &str = "min.compaction.lag.ms";
 
 /// A persistent query that does not run yet.
 pub(super) struct PlannedQuery {
@@ -85,6 +91,31 @@ impl PlannedQuery {
         repartitions.map(|repartition| self.names.repartition(&repartition.name)).collect()
     }
 
+    /// The topics of the plan's inputs, then the repartition topics.
+    fn inputs(&self) -> Vec<String> {
+        self.planned.plan.input_topics().into_iter().map(str::to_owned).chain(self.repartitions()).collect()
+    }
+
+    /// The inputs by whose partitions the query keeps state.
+    fn keyed_topics(&self) -> Vec<String> {
+        let inputs = self.inputs().into_iter().enumerate();
+        inputs.filter(|(input, _)| self.planned.plan.follows_keys(*input)).map(|(_, topic)| topic).collect()
+    }
+
+    /// The topics that only the query uses.
+    fn internal_topics(&self) -> Vec<String> {
+        [self.changelogs(), self.repartitions(), vec![self.names.positions()]].concat()
+    }
+
+    fn positions_topic(&self, replicas: Option<i16>, region: &Region) -> NewTopic {
+        let mut topic = new_topic(&self.names.positions(), 1, replicas, "compact", region);
+        topic.configs.insert(COMPACTION_LAG.into(), KEPT_MS.to_string().into());
+        topic.configs.insert("segment.bytes".into(), POSITIONS_SEGMENT_BYTES.to_string().into());
+        let keyed = self.keyed_topics().join(",");
+        topic.configs.extend((!keyed.is_empty()).then(|| (PARTITIONED_LIKE.into(), keyed.into())));
+        topic
+    }
+
     /// The rights that the owner must have.
     pub(super) fn needs(&self, catalogue: &Catalogue) -> Needs {
         let mut needs = Needs::of(&self.planned.plan, catalogue);
@@ -100,7 +131,7 @@ impl PlannedQuery {
 
     /// What the query may use besides the topics of its owner. No grant is a prefix, which could cover the names of another query.
     fn grants(&self, transactional_ids: &[String], processing_log: String) -> Vec<ServiceResource> {
-        let topics = self.changelogs().into_iter().chain(self.repartitions()).chain([processing_log]);
+        let topics = self.internal_topics().into_iter().chain([processing_log]);
         let topics = topics.map(|topic| ServiceResource::literal(ResourceType::Topic, topic));
         let ids =
             transactional_ids.iter().map(|id| ServiceResource::literal(ResourceType::TransactionalId, id));
@@ -126,8 +157,12 @@ impl PlannedQuery {
         let written =
             [self.needs(&engine.catalogue.lock()).writes, self.repartitions(), self.changelogs()].concat();
         let region = residency::region_of(engine, &self.planned.plan, written).await?;
-        if !self.sink.source.is_source {
-            self.create_output_topics(&engine.clients.admin(caller)?, partitions, replicas, &region).await?;
+        for topic in self.result_topics(partitions, Some(replicas), &region) {
+            let admin = engine.clients.admin(caller)?;
+            // Without CREATE, the request fails even if the topic exists.
+            if !has_topic(&admin, &topic.name).await? {
+                create_topic(&admin, topic).await?;
+            }
         }
         let internal_replicas = config.internal_replicas.or(Some(replicas));
         for (name, partitions) in self.repartitions().iter().zip(&repartitions) {
@@ -139,6 +174,10 @@ impl PlannedQuery {
         // Each task has one partition of each topic, so there are as many tasks as partitions of the largest topic.
         let tasks = inputs.into_iter().chain(repartitions).fold(partitions, i32::max);
         self.create_changelogs(admin, tasks, internal_replicas, &region).await?;
+        let created = create_positions_topic(admin, self.positions_topic(internal_replicas, &region)).await;
+        created.map_err(|error| {
+            ApiError::of_kafka(&format!("create the topic {}", self.names.positions()), &error)
+        })?;
         create_topic(
             admin,
             new_topic(&config.processing_log(), 1, internal_replicas, "delete", &Region::ANYWHERE),
@@ -147,15 +186,12 @@ impl PlannedQuery {
         Ok(region)
     }
 
-    /// Creates the topic of the result, and the topic for rows without an answer of a model.
-    async fn create_output_topics(
-        &self,
-        admin: &Admin,
-        partitions: i32,
-        replicas: i16,
-        region: &Region,
-    ) -> std::result::Result<(), ApiError> {
+    /// The topic of the result, and the topic for rows without an answer of a model.
+    fn result_topics(&self, partitions: i32, replicas: Option<i16>, region: &Region) -> Vec<NewTopic> {
         let Sink { source, with } = &self.sink;
+        if source.is_source {
+            return Vec::new();
+        }
         let policy = match source.kind {
             SourceKind::Stream => "delete",
             SourceKind::Table if source.window.is_some() => "compact,delete",
@@ -163,7 +199,7 @@ impl PlannedQuery {
         };
         let policy = with.cleanup_policy.as_deref().unwrap_or(policy);
         let mut topic =
-            new_topic(&source.topic, with.partitions.unwrap_or(partitions), Some(replicas), policy, region);
+            new_topic(&source.topic, with.partitions.unwrap_or(partitions), replicas, policy, region);
         // The rows of a training set keep the times of their labels, by which the usual retention would delete them at once.
         let histories = self.planned.plan.versioned_tables().filter_map(|table| table.history);
         let history =
@@ -173,15 +209,9 @@ impl PlannedQuery {
         }
         history::configure(&mut topic, source);
         let dead_letters =
-            new_topic(&dead_letter_topic(&source.topic), partitions, Some(replicas), "delete", region);
+            new_topic(&dead_letter_topic(&source.topic), partitions, replicas, "delete", region);
         let dead_letters = Some(dead_letters).filter(|_| !self.planned.plan.models.is_empty());
-        for topic in [Some(topic), dead_letters].into_iter().flatten() {
-            // Without CREATE, the request fails even if the topic exists.
-            if !has_topic(admin, &topic.name).await? {
-                create_topic(admin, topic).await?;
-            }
-        }
-        Ok(())
+        [topic].into_iter().chain(dead_letters).collect()
     }
 
     async fn create_changelogs(
@@ -194,6 +224,7 @@ impl PlannedQuery {
         for (name, store) in self.changelogs().iter().zip(&self.planned.plan.stores) {
             let policy = if store.retention.is_some() { "compact,delete" } else { "compact" };
             let mut topic = new_topic(name, partitions, replicas, policy, region);
+            topic.configs.insert(COMPACTION_LAG.into(), KEPT_MS.to_string().into());
             if let Some(retention) = store.retention {
                 // One day more, as in Kafka Streams. Records have the time of their commit, so old rows stay as
                 // long as new ones.
@@ -363,14 +394,15 @@ async fn run(
     new_query: PlannedQuery,
 ) -> std::result::Result<String, String> {
     let (config, text) = (engine.config(), &command.statement);
-    let partitions = topic_size(engine.admin(), &new_query.planned.from.topic)
-        .await
-        .map_or(1, |(count, _)| count as usize);
-    let internal_topics = new_query.changelogs().into_iter().chain(new_query.repartitions()).collect();
+    let size = topic_size(engine.admin(), &new_query.planned.from.topic).await.ok();
+    let partitions = size.map_or(1, |(count, _)| count as usize);
+    let internal_topics = new_query.internal_topics();
     let (reads, creates_sink) = (new_query.planned.reads.clone(), new_query.creates_sink);
     let replaced = engine.catalogue.lock().queries.get(&new_query.id).cloned();
     let owner = replaced.as_ref().map_or_else(|| command.owner(), |query| query.origin.owner.clone());
-    let job = job(engine, command, new_query, &owner).map_err(|error| error.message)?;
+    let job = job(engine, command, new_query, &owner, size).map_err(|error| error.message)?;
+    let stored = topic_size(engine.admin(), &job.topics[job.plan.materialized_input()]).await;
+    job.stores.set_count(stored.map_or(partitions, |(count, _)| count as usize));
     let origin = Origin { owner, inputs: job.needs.reads.clone() };
     engine.suspend(&job.query_id).await;
     if creates_sink {
@@ -395,18 +427,18 @@ async fn run(
     engine.upstream.add(&job, query.is_paused);
     let runners = Runners::start(job, threads, query.is_paused);
     let runners = runners.map_err(|error| format!("cannot start the threads of the query: {error}"))?;
-    let running =
-        Running { runners, status, stores, plan, sink, partitions, internal_topics, group, owner, needs };
+    let running = Running { runners, status, stores, plan, sink, internal_topics, group, owner, needs };
     engine.add(query, running);
     Ok(id)
 }
 
-/// What the threads of a query need.
+/// What the threads of a query need. `size` has the partitions and replicas of its source, if that exists.
 fn job(
     engine: &Engine,
     command: &Command,
     query: PlannedQuery,
     owner: &Caller,
+    size: Option<(i32, i16)>,
 ) -> std::result::Result<Job, ApiError> {
     let config = engine.config();
     let mut needs = query.needs(&engine.catalogue.lock());
@@ -419,9 +451,13 @@ fn job(
         .collect();
     let granted = owner.with_grants(query.grants(&transactional_ids, config.processing_log()));
     let properties = config.with_defaults(&command.properties);
-    let inputs = query.planned.plan.inputs.iter().map(|input| input.source.topic.clone());
-    let topics = inputs.chain(query.repartitions()).collect();
-    let changelogs = query.changelogs();
+    let (topics, changelogs, keyed_topics) = (query.inputs(), query.changelogs(), query.keyed_topics());
+    let replicas = query.sink.with.replicas.or_else(|| size.map(|(_, replicas)| replicas));
+    let result_topics = query.result_topics(size.map_or(1, |(count, _)| count), replicas, &Region::ANYWHERE);
+    let result = result_topics.first().map(|topic| topic.name.to_string());
+    let outputs = changelogs.iter().cloned().chain(query.repartitions()).chain(result).collect();
+    let replicas = config.internal_replicas.or(replicas);
+    let positions = query.positions_topic(replicas, &Region::ANYWHERE);
     let sink = Arc::new(query.sink.source);
     let plan = Arc::new(query.planned.plan);
     Ok(Job {
@@ -436,7 +472,14 @@ fn job(
         transactional_ids,
         topics,
         changelogs,
+        outputs,
+        keyed_topics,
+        positions,
+        result_topics,
+        command_topic: config.command_topic(),
+        admin: engine.admin().clone(),
         processing_log: config.processing_log(),
+        new_processing_log: new_topic(&config.processing_log(), 1, replicas, "delete", &Region::ANYWHERE),
         regions: Regions::new(engine.admin().clone()),
         from_latest: properties.from_latest,
         commit_interval: properties.commit_interval,
@@ -455,32 +498,11 @@ fn job(
     })
 }
 
-/// Removes members from a group, and deletes the group if it has no other members.
-pub(super) async fn leave_group(admin: &Admin, group: &str, members: &[String]) {
-    let member = |name: &String| MemberIdentity {
-        group_instance_id: Some(name.as_str().into()),
-        ..MemberIdentity::default()
-    };
-    let members = members.iter().map(member).collect();
-    let request = LeaveGroupRequest { group_id: group.into(), members, ..LeaveGroupRequest::default() };
-    let call = CallOptions { versions: ottla_wire::Versions::new(3, i16::MAX), ..CallOptions::default() };
-    let code =
-        |response: &ottla_wire::api::leave_group::LeaveGroupResponse| ErrorCode::from(response.error_code);
-    let left = admin.client().call(&Target::group(group), call, |_| request.clone(), code).await;
-    if let Err(error) = left {
-        tracing::debug!(%error, group, "the process was not a member of the group");
-    }
-    let _ = admin.delete_groups(&[group.into()]).await;
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn grants_cover_only_what_is_internal() {
-        let catalogue = crate::rights::tests::shop();
-        let text = "CREATE TABLE t AS SELECT n, COUNT(*) FROM orders GROUP BY n;";
+    fn planned(catalogue: &Catalogue, text: &str) -> PlannedQuery {
         let statement = ottla_sql::parser::parse(text).unwrap().pop().unwrap();
         let (properties, rules) = (BTreeMap::new(), ottla_sql::plan::Rules::LATEST);
         let command = Command {
@@ -491,12 +513,38 @@ mod tests {
             caller: None,
             rules,
         };
-        let query = plan_query(&ServerConfig::new(""), &catalogue, 8, &statement, &command).unwrap();
+        plan_query(&ServerConfig::new(""), catalogue, 8, &statement, &command).unwrap()
+    }
+
+    #[test]
+    fn only_keyed_state_fixes_the_partitions_of_a_source() {
+        let catalogue = ottla_sql::testing::catalogue(&[
+            "CREATE STREAM a (k INT KEY, n INT, l ARRAY<INT>) WITH (KAFKA_TOPIC='a', VALUE_FORMAT='JSON');",
+            "CREATE TABLE b (k INT PRIMARY KEY, m INT) WITH (KAFKA_TOPIC='b', VALUE_FORMAT='JSON');",
+        ]);
+        for (text, expected) in [
+            ("CREATE STREAM t AS SELECT n, EXPLODE(l) FROM a WHERE n > 0 PARTITION BY n;", &[][..]),
+            ("CREATE TABLE t AS SELECT n, COUNT(*) FROM a GROUP BY n;", &[]),
+            ("CREATE TABLE t AS SELECT k, COUNT(*) FROM a GROUP BY k;", &["a"]),
+            ("CREATE STREAM t AS SELECT a.k, m FROM a JOIN b ON a.k = b.k;", &["a", "b"]),
+            ("CREATE STREAM t AS SELECT n, m FROM a JOIN b ON n = b.k;", &["b"]),
+        ] {
+            let mut keyed = planned(&catalogue, text).keyed_topics();
+            keyed.retain(|topic| !topic.ends_with("-repartition"));
+            assert_eq!(keyed, expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn grants_cover_only_what_is_internal() {
+        let catalogue = crate::rights::tests::shop();
+        let query = planned(&catalogue, "CREATE TABLE t AS SELECT n, COUNT(*) FROM orders GROUP BY n;");
         let grants = query.grants(&[query.names.transactional_id("host-8088", 0)], "log".to_owned());
         let prefix = "_confluent-ksql-default_query_CTAS_T_7";
         let expected = [
             (ResourceType::Topic, format!("{prefix}-Aggregate-Aggregate-Materialize-changelog")),
             (ResourceType::Topic, format!("{prefix}-Aggregate-GroupBy-repartition")),
+            (ResourceType::Topic, format!("{prefix}-positions")),
             (ResourceType::Topic, "log".to_owned()),
             (ResourceType::TransactionalId, format!("{prefix}-host-8088-0")),
             (ResourceType::Group, prefix.to_owned()),

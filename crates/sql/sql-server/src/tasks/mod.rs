@@ -3,15 +3,19 @@
 
 mod budget;
 mod commit_timer;
+mod journal;
 mod pace;
 mod partitions;
+mod positions;
 mod pull;
 #[cfg(test)]
 mod pull_tests;
 mod purge;
 mod push;
 mod push_problems;
+mod query_topics;
 mod quiet;
+mod recovery;
 #[cfg(test)]
 mod replay_tests;
 mod restore;
@@ -30,6 +34,7 @@ mod sorted_rows;
 mod standing_tests;
 mod status;
 mod summary;
+mod tail;
 mod task;
 #[cfg(feature = "testing")]
 pub mod testing;
@@ -44,7 +49,9 @@ pub(crate) use self::pace::Pace;
 pub(crate) use self::partitions::repartition_sizes;
 pub(crate) use self::pull::{PullError, Pulled, pull};
 pub(crate) use self::push::{Push, PushItem};
-pub(crate) use self::runner::{Job, RunError, Runners, address_of, member_name, process_of};
+pub(crate) use self::query_topics::{PARTITIONED_LIKE, create_positions_topic};
+pub(crate) use self::recovery::KEPT_MS;
+pub(crate) use self::runner::{Job, RunError, Runners, address_of, leave_group, member_name, process_of};
 pub(crate) use self::scan::Scan;
 pub(crate) use self::schemas::{SchemaError, SchemaStore, is_denial};
 pub(crate) use self::status::{Health, Status, Stores};

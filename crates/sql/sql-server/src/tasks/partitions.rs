@@ -1,7 +1,9 @@
 //! The number of partitions of repartition topics, and the assignment of partitions to threads.
 
+use bytes::Bytes;
 use ottla_client::consumer::assignor::{
-    AssignableTopics, GroupAssignment, GroupSubscription, PartitionAssignor, RangeAssignor,
+    AssignableTopics, GroupAssignment, GroupSubscription, MemberSubscription, PartitionAssignor,
+    RangeAssignor,
 };
 use ottla_sql::plan::{Plan, Port};
 
@@ -46,10 +48,40 @@ pub(crate) struct PartitionMismatch {
     sides: [(String, i32); 2],
 }
 
+/// What a member knows of the [recovery](super::recovery) in a [home](super::journal::Era::home).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Claim {
+    #[default]
+    None,
+    /// The query must recover, and the member asks for all partitions.
+    All(u32),
+    /// The query has recovered, so the claims of others no longer count.
+    Recovered(u32),
+}
+
+impl Claim {
+    fn to_bytes(self) -> Option<Bytes> {
+        match self {
+            Self::None => None,
+            Self::All(home) => Some(format!("all {home}").into()),
+            Self::Recovered(home) => Some(format!("recovered {home}").into()),
+        }
+    }
+
+    fn of(member: &MemberSubscription) -> Self {
+        let text = member.user_data.as_deref().and_then(|bytes| str::from_utf8(bytes).ok());
+        match text.and_then(|text| text.split_once(' ')).map(|(word, home)| (word, home.parse())) {
+            Some(("all", Ok(home))) => Self::All(home),
+            Some(("recovered", Ok(home))) => Self::Recovered(home),
+            _ => Self::None,
+        }
+    }
+}
+
 /// Assigns partitions with the same number to the same member. Kafka's range assignor does so only if all topics have
 /// the same number of partitions.
 #[derive(Debug, Default)]
-pub(super) struct CopartitionAssignor;
+pub(super) struct CopartitionAssignor(pub(super) Claim);
 
 impl PartitionAssignor for CopartitionAssignor {
     /// The name of Kafka's range assignor, which members of earlier versions use.
@@ -57,11 +89,22 @@ impl PartitionAssignor for CopartitionAssignor {
         "range"
     }
 
+    fn subscription_user_data(&self) -> Option<Bytes> {
+        self.0.to_bytes()
+    }
+
     fn assign(&mut self, topics: &AssignableTopics, group: &GroupSubscription) -> GroupAssignment {
+        let is_open = |home| group.values().all(|member| Claim::of(member) != Claim::Recovered(home));
+        let claims = |(_, member): &(_, &MemberSubscription)| matches!(Claim::of(member), Claim::All(home) if is_open(home));
+        let only: Option<GroupSubscription> =
+            group.iter().find(claims).map(|(id, member)| [(id.clone(), member.clone())].into());
         let partitions_max = topics.values().map(Vec::len).max().unwrap_or(0);
         let mut padded = topics.clone();
         padded.values_mut().for_each(|partitions| partitions.resize_with(partitions_max, Default::default));
-        let mut assignment = RangeAssignor.assign(&padded, group);
+        let mut assignment = RangeAssignor.assign(&padded, only.as_ref().unwrap_or(group));
+        for id in group.keys() {
+            assignment.entry(id.clone()).or_default();
+        }
         for partitions in assignment.values_mut() {
             partitions.retain(|partition| {
                 topics.get(&partition.topic).is_some_and(|own| (partition.partition as usize) < own.len())
@@ -74,7 +117,6 @@ impl PartitionAssignor for CopartitionAssignor {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ottla_client::consumer::assignor::MemberSubscription;
 
     #[test]
     fn equal_partition_numbers_get_one_member() {
@@ -86,7 +128,7 @@ mod tests {
             ..MemberSubscription::default()
         };
         let group: GroupSubscription = ["x", "y"].map(|id| (id.into(), member.clone())).into();
-        let assignment = CopartitionAssignor.assign(&topics, &group);
+        let assignment = CopartitionAssignor::default().assign(&topics, &group);
         let of = |id: &str| {
             let partitions = assignment[id].iter();
             partitions
@@ -95,5 +137,25 @@ mod tests {
         };
         assert_eq!(of("x"), ["a0", "a1", "a2", "b0", "b1", "c0", "c1", "c2"]);
         assert_eq!(of("y"), ["c3", "c4"]);
+    }
+
+    #[test]
+    fn claim_gets_all_partitions_until_a_member_has_recovered() {
+        let topics: AssignableTopics = [("a".into(), vec![Default::default(); 4])].into();
+        for (other, expected) in [
+            (Claim::None, [0, 4]),
+            (Claim::All(1), [4, 0]),
+            (Claim::Recovered(2), [0, 4]),
+            (Claim::Recovered(1), [2, 2]),
+        ] {
+            let member = |claim: Claim| MemberSubscription {
+                topics: vec!["a".into()],
+                user_data: claim.to_bytes(),
+                ..MemberSubscription::default()
+            };
+            let group = [("x".into(), member(other)), ("y".into(), member(Claim::All(1)))].into();
+            let assignment = CopartitionAssignor::default().assign(&topics, &group);
+            assert_eq!(["x", "y"].map(|id| assignment[id].len()), expected, "{other:?}");
+        }
     }
 }

@@ -93,6 +93,21 @@ impl Table {
     }
 }
 
+/// Calls `each` with the rows that a partition of a table has sent, until it returns `false`. `None` if the store does not tell them.
+pub(super) fn each_row(
+    plan: &Arc<Plan>,
+    entries: &Committed,
+    each: &mut dyn FnMut(Row) -> bool,
+) -> Option<Result<(), StoreError>> {
+    let holds_rows =
+        plan.nodes.iter().any(|node| matches!(&node.step, Step::Run(operator) if operator.holds_rows()));
+    let (table, _) = Table::of(plan).filter(|_| !holds_rows && plan.models.is_empty())?;
+    Some(
+        entries
+            .with_prefix(table.store, &[], &mut |key, stored| table.row(key, stored).is_none_or(&mut *each)),
+    )
+}
+
 /// The encoded keys that a query looks up in a partition; `None` for all rows.
 type Keys = Option<Arc<Vec<Vec<u8>>>>;
 

@@ -17,12 +17,19 @@ pub(super) struct Purge {
     next: Instant,
     /// The start offsets that brokers have confirmed.
     starts: BTreeMap<TopicPartition, Offset>,
+    /// The committed offsets of the last round. A copy of the query's topics may have to go back, and read later records again.
+    previous: BTreeMap<TopicPartition, i64>,
     requests: JoinSet<BTreeMap<TopicPartition, Offset>>,
 }
 
 impl Purge {
     pub(super) fn new(now: Instant) -> Self {
-        Self { next: now + INTERVAL, starts: BTreeMap::new(), requests: JoinSet::new() }
+        Self {
+            next: now + INTERVAL,
+            starts: BTreeMap::new(),
+            previous: BTreeMap::new(),
+            requests: JoinSet::new(),
+        }
     }
 
     /// Deletes the records before the committed offsets of repartition topics, if it is time to.
@@ -51,9 +58,11 @@ impl Purge {
             return BTreeMap::new();
         }
         self.next = now + INTERVAL;
-        committed
-            .filter(|(partition, offset)| **offset > self.starts.get(*partition).map_or(0, |start| start.0))
-            .map(|(partition, offset)| (partition.clone(), Offset(*offset)))
+        let committed = committed.map(|(partition, offset)| (partition.clone(), *offset)).collect();
+        std::mem::replace(&mut self.previous, committed)
+            .into_iter()
+            .filter(|(partition, offset)| *offset > self.starts.get(partition).map_or(0, |start| start.0))
+            .map(|(partition, offset)| (partition, Offset(offset)))
             .collect()
     }
 }
@@ -84,6 +93,8 @@ mod tests {
         let committed = BTreeMap::from([(partition(0), 0), (partition(1), 7), (partition(2), 9)]);
         assert_eq!(purge.due(committed.iter(), start), BTreeMap::new());
         let both = BTreeMap::from([(partition(1), Offset(7)), (partition(2), Offset(9))]);
+        assert_eq!(purge.due(committed.iter(), start + INTERVAL), BTreeMap::new(), "they wait for one round");
+        let start = start + INTERVAL;
         assert_eq!(purge.due(committed.iter(), start + INTERVAL), both);
         assert_eq!(purge.due(committed.iter(), start + INTERVAL), BTreeMap::new());
         purge.starts.insert(partition(1), Offset(7));

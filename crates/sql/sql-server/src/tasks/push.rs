@@ -85,6 +85,7 @@ impl Push {
     async fn send_rows(self, rows: &mpsc::Sender<PushItem>) -> Result<(), RunError> {
         let plan = Arc::new(self.planned.plan);
         let mut consumer = self.login.consumer(&[
+            ("allow.auto.create.topics", "false"),
             ("client.id", "ottla-sql-push"),
             ("isolation.level", "read_committed"),
             ("fetch.max.wait.ms", "100"),

@@ -1,5 +1,6 @@
 //! Restores stores from their changelog topics.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
@@ -8,9 +9,11 @@ use ottla_client::{Admin, TopicPartition};
 use ottla_io::now_ms;
 use ottla_record::Offset;
 use ottla_sql::state::codec::read_record;
-use ottla_sql::state::{Change, Checkpoint, Position};
+use ottla_sql::state::{Change, Checkpoint, Position, State as _};
 use ottla_sql::topics::{list_offsets_with, topic_id};
 
+use super::journal::{Era, Place};
+use super::recovery::Rollback;
 use super::runner::{Job, RunError};
 use super::task::Task;
 
@@ -30,18 +33,32 @@ struct Changelog {
 
 /// Reads the changelogs of a task up to their end. If the local entries are valid, only the missing records are read.
 /// Waits for the end of open transactions of a dead process, since later records belong to the state, too.
+///
+/// What a changelog has after the commit that a recovery goes back to becomes an uncommitted change to the earlier value.
 pub(super) async fn restore(
     job: &Job,
     admin: &Admin,
-    partition: i32,
-    task: &mut Task,
+    (partition, task): (i32, &mut Task),
+    era: Era,
+    rollbacks: &BTreeMap<Place, Rollback>,
 ) -> Result<(), RunError> {
     let topics: Vec<TopicPartition> =
         job.changelogs.iter().map(|topic| TopicPartition::new(topic.as_str(), partition)).collect();
     if topics.is_empty() {
         return Ok(());
     }
-    let changelogs = look_up_changelogs(admin, &topics).await?;
+    let mut changelogs = look_up_changelogs(admin, &topics).await?;
+    let rollbacks =
+        || (0..topics.len()).filter_map(|store| Some((store, rollbacks.get(&(store, partition))?)));
+    for (store, rollback) in rollbacks() {
+        changelogs[store].end = rollback.from;
+    }
+    // After a failback, the local entries may have changes that the changelogs have lost. So the era counts as one more position.
+    changelogs.extend((era.began != 0).then_some(Changelog {
+        topic_id: [0; 16],
+        start: era.began,
+        end: era.began,
+    }));
     let committed = task.committed();
     let mut checkpoint = match committed.checkpoint()? {
         Some(checkpoint) if can_continue(&checkpoint, &changelogs, now_ms()) => checkpoint,
@@ -60,6 +77,7 @@ pub(super) async fn restore(
             ("client.id", &job.client_id()),
             ("isolation.level", "read_committed"),
             ("auto.offset.reset", "earliest"),
+            ("allow.auto.create.topics", "false"),
             ("fetch.max.bytes", "8388608"),
         ])?;
         for store in missing {
@@ -70,6 +88,11 @@ pub(super) async fn restore(
         consumer.close(POLL).await?;
     }
     task.state.restore(Vec::new(), checkpoint)?;
+    for (store, rollback) in rollbacks() {
+        for key in &rollback.keys {
+            task.state.put(store, key.clone(), committed.get(store, key)?);
+        }
+    }
     if restored > 0 {
         tracing::info!(query = job.query_id, partition, restored, "state restored");
     }
@@ -90,7 +113,7 @@ async fn read_changelog(
     let mut restored = 0;
     while consumer.position(topic).await?.0 < end {
         let mut changes = Vec::new();
-        for record in consumer.poll(POLL).await?.iter() {
+        for record in consumer.poll(POLL).await?.iter().filter(|record| record.offset().0 < end) {
             if let Some(Err(error)) = record.value().map(read_record) {
                 return Err(RunError::Store(format!("{topic}: {error}")));
             }
@@ -99,7 +122,7 @@ async fn read_changelog(
             changes.push(Change { store, key, value });
         }
         restored += changes.len();
-        checkpoint.positions[store].offset = consumer.position(topic).await?.0;
+        checkpoint.positions[store].offset = consumer.position(topic).await?.0.min(end);
         checkpoint.written_at = now_ms();
         task.state.restore(changes, checkpoint.clone())?;
         // If records are already buffered, poll returns at once. Without this yield, no heartbeats would be sent.

@@ -2,15 +2,16 @@
 //! that the group assigns to it.
 //!
 //! After any error, the thread closes both clients and restarts from the committed offsets. If the owner of the query has lost a
-//! right, the thread first waits until that is back.
+//! right, the thread first waits until that is back. It also restarts when one of its topics is replaced or gets more partitions.
 
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use ottla_client::admin::NewTopic;
 use ottla_client::consumer::{Consumer, ConsumerError, ConsumerRecords, Listening, RebalanceListener};
 use ottla_client::producer::{ProduceError, Producer, TransactionError};
-use ottla_client::{ClientError, ConfigError, TopicPartition};
+use ottla_client::{Admin, CallOptions, ClientError, ConfigError, Target, TopicPartition};
 use ottla_io::Backoff;
 use ottla_service::KafkaLogin;
 use ottla_sql::models::{Models, Recent, Unanswered, rows_at_once};
@@ -18,6 +19,8 @@ use ottla_sql::parser::STACK_BYTES;
 use ottla_sql::plan::{Plan, Source};
 use ottla_sql::predictions::load_all;
 use ottla_sql::state::{StateDirectory, StoreError};
+use ottla_wire::api::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
+use ottla_wire::{ErrorCode, Versions};
 use serde_json::json;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
@@ -25,7 +28,8 @@ use tokio::time::Instant;
 use super::budget::{Budget, Share};
 use super::commit_timer::CommitTimer;
 use super::pace::Pace;
-use super::partitions::CopartitionAssignor;
+use super::partitions::{Claim, CopartitionAssignor};
+use super::query_topics::QueryTopics;
 use super::runner_tasks::RunnerTasks;
 use super::schemas::{SchemaError, SchemaStore};
 use super::status::{Status, Stores};
@@ -60,6 +64,9 @@ const BACKOFF_MAX: Duration = Duration::from_secs(20);
 /// How often a runner looks whether the owner has its rights back.
 const RIGHTS_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
+/// How often a runner looks whether a topic that it waits for is there.
+const TOPIC_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
 /// The timeout for closing a client.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -87,7 +94,19 @@ pub(crate) struct Job {
     pub(crate) topics: Vec<String>,
     /// The changelog topics of the plan's stores.
     pub(crate) changelogs: Vec<String>,
+    /// The changelogs, then the repartition topics, then the result's topic unless the query only fills its store.
+    pub(crate) outputs: Vec<String>,
+    /// The inputs by whose partitions the query keeps state.
+    pub(crate) keyed_topics: Vec<String>,
+    /// The topic of the query's journal. Queries of earlier releases get it at their start.
+    pub(crate) positions: NewTopic,
+    /// The topics of the result and of its dead letters, as the statement would create them.
+    pub(crate) result_topics: Vec<NewTopic>,
+    pub(crate) command_topic: String,
+    /// Has the rights of the service, since the owner need not be allowed to read the result or the configuration of a source.
+    pub(crate) admin: Admin,
     pub(crate) processing_log: String,
+    pub(crate) new_processing_log: NewTopic,
     pub(crate) regions: ottla_service::Regions,
     /// The topic for rows without an answer of a model.
     pub(crate) dead_letters: String,
@@ -189,6 +208,12 @@ pub(crate) enum RunError {
     Store(String),
     #[error("{0}")]
     Query(String),
+    /// The query goes on by itself as soon as a topic is as it needs it.
+    #[error("{0}")]
+    Waiting(String),
+    /// No fault: the runner leaves its group and joins again, so that the partitions are assigned anew.
+    #[error("the topics of the query have changed")]
+    Changed,
     /// A model gives no answers until its server allows it, or a person acts.
     #[error(transparent)]
     Model(#[from] Unanswered),
@@ -249,17 +274,44 @@ impl Drop for Runners {
     }
 }
 
+/// What a runner keeps from one attempt to the next.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Member {
+    pub(super) number: usize,
+    pub(super) transaction_timeout: Duration,
+    pub(super) claim: Claim,
+    /// Whether it has just left the group. Otherwise, as a static member, it may get its old assignment back.
+    pub(super) has_left: bool,
+}
+
+/// Removes static members from a group.
+pub(crate) async fn leave_group(admin: &Admin, group: &str, members: &[String]) {
+    let member = |name: &String| MemberIdentity {
+        group_instance_id: Some(name.as_str().into()),
+        ..MemberIdentity::default()
+    };
+    let members = members.iter().map(member).collect();
+    let request = LeaveGroupRequest { group_id: group.into(), members, ..LeaveGroupRequest::default() };
+    let call = CallOptions { versions: Versions::new(3, i16::MAX), ..CallOptions::default() };
+    let code = |response: &LeaveGroupResponse| ErrorCode::from(response.error_code);
+    if let Err(error) = admin.client().call(&Target::group(group), call, |_| request.clone(), code).await {
+        tracing::debug!(%error, group, "the process was not a member of the group");
+    }
+}
+
 /// Runs one thread, and restarts it after errors until the query is stopped.
 async fn run(job: &Arc<Job>, number: usize, mut orders: watch::Receiver<Order>) {
     let mut failures = 0;
     let share = Arc::new(job.budget.add_runner());
-    let mut transaction_timeout = TRANSACTION_TIMEOUT;
+    let mut member =
+        Member { number, transaction_timeout: TRANSACTION_TIMEOUT, claim: Claim::None, has_left: false };
+    let mut waits_for = None;
     // The other runners must wait until this one has its partitions.
     job.pace.publish(number, i64::MIN, false, std::time::Instant::now());
     loop {
         let started = Instant::now();
         let ended = tokio::select! {
-            ended = attempt(job, number, &share, &mut transaction_timeout, orders.clone()) => ended,
+            ended = Box::pin(attempt(job, &mut member, &share, orders.clone())) => ended,
             () = stop_deadline(orders.clone()) => Ok(()),
         };
         job.stores.clear(number);
@@ -269,13 +321,25 @@ async fn run(job: &Arc<Job>, number: usize, mut orders: watch::Receiver<Order>) 
         };
         // A broker's refusal does not say which right is missing.
         let error = job.check_rights().err().map_or(error, RunError::from);
-        tracing::warn!(query = job.query_id, %error, "the query restarts after an error");
-        job.status.set_error(number, error.to_string());
+        let message = error.to_string();
+        if !matches!(error, RunError::Changed) {
+            if waits_for.as_ref() != Some(&message) {
+                tracing::warn!(query = job.query_id, %error, "the query restarts after an error");
+            }
+            job.status.set_error(number, message.clone());
+        }
+        waits_for = matches!(error, RunError::Waiting(_)).then_some(message);
+        member.has_left = matches!(error, RunError::Changed) || member.has_left && waits_for.is_some();
         failures = if started.elapsed() > BACKOFF_MAX { 1 } else { failures + 1 };
         let pause = async {
             match &error {
                 RunError::Model(unanswered) => job.models.until_open(unanswered).await,
                 RunError::Forbidden(_) => until_allowed(job).await,
+                RunError::Waiting(_) => tokio::time::sleep(TOPIC_CHECK_INTERVAL).await,
+                RunError::Changed => {
+                    leave_group(&job.admin, &job.group, &[member_name(&job.process, number)]).await;
+                    tokio::time::sleep(BACKOFF.after(1)).await;
+                }
                 _ => tokio::time::sleep(BACKOFF.after(failures)).await,
             }
         };
@@ -308,32 +372,42 @@ async fn stop_deadline(mut orders: watch::Receiver<Order>) {
 /// Runs until the query is stopped or an error occurs. After a transaction timeout, the next one is longer.
 async fn attempt(
     job: &Arc<Job>,
-    number: usize,
+    member: &mut Member,
     share: &Arc<Share>,
-    transaction_timeout: &mut Duration,
     orders: watch::Receiver<Order>,
 ) -> Result<(), RunError> {
     job.check_rights()?;
     job.load_predictors().await?;
+    let topics = Arc::new(QueryTopics::describe(job).await?);
+    job.stores.set_count(topics.of(&job.topics[job.plan.materialized_input()]).partitions);
+    if member.claim != Claim::All(topics.home) && member.claim != Claim::Recovered(topics.home) {
+        member.claim = Claim::None;
+    }
     let output = match job.sink.is_source {
         true => PlanOutput::Nothing,
         false => PlanOutput::Records(Arc::new(job.schemas.with_registered_schemas(&job.sink).await?)),
     };
-    let producer = new_producer(job, number, *transaction_timeout)?;
+    let producer = new_producer(job, member.number, member.transaction_timeout)?;
     // Aborts the open transaction of a killed process with the same name.
     producer.init_transactions().await?;
     let admin = job.login.admin(&[("client.id", &job.client_id())])?;
-    let mut consumer = new_consumer(job, number)?;
+    let mut consumer = new_consumer(job, member)?;
     let share = Arc::clone(share);
     let tasks =
-        RunnerTasks::new(Arc::clone(job), output, number, share, admin, producer, *transaction_timeout);
+        RunnerTasks::new(Arc::clone(job), output, *member, share, admin, producer, Arc::clone(&topics));
     let tasks = Arc::new(Mutex::new(tasks));
     consumer.set_listener(Listener { tasks: Arc::clone(&tasks) });
     consumer.subscribe(job.topics.iter().map(String::as_str)).await?;
-    let result = process_until_stopped(job, number, &mut consumer, &tasks, orders).await;
-    let tasks = tasks.lock().await;
+    let result = tokio::select! {
+        result = process_until_stopped(job, member.number, &mut consumer, &tasks, orders) => result,
+        () = topics.until_changed(job) => Err(RunError::Changed),
+    };
+    let mut tasks = tasks.lock().await;
+    // Closing the consumer revokes its partitions, which must not commit half a step.
+    tasks.failure = Some(RunError::Changed);
+    member.claim = tasks.member.claim;
     if result.is_err() && tasks.has_timed_out() {
-        *transaction_timeout = (*transaction_timeout * 2).min(TRANSACTION_TIMEOUT_MAX);
+        member.transaction_timeout = (member.transaction_timeout * 2).min(TRANSACTION_TIMEOUT_MAX);
     }
     tasks.close(CLOSE_TIMEOUT).await;
     drop(tasks);
@@ -350,17 +424,20 @@ fn new_producer(job: &Job, number: usize, transaction_timeout: Duration) -> Resu
         ("retry.backoff.ms", &RETRY_BACKOFF.as_millis().to_string()),
         ("batch.size", "32768"),
         ("buffer.memory", "8388608"),
+        ("allow.auto.create.topics", "false"),
+        ("ottla.transaction.skip.invalid.records", "true"),
     ])
 }
 
-fn new_consumer(job: &Job, number: usize) -> Result<Consumer, ConfigError> {
+fn new_consumer(job: &Job, member: &Member) -> Result<Consumer, ConfigError> {
     let models = &job.plan.models;
     // For the brokers, the host of this member is that of the owner. So other servers need the address from here.
     let address = job.address.as_ref().map_or_else(String::new, |address| format!("@{address}"));
     let mut config = job.login.consumer_config(&[
         ("client.id", &format!("{}{address}", job.client_id())),
         ("group.id", &job.group),
-        ("group.instance.id", &member_name(&job.process, number)),
+        ("group.instance.id", &member_name(&job.process, member.number)),
+        ("allow.auto.create.topics", "false"),
         ("enable.auto.commit", "false"),
         ("isolation.level", "read_committed"),
         ("auto.offset.reset", "none"),
@@ -372,7 +449,7 @@ fn new_consumer(job: &Job, number: usize) -> Result<Consumer, ConfigError> {
         ("max.poll.interval.ms", &(POLL_INTERVAL_MAX + job.models.duration_max()).as_millis().to_string()),
         ("fetch.max.bytes", "8388608"),
     ])?;
-    config.assignors = vec![Box::new(CopartitionAssignor)];
+    config.assignors = vec![Box::new(CopartitionAssignor(member.claim))];
     Ok(Consumer::new(config))
 }
 
@@ -414,7 +491,14 @@ async fn process_until_stopped(
         if let Some(error) = tasks.failure.take() {
             return Err(error);
         }
-        let polled = polled?;
+        tasks.topics.check_consumer(job, consumer)?;
+        let polled = match polled {
+            Ok(polled) => polled,
+            Err(error) => {
+                tasks.pass_gap(consumer, error).await?;
+                continue;
+            }
+        };
         job.check_rights()?;
         job.load_predictors().await?;
         tasks.process(consumer, &polled).await?;
@@ -424,7 +508,9 @@ async fn process_until_stopped(
         let (now, outputs) = (Instant::now(), tasks.uncommitted_outputs);
         if now >= timer.due(outputs > 0) || tasks.is_commit_due(std::time::Instant::now()) {
             tasks.skip_markers(consumer).await?;
+            tasks.renew_stable().await;
             tasks.commit(consumer.group_metadata()?).await?;
+            tasks.end_recovery(consumer, order == Order::Pause).await?;
             tasks.purge(std::time::Instant::now());
             timer.handle_commit(now, Instant::now(), outputs);
         }
@@ -460,7 +546,9 @@ impl RebalanceListener for Listener {
     ) -> Listening<'a> {
         Box::pin(async move {
             let mut tasks = self.tasks.lock().await;
-            if let Err(error) = tasks.assigned(consumer, partitions).await {
+            if tasks.failure.is_none()
+                && let Err(error) = Box::pin(tasks.assigned(consumer, partitions)).await
+            {
                 tasks.failure = Some(error);
             }
         })
@@ -475,6 +563,7 @@ impl RebalanceListener for Listener {
             let group = consumer.group_metadata();
             let mut tasks = self.tasks.lock().await;
             let revoked = match group {
+                _ if tasks.failure.is_some() => return,
                 Ok(group) => tasks.revoked(group, partitions).await,
                 Err(error) => Err(error.into()),
             };

@@ -6,24 +6,32 @@ use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use ottla_client::admin::OffsetSpec;
-use ottla_client::consumer::{Consumer, ConsumerGroupMetadata, ConsumerRecords, Offsets};
+use ottla_client::consumer::{Consumer, ConsumerError, ConsumerGroupMetadata, ConsumerRecords};
 use ottla_client::partitioner::partition_of_key;
-use ottla_client::producer::{Producer, ProducerRecord, TransactionError};
+use ottla_client::producer::{Delivery, ProduceError, Producer, ProducerRecord, TransactionError};
 use ottla_client::{Admin, OffsetAndMetadata, TopicPartition};
 use ottla_record::{Header, Offset, Timestamp};
 use ottla_sql::models::{Asker, rows_at_once};
 use ottla_sql::operators::{Problem, Row};
+use ottla_sql::parser::ast::SourceKind;
 use ottla_sql::size::ROW_BYTES_MAX;
 use ottla_sql::state::KeyValues;
-use ottla_sql::topics::{list_offsets, partitions_of};
+use ottla_sql::topics::list_offsets;
+use ottla_wire::ErrorCode;
 
 use super::budget::Share;
+use super::journal::{Era, Place};
 use super::pace::schedule;
+use super::partitions::Claim;
+use super::positions::{Positions, lost_at_end};
+use super::pull::each_row;
 use super::purge::Purge;
+use super::query_topics::QueryTopics;
 use super::quiet::QuietChecks;
+use super::recovery::{Recovery, Rollback, offsets_of};
 use super::restore::restore;
 use super::revoked::Revoked;
-use super::runner::{Job, RunError};
+use super::runner::{Job, Member, RunError};
 use super::task::{Destination, OutputRecord, Partition, PlanOutput, QueuedRecord, Stepped, Task};
 
 /// The timeout of a commit. After it, the query restarts.
@@ -48,6 +56,9 @@ const OBSTACLE_CHECK: Duration = Duration::from_secs(2);
 /// The maximum number of tasks that are restored at the same time. Each has a few MiB of records in memory.
 const RESTORED_AT_ONCE: usize = 8;
 
+/// The renewal of the stable offsets may delay a commit this long.
+const STABLE_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Why a task has stopped processing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stopped {
@@ -71,8 +82,12 @@ pub(super) struct RunnerTasks {
     job: Arc<Job>,
     /// Has the sink of the job, with registered schemas.
     output: PlanOutput,
-    /// The runner's number.
-    number: usize,
+    pub(super) member: Member,
+    pub(super) topics: Arc<QueryTopics>,
+    positions: Positions,
+    recovery: Option<Recovery>,
+    /// The rows of the open transaction, each with the number of its output.
+    deliveries: Vec<(usize, Delivery)>,
     share: Arc<Share>,
     admin: Admin,
     producer: Producer,
@@ -85,8 +100,6 @@ pub(super) struct RunnerTasks {
     /// The number of partitions of each output topic.
     partitions: BTreeMap<Destination, usize>,
     has_changes: bool,
-    /// The transaction timeout of the producer.
-    transaction_timeout: Duration,
     /// The start of the open transaction.
     transaction: Option<Instant>,
     /// The number of rows that the open transaction has sent.
@@ -107,16 +120,20 @@ impl RunnerTasks {
     pub(super) fn new(
         job: Arc<Job>,
         output: PlanOutput,
-        number: usize,
+        member: Member,
         share: Arc<Share>,
         admin: Admin,
         producer: Producer,
-        transaction_timeout: Duration,
+        topics: Arc<QueryTopics>,
     ) -> Self {
         Self {
+            positions: Positions::new(Arc::clone(&job), Arc::clone(&topics)),
             job,
             output,
-            number,
+            member,
+            topics,
+            recovery: None,
+            deliveries: Vec::new(),
             share,
             admin,
             producer,
@@ -125,7 +142,6 @@ impl RunnerTasks {
             offsets: BTreeMap::new(),
             partitions: BTreeMap::new(),
             has_changes: false,
-            transaction_timeout,
             transaction: None,
             uncommitted_outputs: 0,
             steps: 0,
@@ -145,13 +161,31 @@ impl RunnerTasks {
     ) -> Result<(), RunError> {
         if self.job.pace.lead.is_some() {
             // Other runners must not start reading while this one still restores its tasks.
-            self.job.pace.publish(self.number, i64::MIN, false, Instant::now());
+            self.job.pace.publish(self.member.number, i64::MIN, false, Instant::now());
         }
-        let group = consumer.group_metadata()?;
-        let committed = self.admin.list_group_offsets(&group.group_id, Some(partitions), true).await?;
+        let (job, topics, group) =
+            (Arc::clone(&self.job), Arc::clone(&self.topics), consumer.group_metadata()?);
+        topics.check(&job).await?;
+        let all: BTreeSet<TopicPartition> =
+            job.topics.iter().flat_map(|topic| topics.partitions_of(topic)).collect();
+        if !partitions.iter().all(|partition| all.contains(partition)) {
+            return Err(RunError::Changed);
+        }
+        let (client, has_all) = (consumer.client().clone(), partitions.len() == all.len());
+        let Some(mut starts) = self.positions.find(&client, partitions, has_all).await? else {
+            self.member.claim = Claim::All(topics.home);
+            return Err(RunError::Changed);
+        };
+        if starts.recovery.is_none() && !partitions.is_empty() && self.member.claim == Claim::All(topics.home)
+        {
+            // Another runner has recovered the query.
+            self.member.claim = Claim::Recovered(topics.home);
+            return Err(RunError::Changed);
+        }
+        let may_reuse = self.recovery.take().is_none() && starts.recovery.is_none();
         let mut missing = BTreeSet::new();
         for number in partitions.iter().map(|partition| partition.partition) {
-            match self.revoked.take(number, group.generation_id) {
+            match may_reuse.then(|| self.revoked.take(number, group.generation_id)).flatten() {
                 Some(task) => self.add_task(number, task),
                 None if self.tasks.contains_key(&number) => {}
                 None => {
@@ -161,56 +195,157 @@ impl RunnerTasks {
         }
         // This comes first, since some of these may be restored now.
         for (number, task) in self.revoked.drain() {
-            self.job.stores.remove(number, self.number);
+            self.job.stores.remove(number, self.member.number);
             task.committed().leave(Instant::now());
         }
-        let (job, output, admin) = (&self.job, &self.output, &self.admin);
-        let count = if missing.is_empty() { 0 } else { partitions_of(admin, &job.topics[0]).await?.len() };
-        let restored =
-            stream::iter(missing).map(|number| open_task(job, output, admin, Partition { number, count }));
+        let rollbacks = starts.recovery.as_mut().map(|recovery| std::mem::take(&mut recovery.rollbacks));
+        let (output, admin, era, rollbacks) =
+            (&self.output, &self.admin, self.positions.era, rollbacks.unwrap_or_default());
+        let restored = stream::iter(missing)
+            .map(|number| open_task(&job, output, admin, &topics, number, era, &rollbacks));
         let restored: Vec<(i32, Task)> = restored.buffer_unordered(RESTORED_AT_ONCE).try_collect().await?;
         for (number, task) in restored {
             self.add_task(number, task);
         }
-        let mut new = Vec::new();
         let mut answered = BTreeMap::new();
-        for partition in partitions {
-            let number = partition.partition;
-            match committed.get(partition).cloned().transpose()?.flatten() {
-                Some(committed) => {
-                    answered
-                        .insert(partition.clone(), (committed.offset.0, answers_since(&committed.metadata)));
-                    if let Some(task) = self.tasks.get_mut(&number) {
-                        task.load_times(&committed.metadata);
-                    }
-                    self.offsets.insert(partition.clone(), committed.offset.0);
-                    consumer.seek_to(partition, &committed)?;
-                }
-                None => new.push(partition.clone()),
+        for (partition, position) in starts.positions {
+            if let Some(task) = self.tasks.get_mut(&partition.partition) {
+                task.load_times(&position.metadata);
             }
+            consumer.seek(&partition, Offset(position.offset))?;
+            answered.insert(partition.clone(), (position.offset, answers_since(&position.metadata)));
+            self.offsets.insert(partition, position.offset);
         }
-        if !self.job.plan.models.is_empty() {
-            self.find_answers(consumer, answered).await?;
+        if !job.plan.models.is_empty() {
+            self.find_answers(answered).await?;
         }
-        self.commit_first_offsets(consumer, new).await
+        if partitions.is_empty() {
+            return Ok(());
+        }
+        self.recovery = starts.recovery;
+        for problem in &starts.problems {
+            self.log(problem).await?;
+        }
+        // Before any output, so that a crash does not change the first offsets, and the journal knows this producer.
+        self.positions.renew_stable().await?;
+        self.has_changes = true;
+        self.commit(group.clone()).await?;
+        if self.recovery.as_ref().is_some_and(|recovery| recovery.has_new_result) {
+            self.fill_result(&group).await?;
+        }
+        let is_outdated = starts.has_other_inputs && !self.member.has_left && !has_all;
+        if is_outdated { Err(RunError::Changed) } else { Ok(()) }
+    }
+
+    /// Writes all rows of a table to its topic, which was created anew. Warns if the state does not have them.
+    async fn fill_result(&mut self, group: &ConsumerGroupMetadata) -> Result<(), RunError> {
+        let mut is_whole = self.job.sink.kind == SourceKind::Table;
+        for number in self.tasks.keys().copied().filter(|_| is_whole).collect::<Vec<_>>() {
+            let (plan, entries) = (Arc::clone(&self.job.plan), self.tasks[&number].committed());
+            let (sender, mut rows) = tokio::sync::mpsc::channel(OUTPUTS_AT_ONCE);
+            let scan = move || each_row(&plan, &entries, &mut |row| sender.blocking_send(row).is_ok());
+            let scan = tokio::task::spawn_blocking(scan);
+            while let Some((row, task)) = rows.recv().await.zip(self.tasks.get_mut(&number)) {
+                task.write(row);
+                self.send_outputs(number).await?;
+                self.has_changes = true;
+                if self.is_commit_due(Instant::now()) {
+                    self.commit(group.clone()).await?;
+                }
+            }
+            is_whole = scan.await.ok().flatten().transpose()?.is_some();
+        }
+        if !is_whole {
+            let topic = &self.job.sink.topic;
+            self.log(&Problem::new(format!(
+                "the topic {topic} was created anew, and gets only the rows from now on"
+            )))
+            .await?;
+            self.has_changes = true;
+        }
+        self.commit(group.clone()).await
+    }
+
+    /// Ends a recovery whose rows have all come again, or will not. The runner then shares the partitions with the others.
+    pub(super) async fn end_recovery(
+        &mut self,
+        consumer: &Consumer,
+        is_paused: bool,
+    ) -> Result<(), RunError> {
+        let Some(mut recovery) = self.recovery.take() else { return Ok(()) };
+        let has_read_all =
+            !is_paused && self.has_read_all(consumer) && !self.tasks.values().any(Task::has_records);
+        let Some(left) = recovery.end(has_read_all, Instant::now()) else {
+            self.recovery = Some(recovery);
+            return Ok(());
+        };
+        if left > 0 {
+            let message = format!(
+                "after a failover or a restore, {left} rows in the query's topics did not come again from its sources. Either these lack \
+                 records, or the query uses the clock, random numbers or a model, and then these rows count twice"
+            );
+            self.log(&Problem::new(message)).await?;
+        }
+        self.positions.era.home = self.topics.home;
+        self.positions.renew_stable().await?;
+        self.has_changes = true;
+        self.commit(consumer.group_metadata()?).await?;
+        self.member.claim = Claim::Recovered(self.topics.home);
+        Err(RunError::Changed)
+    }
+
+    /// Goes on at the nearest offset if a partition no longer has the position, and says so. Returns other errors.
+    pub(super) async fn pass_gap(
+        &mut self,
+        consumer: &mut Consumer,
+        error: ConsumerError,
+    ) -> Result<(), RunError> {
+        let (partition, from, common) = match error {
+            ConsumerError::OutOfRange { partition, offset } => (partition, offset.0, offset.0),
+            ConsumerError::Truncated { partition, offset, diverging: Some((common, _)) } => {
+                (partition, offset.0, common.0)
+            }
+            error => return Err(error.into()),
+        };
+        let offsets =
+            offsets_of(&self.admin, vec![partition.clone()]).await?.remove(&partition).unwrap_or(0..0);
+        self.topics.check(&self.job).await?;
+        let to = common.min(offsets.end).max(offsets.start);
+        consumer.seek(&partition, Offset(to))?;
+        if to > from {
+            let message = format!(
+                "the offsets {from} to {} of {partition} were deleted before the query had read them. Its results lack their rows, and \
+                 it goes on at {to}",
+                to - 1
+            );
+            self.log(&Problem::new(message)).await?;
+        } else if to < from {
+            self.log(&lost_at_end(&partition, to, from)).await?;
+            self.offsets.entry(partition).and_modify(|offset| *offset = to.min(*offset));
+        }
+        self.has_changes = true;
+        Ok(())
+    }
+
+    /// Renews the stable offsets in the journal now and then. If a leader does not answer, the old ones still hold.
+    pub(super) async fn renew_stable(&mut self) {
+        if self.has_partitions() && self.positions.is_stable_due(Instant::now()) {
+            let renewed = tokio::time::timeout(STABLE_TIMEOUT, self.positions.renew_stable()).await;
+            self.has_changes |= matches!(renewed, Ok(Ok(true)));
+        }
     }
 
     /// Looks for answers of models whose rows were not committed. `partitions` has the committed offset of each partition, and since when
     /// the audit topic may have such answers.
     async fn find_answers(
-        &mut self,
-        consumer: &mut Consumer,
+        &self,
         partitions: BTreeMap<TopicPartition, (i64, Option<i64>)>,
     ) -> Result<(), RunError> {
         let names: Vec<TopicPartition> = partitions.keys().cloned().collect();
         let ends = list_offsets(&self.admin, &names, OffsetSpec::Latest).await?;
         let mut from: BTreeMap<i32, i64> = BTreeMap::new();
-        let mut has_all = true;
         for (partition, (committed, since)) in partitions {
-            let Some(since) = since else {
-                has_all = false;
-                continue;
-            };
+            let Some(since) = since else { continue };
             if ends.get(&partition).is_some_and(|end| end.0 > committed) {
                 let first = from.entry(partition.partition).or_insert(since);
                 *first = since.min(*first);
@@ -218,38 +353,12 @@ impl RunnerTasks {
         }
         let found = self.job.models.find_answers(&self.job.query_id, from).await;
         self.job.recent.load(found.map_err(RunError::Query)?);
-        if has_all {
-            return Ok(());
-        }
-        // Before the first question, the position in the audit topic must be committed.
-        self.has_changes = true;
-        self.commit(consumer.group_metadata()?).await
+        Ok(())
     }
 
     fn add_task(&mut self, number: i32, task: Task) {
-        self.job.stores.insert(number, self.number, task.committed());
+        self.job.stores.insert(number, self.member.number, task.committed());
         self.tasks.insert(number, task);
-    }
-
-    /// Commits the first offsets of new partitions before they are read, so that a crash does not change them.
-    async fn commit_first_offsets(
-        &mut self,
-        consumer: &mut Consumer,
-        new: Vec<TopicPartition>,
-    ) -> Result<(), RunError> {
-        if new.is_empty() {
-            return Ok(());
-        }
-        let (latest, earliest): (Vec<_>, Vec<_>) =
-            new.into_iter().partition(|partition| self.job.begins_at_latest(&partition.topic));
-        let mut starts = list_offsets(&self.admin, &latest, OffsetSpec::Latest).await?;
-        starts.extend(list_offsets(&self.admin, &earliest, OffsetSpec::Earliest).await?);
-        for (partition, offset) in starts {
-            consumer.seek(&partition, offset)?;
-            self.offsets.insert(partition, offset.0);
-        }
-        self.has_changes = true;
-        self.commit(consumer.group_metadata()?).await
     }
 
     /// Commits, and removes the tasks of revoked partitions.
@@ -346,13 +455,14 @@ impl RunnerTasks {
             return Ok(());
         }
         let before = self.earliest_time();
-        pace.publish_earlier(self.number, before, now);
+        pace.publish_earlier(self.member.number, before, now);
         self.arrived = self.arrived.min(before);
-        let is_stuck = pace.is_stuck(self.number, now);
+        let is_stuck = pace.is_stuck(self.member.number, now);
         let lead = pace.lead.filter(|_| !is_stuck).unwrap_or(i64::MAX);
         loop {
             let steps = self.steps;
-            for (number, until) in schedule(self.times(), lead, pace.time_limit(self.number, Instant::now()))
+            for (number, until) in
+                schedule(self.times(), lead, pace.time_limit(self.member.number, Instant::now()))
             {
                 self.run_task(consumer, number, until).await?;
                 if self.steps != steps {
@@ -365,8 +475,8 @@ impl RunnerTasks {
         }
         let (time, now) = (self.earliest_time(), Instant::now());
         self.is_waiting =
-            time > pace.time_limit(self.number, now) && self.tasks.values().any(Task::has_records);
-        if pace.must_publish(self.number, time, self.is_waiting, now) {
+            time > pace.time_limit(self.member.number, now) && self.tasks.values().any(Task::has_records);
+        if pace.must_publish(self.member.number, time, self.is_waiting, now) {
             let must_flush = if time == i64::MAX {
                 pace.has_waiting_runner()
             } else {
@@ -376,7 +486,7 @@ impl RunnerTasks {
                 self.producer.flush().await;
                 self.arrived = time;
             }
-            pace.publish(self.number, time, self.is_waiting, now);
+            pace.publish(self.member.number, time, self.is_waiting, now);
         }
         Ok(())
     }
@@ -458,8 +568,8 @@ impl RunnerTasks {
             tokio::select! {
                 answered = &mut answered => break answered?,
                 () = tokio::time::sleep(OBSTACLE_CHECK) => match job.models.obstacle(&job.plan.models) {
-                    Some(obstacle) => job.status.set_error(self.number, obstacle),
-                    None => job.status.clear_error(self.number),
+                    Some(obstacle) => job.status.set_error(self.member.number, obstacle),
+                    None => job.status.clear_error(self.member.number),
                 },
             }
         };
@@ -518,13 +628,23 @@ impl RunnerTasks {
     }
 
     async fn send(&mut self, output: &OutputRecord) -> Result<(), RunError> {
+        let job = Arc::clone(&self.job);
+        let number = match output.to {
+            Destination::Sink => Some(job.outputs.len() - 1),
+            Destination::DeadLetters => None,
+            Destination::Repartition(number) => Some(job.changelogs.len() + number),
+        };
+        let topic = number.map_or(&job.dead_letters, |number| &job.outputs[number]).as_str();
+        if let Some((recovery, number)) = self.recovery.as_mut().zip(number) {
+            let is_there =
+                recovery.take(number, output.key.as_deref(), output.value.as_deref(), output.time.max(0));
+            // The last row of a table's key must be the newest, and an equal one before it does no harm.
+            if is_there && !(output.to == Destination::Sink && job.sink.kind == SourceKind::Table) {
+                return Ok(());
+            }
+        }
         self.begin()?;
         self.uncommitted_outputs += 1;
-        let topic = match output.to {
-            Destination::Sink => self.job.sink.topic.as_str(),
-            Destination::DeadLetters => self.job.dead_letters.as_str(),
-            Destination::Repartition(number) => self.job.topics[self.job.plan.inputs.len() + number].as_str(),
-        };
         let partitions = match self.partitions.get(&output.to) {
             Some(partitions) => *partitions,
             None => {
@@ -546,8 +666,31 @@ impl RunnerTasks {
             headers: &headers,
         };
         // Records that must wait for memory let the producer's tasks run.
-        if self.producer.try_send(&record)?.is_none() {
-            self.producer.send(&record).await?;
+        let delivery = match self.producer.try_send(&record)? {
+            Some(delivery) => delivery,
+            None => self.producer.send(&record).await?,
+        };
+        self.deliveries.extend(number.map(|number| (number, delivery)));
+        Ok(())
+    }
+
+    /// Notes where the rows of the transaction have arrived. A row that the result's contract refuses is skipped, as other bad rows are.
+    async fn check_deliveries(&mut self) -> Result<(), RunError> {
+        for (output, delivery) in std::mem::take(&mut self.deliveries) {
+            let result = match delivery.try_done() {
+                Some((result, _)) => result,
+                None => delivery.done().await,
+            };
+            let topic = &self.job.outputs[output];
+            match result {
+                Ok(written) => self.positions.add_written((output, written.partition), written.offset.0),
+                Err(ProduceError::Rejected(error))
+                    if error.code == ErrorCode::InvalidRecord && *topic == self.job.sink.topic =>
+                {
+                    self.log(&Problem::new(format!("a row cannot be written to {topic}: {error}"))).await?;
+                }
+                Err(error) => return Err(error.into()),
+            }
         }
         Ok(())
     }
@@ -595,15 +738,17 @@ impl RunnerTasks {
                     Some(delivery) => delivery,
                     None => self.producer.send(&record).await?,
                 };
+                self.deliveries.push((store, delivery.clone()));
                 deliveries.insert((*number, store), delivery);
             }
         }
-        let offsets: Offsets = self
+        let offsets: Vec<_> = self
             .offsets
             .iter()
             .map(|(partition, offset)| {
                 let mut times =
                     self.tasks.get(&partition.partition).map(Task::times_text).unwrap_or_default();
+                times.push_str(&self.positions.stamp(partition).to_string());
                 if !self.job.plan.models.is_empty() {
                     times.push_str(&format!("{ANSWERS}{}", self.job.models.position()));
                 }
@@ -612,7 +757,17 @@ impl RunnerTasks {
                 (partition.clone(), offset)
             })
             .collect();
-        self.producer.send_offsets_to_transaction(offsets, &group).await?;
+        self.producer.flush().await;
+        self.check_deliveries().await?;
+        let id = &self.job.transactional_ids[self.member.number];
+        for (key, value) in self.positions.commit(&offsets).into_iter().flat_map(|commit| commit.records(id))
+        {
+            let record = ProducerRecord::value(&self.job.positions.name, value.as_bytes());
+            self.producer
+                .send(&ProducerRecord { partition: Some(0), key: Some(key.as_bytes()), ..record })
+                .await?;
+        }
+        tokio::join!(self.producer.flush(), self.producer.send_offsets_to_transaction(offsets, &group)).1?;
         self.end_transaction().await?;
         let now = ottla_io::now_ms();
         for ((number, store), delivery) in deliveries {
@@ -670,7 +825,7 @@ impl RunnerTasks {
 
     /// Deletes the committed records of repartition topics now and then.
     pub(super) fn purge(&mut self, now: Instant) {
-        if self.has_changes {
+        if self.has_changes || self.recovery.is_some() {
             return;
         }
         let repartitions = &self.job.topics[self.job.plan.inputs.len()..];
@@ -681,13 +836,14 @@ impl RunnerTasks {
 
     /// Whether the transaction must be committed now, even if records are left. Otherwise it could time out each time.
     pub(super) fn is_commit_due(&self, now: Instant) -> bool {
-        self.transaction
-            .is_some_and(|began| now.duration_since(began) >= self.transaction_timeout / PROCESSING_FRACTION)
+        self.transaction.is_some_and(|began| {
+            now.duration_since(began) >= self.member.transaction_timeout / PROCESSING_FRACTION
+        })
     }
 
     /// Whether the open transaction has exceeded its timeout, so that the cluster aborts it.
     pub(super) fn has_timed_out(&self) -> bool {
-        self.transaction.is_some_and(|began| began.elapsed() >= self.transaction_timeout)
+        self.transaction.is_some_and(|began| began.elapsed() >= self.member.transaction_timeout)
     }
 
     /// Whether the consumer has returned all records up to the end offsets that it knows.
@@ -748,12 +904,18 @@ async fn open_task(
     job: &Job,
     output: &PlanOutput,
     admin: &Admin,
-    partition: Partition,
+    topics: &QueryTopics,
+    number: i32,
+    era: Era,
+    rollbacks: &BTreeMap<Place, Rollback>,
 ) -> Result<(i32, Task), RunError> {
-    let number = partition.number;
+    let partition = Partition { number, count: topics.of(&job.topics[0]).partitions };
     let entries = open_entries(job, number).await?;
     let mut task = Task::new(Arc::clone(&job.plan), output.clone(), partition, entries);
-    restore(job, admin, number, &mut task).await?;
+    // The task of a partition that a source has got later only repartitions its rows, and has no changelogs.
+    if job.changelogs.iter().all(|topic| (number as usize) < topics.of(topic).partitions) {
+        restore(job, admin, (number, &mut task), era, rollbacks).await?;
+    }
     Ok((number, task))
 }
 

@@ -45,6 +45,7 @@ impl Scan {
         ranges: &BTreeMap<TopicPartition, Range<Offset>>,
     ) -> Result<Self, RunError> {
         let mut consumer = login.consumer(&[
+            ("allow.auto.create.topics", "false"),
             ("client.id", "ottla-sql-pull"),
             ("isolation.level", "read_committed"),
             ("fetch.max.wait.ms", "100"),

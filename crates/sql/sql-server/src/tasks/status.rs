@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use ottla_sql::operators::Problem;
 use ottla_sql::state::Committed;
@@ -72,9 +73,19 @@ pub(crate) struct Stores {
     /// Each store, with the number of its runner. A runner may remove a partition only after the next runner has added
     /// it, and then must not remove the new store.
     partitions: Arc<RwLock<BTreeMap<i32, (usize, Committed)>>>,
+    count: Arc<AtomicUsize>,
 }
 
 impl Stores {
+    /// The number of partitions in all processes.
+    pub(crate) fn count(&self) -> usize {
+        self.count.load(Ordering::Relaxed).max(1)
+    }
+
+    pub(crate) fn set_count(&self, count: usize) {
+        self.count.store(count, Ordering::Relaxed);
+    }
+
     pub(crate) fn insert(&self, partition: i32, runner: usize, store: Committed) {
         self.partitions.write().insert(partition, (runner, store));
     }

@@ -53,6 +53,11 @@ impl Upstream {
         }
     }
 
+    /// Whether a query writes its result to this topic.
+    pub(super) fn writes(&self, topic: &str) -> bool {
+        self.writers.lock().values().any(|writer| writer.result == topic)
+    }
+
     pub(crate) fn remove(&self, query: &str) {
         self.writers.lock().remove(query);
     }

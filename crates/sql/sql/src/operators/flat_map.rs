@@ -67,6 +67,10 @@ impl Operator for FlatMap {
         Some(self)
     }
 
+    fn follows_keys(&self) -> bool {
+        false
+    }
+
     fn describe(&self) -> String {
         let calls: Vec<&str> = self.calls.iter().map(|call| call.text.as_str()).collect();
         format!("FLAT MAP {}", calls.join(", "))

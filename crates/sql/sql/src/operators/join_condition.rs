@@ -47,6 +47,10 @@ impl Operator for JoinCondition {
         Ok(())
     }
 
+    fn follows_keys(&self) -> bool {
+        false
+    }
+
     fn describe(&self) -> String {
         format!("MATCH {}", self.text)
     }

@@ -268,6 +268,11 @@ pub trait Operator: fmt::Debug + Send + Sync {
         false
     }
 
+    /// Whether all rows of a key must reach the same task.
+    fn follows_keys(&self) -> bool {
+        !self.is_stateless()
+    }
+
     /// How late a row may arrive and still count, in milliseconds; `None` if the order of rows does not matter.
     fn grace(&self) -> Option<i64> {
         None

@@ -97,6 +97,10 @@ impl Operator for Rekey {
         Ok(())
     }
 
+    fn follows_keys(&self) -> bool {
+        false
+    }
+
     fn describe(&self) -> String {
         format!("{} BY {}", if self.skips_nulls { "GROUP" } else { "PARTITION" }, self.text)
     }

@@ -199,6 +199,23 @@ impl Plan {
         }
     }
 
+    /// Whether an operator before the next repartition keeps state by the keys of an input, and so by its partitions.
+    pub fn follows_keys(&self, input: usize) -> bool {
+        let nodes = std::iter::successors(Some(self.port(input)), |port| self.nodes[port.node].next);
+        let mut operators = nodes.map_while(|port| match &self.nodes[port.node].step {
+            Step::Run(operator) => Some(operator),
+            Step::Repartition(_) => None,
+        });
+        operators.any(|operator| operator.follows_keys())
+    }
+
+    /// The input by whose partitions the store of pull queries is partitioned.
+    pub fn materialized_input(&self) -> usize {
+        let stage = self.materialized.as_ref().map(|(node, _)| self.stage_number(*node));
+        let mut inputs = 0..self.inputs.len() + self.repartitions.len();
+        inputs.find(|input| Some(self.stage_number(self.port(*input).node)) == stage).unwrap_or(0)
+    }
+
     /// The shortest grace period from a port on, in milliseconds; `None` if no window follows.
     pub fn grace_after(&self, port: Port) -> Option<i64> {
         let node = &self.nodes[port.node];

@@ -24,6 +24,10 @@ impl QueryNames {
         format!("{}-{name}-repartition", self.prefix)
     }
 
+    pub fn positions(&self) -> String {
+        format!("{}-positions", self.prefix)
+    }
+
     pub fn changelog(&self, store: &str) -> String {
         format!("{}-{store}-changelog", self.prefix)
     }

@@ -1,0 +1,212 @@
+//! The topics of a query as they are while a runner works. If one is replaced or gets more partitions, the runner starts again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use ottla_client::admin::{DescribeTopicsOptions, NewTopic, TopicSelector};
+use ottla_client::consumer::Consumer;
+use ottla_client::{Admin, CallOptions, ClientError, Target, TopicPartition};
+use ottla_mirror::messages::{Action, CARRIER_VERSION, MirrorRequest, MirrorResponse};
+use ottla_residency::PLACEMENT;
+use ottla_service::{TopicIdentity, topic_identity};
+use ottla_sql::topics::create_topic;
+use ottla_wire::{ErrorCode, Versions};
+
+use super::runner::{Job, RunError};
+
+/// The controller refuses more partitions for the topics that a positions topic names in this key.
+pub(crate) const PARTITIONED_LIKE: &str = "ottla.partitioned.like";
+
+/// How often a runner looks whether its topics are the same.
+const WATCH_INTERVAL: Duration = Duration::from_secs(2);
+
+#[derive(Debug)]
+pub(super) struct QueryTopics {
+    identities: BTreeMap<String, TopicIdentity>,
+    /// See [`Era::home`](super::journal::Era::home).
+    pub(super) home: u32,
+}
+
+impl QueryTopics {
+    /// Fails with [`RunError::Waiting`] while a topic is missing or read-only. Creates only topics that hold no rows.
+    pub(super) async fn describe(job: &Job) -> Result<Self, RunError> {
+        check_writable(job).await?;
+        let mut needed: BTreeSet<&str> = job.topics.iter().chain(&job.outputs).map(String::as_str).collect();
+        needed.extend((!job.plan.models.is_empty()).then_some(job.dead_letters.as_str()));
+        let found = try_join_all(needed.iter().map(|topic| topic_identity(&job.admin, topic))).await?;
+        let mut identities = BTreeMap::new();
+        for (topic, identity) in needed.into_iter().zip(found) {
+            let Some(identity) = identity else { return Err(RunError::Waiting(missing(job, topic).await)) };
+            identities.insert(topic.to_owned(), identity);
+        }
+        for topic in [&job.positions, &job.new_processing_log] {
+            let name = topic.name.as_str();
+            let mut identity = topic_identity(&job.admin, name).await?;
+            if identity.is_none() {
+                let is_own = name != job.processing_log;
+                let topic = if is_own { in_region(job, topic).await } else { topic.clone() };
+                create_positions_topic(&job.admin, topic).await?;
+                identity = topic_identity(&job.admin, name).await?;
+            }
+            identities.insert(name.to_owned(), identity.ok_or(RunError::Changed)?);
+        }
+        let client = job.admin.client();
+        let cluster = client.metadata().known(client.deadline()).await?;
+        let mut ids = cluster.cluster_id.clone().unwrap_or_default().into_bytes();
+        let own = job.outputs.iter().map(String::as_str).chain([job.positions.name.as_str()]);
+        ids.extend(own.flat_map(|topic| identities[topic].id.0));
+        let topics = Self { identities, home: ottla_record::crc32c(&ids) | 1 };
+        let tasks = job.changelogs.iter().map(|topic| topics.of(topic).partitions).min();
+        for topic in &job.keyed_topics {
+            topics.check_partitions(
+                job,
+                topic,
+                topics.of(topic).partitions.min(tasks.unwrap_or(usize::MAX)),
+            )?;
+        }
+        Ok(topics)
+    }
+
+    pub(super) fn of(&self, topic: &str) -> &TopicIdentity {
+        &self.identities[topic]
+    }
+
+    pub(super) fn partitions_of(&self, topic: &str) -> impl Iterator<Item = TopicPartition> {
+        (0..self.of(topic).partitions as i32).map(move |number| TopicPartition::new(topic, number))
+    }
+
+    /// Fails if the query's state was built with another number of partitions of a topic whose keys it follows.
+    pub(super) fn check_partitions(&self, job: &Job, topic: &str, expected: usize) -> Result<(), RunError> {
+        let count = self.of(topic).partitions;
+        if count == expected || !job.keyed_topics.iter().any(|keyed| keyed == topic) {
+            return Ok(());
+        }
+        Err(RunError::Waiting(format!(
+            "the topic {topic} has {count} partitions, but the query keeps its state by the {expected} that it had. With that number the \
+             query goes on. Or TERMINATE it, DROP its result, and create it again after SET 'auto.offset.reset'='earliest'"
+        )))
+    }
+
+    /// Fails with [`RunError::Changed`] if the brokers have other topics by now.
+    pub(super) async fn check(&self, job: &Job) -> Result<(), RunError> {
+        let selector = |topic: &String| TopicSelector::Name(topic.as_str().into());
+        let selectors: Vec<_> = self.identities.keys().map(selector).collect();
+        let mut described = job.admin.describe_topics(&selectors, DescribeTopicsOptions::default()).await?;
+        for (topic, identity) in &self.identities {
+            let is_same = match described.remove(&selector(topic)) {
+                Some(Ok(now)) => {
+                    now.id == identity.id
+                        && (now.partitions.len() == identity.partitions || job.input_of(topic).is_none())
+                }
+                Some(Err(error)) => error.code() != ErrorCode::UnknownTopicOrPartition,
+                None => true,
+            };
+            if !is_same {
+                return Err(RunError::Changed);
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends when the brokers have other topics.
+    pub(super) async fn until_changed(&self, job: &Job) {
+        loop {
+            tokio::time::sleep(WATCH_INTERVAL).await;
+            if matches!(self.check(job).await, Err(RunError::Changed)) {
+                return;
+            }
+        }
+    }
+
+    /// Fails if the consumer knows an input by another id, so that its records may be those of a new topic.
+    pub(super) fn check_consumer(&self, job: &Job, consumer: &Consumer) -> Result<(), RunError> {
+        let cluster = consumer.client().metadata().cluster();
+        let is_other = |topic: &String| {
+            cluster.topic(topic).is_some_and(|now| !now.id.is_zero() && now.id != self.of(topic).id)
+        };
+        if job.topics.iter().any(is_other) { Err(RunError::Changed) } else { Ok(()) }
+    }
+}
+
+/// Apache Kafka and earlier releases do not know [`PARTITIONED_LIKE`]. There the query stops when the partitions change.
+pub(crate) async fn create_positions_topic(admin: &Admin, mut topic: NewTopic) -> Result<(), ClientError> {
+    match create_topic(admin, topic.clone()).await {
+        Err(error)
+            if error.code() == ErrorCode::InvalidConfig
+                && topic.configs.remove(PARTITIONED_LIKE).is_some() =>
+        {
+            create_topic(admin, topic).await
+        }
+        created => created,
+    }
+}
+
+async fn in_region(job: &Job, topic: &NewTopic) -> NewTopic {
+    let region = job.regions.shared_by(&job.plan.input_topics()).await.unwrap_or_default();
+    let mut topic = topic.clone();
+    topic.configs.extend(region.value().map(|value| (PLACEMENT.into(), value.into())));
+    topic
+}
+
+/// The query does not create such a topic: it would lack the rules that the old one had, and stand in the way of a restore.
+async fn missing(job: &Job, topic: &str) -> String {
+    let cause = format!("the topic {topic} does not exist");
+    if let Some(new) = job.result_topics.iter().find(|new| new.name == topic) {
+        let NewTopic { layout, configs, .. } = in_region(job, new).await;
+        let mut command = format!("ottla topics --create --topic {topic}");
+        if let ottla_client::admin::TopicLayout::Counts { partitions, replication_factor } = layout {
+            command.extend(partitions.map(|count| format!(" --partitions {count}")));
+            command.extend(replication_factor.map(|count| format!(" --replication-factor {count}")));
+        }
+        command.extend(configs.iter().map(|(key, value)| format!(" --config '{key}={value}'")));
+        return format!(
+            "{cause}. The query keeps its state, and goes on once the topic is restored or created: `{command}`"
+        );
+    }
+    match job.plan.input_topics().contains(&topic) {
+        true => {
+            format!("{cause}. The query keeps its state, and goes on once the topic is restored or created")
+        }
+        false => format!(
+            "{cause}, and the query's state with it. Restore the topic, or TERMINATE the query and create it again"
+        ),
+    }
+}
+
+/// A member of the query's group would keep a mirror from copying its offsets, and cannot write anyway.
+async fn check_writable(job: &Job) -> Result<(), RunError> {
+    let Ok(carrier) = MirrorRequest::new(Action::Status, "").wrap() else { return Ok(()) };
+    let options =
+        CallOptions { versions: Versions::new(CARRIER_VERSION, CARRIER_VERSION), ..CallOptions::default() };
+    let response = match job
+        .admin
+        .client()
+        .call(&Target::Any, options, |_| carrier.clone(), |_| ErrorCode::None)
+        .await
+    {
+        Err(error) if error.code() == ErrorCode::UnsupportedVersion => return Ok(()),
+        response => response?,
+    };
+    // Apache Kafka answers without a status.
+    for link in MirrorResponse::within(&response).into_iter().flat_map(|status| status.links) {
+        let is_restore = link.name.starts_with("restore-");
+        let is_needed = |topic: &str| {
+            [job.command_topic.as_str(), job.positions.name.as_str()].contains(&topic)
+                || job.outputs.iter().any(|output| output == topic)
+                || is_restore && job.input_of(topic).is_some()
+        };
+        let Some(topic) = link.topics.iter().map(|topic| topic.name.as_str()).find(|topic| is_needed(topic))
+        else {
+            continue;
+        };
+        return Err(RunError::Waiting(match is_restore {
+            true => format!("the query waits until the restore of the topic {topic} has ended"),
+            false => format!(
+                "the query runs only after the promotion of the mirror {}, which copies the topic {topic}",
+                link.name
+            ),
+        }));
+    }
+    Ok(())
+}
