@@ -181,6 +181,20 @@ pub struct Refused {
     pub cause: String,
 }
 
+/// What a target makes of the offsets of records.
+///
+/// A topic that was created again or restored uses offsets a second time. If they matter, the runtime
+/// [shifts](ottla_connect_data::topics::Shifts) all that the sink gets, and shifts back all that it returns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OffsetUse {
+    /// Nothing depends on them. It must be so for sinks with [`Deliveries`].
+    None,
+    /// A record with an offset that the target has seen is skipped, or replaces the earlier one.
+    Records,
+    /// A file replaces the one that begins at the same offset, whichever records follow in it.
+    Files,
+}
+
 /// Writes to another system for one task.
 ///
 /// The runtime stops the task after an error, and starts a new one at the last offsets that it has committed.
@@ -209,6 +223,14 @@ pub trait Sink: Send {
     fn waits_until(&self) -> Option<String> {
         None
     }
+
+    /// What the target makes of offsets.
+    fn offset_use(&self) -> OffsetUse {
+        OffsetUse::None
+    }
+
+    /// The sink must hold nothing beyond a flush from now on, since a topic is gone and its records cannot be read again.
+    fn stop_holding(&mut self) {}
 
     /// This sink gets only the records of dead letters, whose neighbours are written already. It must replace none of those, and
     /// hold nothing beyond a flush. Comes before the first record.

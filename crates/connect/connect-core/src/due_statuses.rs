@@ -58,6 +58,7 @@ pub fn due_statuses(connectors: &Connectors, statuses: &Statuses, teller: Teller
             partition: partition.clone(),
             start: None,
         }));
+        due.extend(statuses.rewind_positions(name));
         due.extend(statuses.clear_incidents(name));
         due.extend(
             known

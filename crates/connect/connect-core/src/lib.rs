@@ -48,8 +48,8 @@ pub use choice::Choice;
 pub use common_keys::{COMMON_KEYS, GUESS_COLUMNS, RUNTIME, SINK_KEYS, SOURCE_KEYS, TRY_RECORDS};
 pub use config_key::{ConfigKey, ConfigType, DefaultValue, Importance, Validator, Width};
 pub use connector::{
-    BuiltIn, Checks, DropResources, NOTES, RecordCheck, Refused, Sink, SinkOffsets, Source, StartTask,
-    TABLE_KEY, TaskContext, TopicReader, TopicRecord, TopicWriter, Topics, Work, is_table_row,
+    BuiltIn, Checks, DropResources, NOTES, OffsetUse, RecordCheck, Refused, Sink, SinkOffsets, Source,
+    StartTask, TABLE_KEY, TaskContext, TopicReader, TopicRecord, TopicWriter, Topics, Work, is_table_row,
 };
 pub use connectors::{Change, ConnectorEntry, Connectors};
 pub use dead_letters::{DeadLetter, Stage};

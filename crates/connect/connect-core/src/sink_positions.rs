@@ -85,6 +85,11 @@ impl SinkPositions {
         self.partitions.values().flat_map(|position| &position.held).map(|run| run.end - run.start).sum()
     }
 
+    /// Whether it has not finished a record of this partition.
+    pub fn holds(&self, partition: &Partition) -> bool {
+        self.partitions.get(partition).is_some_and(|position| position.pending.is_some())
+    }
+
     fn entry(&mut self, partition: &Partition) -> &mut Position {
         self.partitions.entry(partition.clone()).or_default()
     }

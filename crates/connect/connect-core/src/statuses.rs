@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ottla_connect_data::topics::{Incident, LetterState, State, Status, StatusRecord};
+use ottla_connect_data::topics::{Incident, LetterState, SinkPosition, State, Status, StatusRecord};
 
 use crate::TaskId;
 use crate::warnings::{MORE, SHOWN_MAX};
@@ -26,6 +26,8 @@ pub struct ConnectorStatuses {
     pub incidents: BTreeMap<String, Incident>,
     /// For sinks: the start offset that each partition had when the user last reset its offset. Records before it are no loss.
     pub reset_starts: BTreeMap<(String, i32), i64>,
+    /// For sinks: the position in each partition. They outlast the connector, as its target does.
+    pub positions: BTreeMap<(String, i32), SinkPosition>,
     /// For sinks: which dead letters are handled.
     pub letters: Option<LetterState>,
 }
@@ -63,6 +65,13 @@ impl Statuses {
             }
             StatusRecord::Letters { connector, state } => {
                 self.connectors.entry(connector).or_default().letters = state;
+            }
+            StatusRecord::Position { connector, partition, position } => {
+                let positions = &mut self.connectors.entry(connector).or_default().positions;
+                match position {
+                    Some(position) => positions.insert(partition, position),
+                    None => positions.remove(&partition),
+                };
             }
             StatusRecord::Reset { connector, partition, start } => {
                 let starts = &mut self.connectors.entry(connector).or_default().reset_starts;
@@ -110,6 +119,17 @@ impl Statuses {
             incident: None,
         };
         keys.map(deletion).collect()
+    }
+
+    /// The records after which only the offsets of a sink's group say where it goes on, also in a restored topic.
+    pub fn rewind_positions(&self, connector: &str) -> Vec<StatusRecord> {
+        let positions = self.find(connector).into_iter().flat_map(|entry| &entry.positions);
+        let rewound = |(partition, position): (&(String, i32), &SinkPosition)| StatusRecord::Position {
+            connector: connector.to_owned(),
+            partition: partition.clone(),
+            position: Some(SinkPosition { offset: 0, ..position.clone() }),
+        };
+        positions.filter(|(_, position)| position.offset > 0).map(rewound).collect()
     }
 
     /// The states of a connector, once it has one.

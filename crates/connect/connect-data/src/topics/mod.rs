@@ -7,6 +7,7 @@
 mod configs;
 mod letters;
 mod offsets;
+mod positions;
 mod statuses;
 
 use bytes::Bytes;
@@ -15,6 +16,7 @@ use indexmap::IndexMap;
 pub use self::configs::{ConfigRecord, TargetState};
 pub use self::letters::{LetterState, RetryCounts};
 pub use self::offsets::{OffsetKey, offset_value, read_offset_value};
+pub use self::positions::{Shifts, SinkPosition};
 pub use self::statuses::{Incident, State, Status, StatusRecord, TopicStatus, Waiting};
 use crate::json::{JsonConverter, JsonOptions, read_in_order};
 use crate::{DataError, Value};

@@ -3,7 +3,8 @@
 use bytes::Bytes;
 
 use super::{
-    LetterState, RecordError, json, member, number_member, object, read_in_order, task_id, text_member,
+    LetterState, RecordError, SinkPosition, json, member, number_member, object, read_in_order, task_id,
+    text_member,
 };
 use crate::Value;
 
@@ -13,6 +14,7 @@ const TOPIC: &str = "status-topic-";
 const TOPIC_CONNECTOR: &str = ":connector-";
 const INCIDENT: &str = "ottla-incident-";
 const LETTERS: &str = "ottla-letters-";
+const POSITION: &str = "ottla-position-";
 const RESET: &str = "ottla-reset-";
 
 /// A record of the topic. Without a status it deletes its key.
@@ -60,6 +62,15 @@ pub enum StatusRecord {
         partition: (String, i32),
         /// The start offset of the partition at that time.
         start: Option<i64>,
+    },
+    /// `ottla-position-T:connector-N-0`: where a sink stands in a partition. Apache's worker ignores the record.
+    Position {
+        /// The connector.
+        connector: String,
+        /// The topic and the partition.
+        partition: (String, i32),
+        /// The position.
+        position: Option<SinkPosition>,
     },
     /// `ottla-letters-N`: which dead letters of a sink are handled. Apache's worker ignores the record.
     Letters {
@@ -205,6 +216,13 @@ impl Status {
     }
 }
 
+/// Splits `TOPIC:connector-CONNECTOR-PARTITION`.
+fn connector_and_partition(names: &str) -> Option<(String, (String, i32))> {
+    let (topic, rest) = names.split_once(TOPIC_CONNECTOR)?;
+    let (connector, index) = task_id(rest)?;
+    Some((connector, (topic.to_owned(), index.try_into().ok()?)))
+}
+
 fn texts(list: &Value) -> Vec<String> {
     let Value::Array(items) = list else { return Vec::new() };
     items.iter().filter_map(Value::as_str).map(str::to_owned).collect()
@@ -219,6 +237,9 @@ impl StatusRecord {
             Self::Topic { topic, connector, .. } => format!("{TOPIC}{topic}{TOPIC_CONNECTOR}{connector}"),
             Self::Reset { connector, partition: (topic, index), .. } => {
                 format!("{RESET}{topic}{TOPIC_CONNECTOR}{connector}-{index}")
+            }
+            Self::Position { connector, partition: (topic, index), .. } => {
+                format!("{POSITION}{topic}{TOPIC_CONNECTOR}{connector}-{index}")
             }
             Self::Letters { connector, .. } => format!("{LETTERS}{connector}"),
             // Both names may have any character.
@@ -244,6 +265,7 @@ impl StatusRecord {
                 object([("topic", fields)])
             }
             Self::Letters { state, .. } => state.as_ref()?.value(),
+            Self::Position { position, .. } => position.as_ref()?.value(),
             Self::Reset { start, .. } => object([("start", (*start)?.into())]),
             Self::Incident { incident, .. } => {
                 let Incident { task, text } = incident.as_ref()?;
@@ -285,10 +307,14 @@ impl StatusRecord {
             let state = value.as_ref().map(|value| LetterState::read(value).ok_or_else(|| lacks("handled")));
             return Ok(Self::Letters { connector: connector.to_owned(), state: state.transpose()? });
         }
+        if let Some(names) = key.strip_prefix(POSITION) {
+            let (connector, partition) = connector_and_partition(names).ok_or_else(wrong_key)?;
+            let position =
+                value.as_ref().map(|value| SinkPosition::read(value).ok_or_else(|| lacks("position")));
+            return Ok(Self::Position { connector, partition, position: position.transpose()? });
+        }
         if let Some(names) = key.strip_prefix(RESET) {
-            let (topic, rest) = names.split_once(TOPIC_CONNECTOR).ok_or_else(wrong_key)?;
-            let (connector, index) = task_id(rest).ok_or_else(wrong_key)?;
-            let partition = (topic.to_owned(), index.try_into().map_err(|_| wrong_key())?);
+            let (connector, partition) = connector_and_partition(names).ok_or_else(wrong_key)?;
             let start =
                 value.as_ref().map(|value| number_member(value, "start").ok_or_else(|| lacks("start")));
             return Ok(Self::Reset { connector, partition, start: start.transpose()? });

@@ -9,10 +9,8 @@ use ottla_client::consumer::Consumer;
 use ottla_client::{Admin, TopicPartition};
 use ottla_connect_core::{FoundPosition, Prepared, RefusedDelivery, Sealing, Stage, TaskError};
 use ottla_record::Offset;
-use ottla_wire::KafkaString;
 use tokio::time::Instant;
 
-use super::deliveries::name_of;
 use super::pipeline::Failure;
 use super::sink::{CONNECT_EXCEPTION, Partition, Writing, consumer_error};
 use super::task::Task;
@@ -42,7 +40,10 @@ impl Writing {
     ) -> Result<(), TaskError> {
         let Some(batches) = self.sink.batches() else { return Ok(()) };
         batches.seal(sealing);
-        self.unchecked.extend(batches.take_found_positions());
+        for found in batches.take_found_positions() {
+            let offset = self.pipeline.shifts.undo(&found.partition, found.offset);
+            self.unchecked.push(FoundPosition { offset, ..found });
+        }
         if !self.unchecked.is_empty() {
             check_positions(&self.clients.admin()?, &self.unchecked).await?;
             self.unchecked.clear();
@@ -87,10 +88,18 @@ impl Writing {
     async fn make_letters(&mut self, task: &Task, reader: &mut Consumer) -> Result<(), TaskError> {
         let mut partitions: BTreeMap<Partition, BTreeMap<i64, String>> = BTreeMap::new();
         for RefusedDelivery { partition, offset, cause } in std::mem::take(&mut self.late_refusals) {
+            let offset = self.pipeline.shifts.undo(&partition, offset);
             partitions.entry(partition).or_default().insert(offset, cause);
         }
         for ((topic, index), mut causes) in partitions {
             let place = TopicPartition::new(&*topic, index);
+            if self.topics.is_gone(&place) {
+                let text = format!(
+                    "{topic} was deleted before refused records could become dead letters, so they are lost"
+                );
+                self.topics.warnings.incident(format!("deleted-letters:{topic}"), text);
+                continue;
+            }
             reader.assign([place.clone()]).await.map_err(|error| consumer_error(&error))?;
             while let Some((&first, _)) = causes.first_key_value() {
                 reader.seek(&place, Offset(first)).map_err(|error| consumer_error(&error))?;
@@ -109,27 +118,6 @@ impl Writing {
                     )));
                 }
             }
-        }
-        Ok(())
-    }
-
-    /// Tells the sink which batches other tasks have begun. Without that knowledge it must not write.
-    pub(super) async fn recall_batches(
-        &mut self,
-        admin: &Admin,
-        group: &KafkaString,
-        partitions: &[TopicPartition],
-    ) -> Result<(), TaskError> {
-        let Some(batches) = self.sink.batches().filter(|_| !partitions.is_empty()) else { return Ok(()) };
-        let unknown =
-            |error| TaskError::retriable(format!("the offsets of the group {group} cannot be read: {error}"));
-        let mut offsets = admin.list_group_offsets(group, Some(partitions), false).await.map_err(unknown)?;
-        for partition in partitions {
-            let committed = offsets.remove(partition).transpose().map_err(unknown)?.flatten();
-            batches.recall(
-                &name_of(partition),
-                committed.as_ref().map(|found| (found.offset.0, &*found.metadata)),
-            );
         }
         Ok(())
     }

@@ -137,7 +137,8 @@ impl<'a> ConnectorOffsets<'a> {
         // A topic that is missing or offline must not hold up the answer. At worst the sink warns.
         let starts =
             timeout(STARTS_TIMEOUT, admin.list_offsets(asked, IsolationLevel::ReadUncommitted)).await;
-        let mut records = Vec::new();
+        self.worker.statuses.catch_up().await?;
+        let mut records = self.worker.state.read().statuses.rewind_positions(self.name);
         for (TopicPartition { topic, partition }, start) in starts.unwrap_or_default() {
             if let Ok(start) = start
                 && start.offset.0 > 0

@@ -3,11 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerRecord, Offsets, PartitionRecords};
-use ottla_client::{Admin, TopicPartition};
 use ottla_connect_core::{DeliveryNews, RefusedDelivery, Stage, TaskError};
 use ottla_connect_data::ByteString;
-use ottla_wire::KafkaString;
 
 use super::pipeline::Failure;
 use super::sink::{CONNECT_EXCEPTION, Partition, Writing};
@@ -124,18 +123,15 @@ impl Writing {
         }
     }
 
-    /// Tells the sink where other tasks have left off.
-    pub(super) async fn recall(&mut self, admin: &Admin, group: &KafkaString, partitions: &[TopicPartition]) {
-        let Some(deliveries) = self.sink.deliveries() else { return };
-        match admin.list_group_offsets(group, Some(partitions), false).await {
-            Ok(offsets) => {
-                for (partition, offset) in offsets {
-                    if let Ok(Some(offset)) = offset {
-                        deliveries.recall(&name_of(&partition), &offset.metadata);
-                    }
-                }
-            }
-            Err(error) => tracing::warn!(%error, "records that have arrived already may be sent once more"),
+    /// Tells the sink where other tasks have left off: the group's offset with its note, if it has one.
+    pub(super) fn recall(&mut self, partition: &Partition, committed: Option<(i64, &str)>) {
+        if let (Some(deliveries), Some((_, note))) = (self.sink.deliveries(), committed) {
+            deliveries.recall(partition, note);
+        }
+        if let Some(batches) = self.sink.batches() {
+            let shifts = &self.pipeline.shifts;
+            batches
+                .recall(partition, committed.map(|(offset, note)| (shifts.apply(partition, offset), note)));
         }
     }
 

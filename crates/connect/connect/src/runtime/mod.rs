@@ -34,6 +34,7 @@ mod retained_logs;
 mod rights;
 mod sink;
 mod sink_keys;
+mod sink_topics;
 mod source;
 mod source_progress;
 mod source_topics;
@@ -41,6 +42,8 @@ mod source_writer;
 mod sql_types;
 mod state;
 mod task;
+#[cfg(test)]
+mod testing;
 mod tolerance;
 mod topic_log;
 mod trial;

@@ -67,6 +67,7 @@ async fn read(
     let mut settings = pairs(&client);
     settings.extend([
         ("client.id", "connect-reader"),
+        ("allow.auto.create.topics", "false"),
         ("auto.offset.reset", "earliest"),
         ("isolation.level", "read_committed"),
         ("max.poll.records", "5000"),

@@ -3,7 +3,7 @@
 use ottla_client::consumer::ConsumerRecord;
 use ottla_client::schema_registry::{Part as RecordPart, SchemaRegistry};
 use ottla_connect_core::transforms::Chain;
-use ottla_connect_core::{BuiltIn, Stage, TaskError, Warnings};
+use ottla_connect_core::{BuiltIn, OffsetUse, Sink, Stage, TaskError, Warnings};
 use ottla_connect_data::json::LongNumbers;
 use ottla_connect_data::topics::Settings;
 use ottla_connect_data::{
@@ -13,8 +13,9 @@ use ottla_service::Caller;
 
 use super::null_check::NullCheck;
 use super::sink_keys::{Shape, SinkKeys};
+use super::sink_topics::PartitionShifts;
 use super::worker::Worker;
-use ottla_connect_formats::{AUTO_CONVERTER, AnyConverter, ConverterError, ConverterWarnings};
+use ottla_connect_formats::{AUTO_CONVERTER, AnyConverter, ConverterError, ConverterWarnings, Form};
 
 /// The parts of a record with the prefixes of their settings, their default classes and their stages.
 const PARTS: [(&str, &str, Option<RecordPart>, Stage); 3] = [
@@ -37,6 +38,8 @@ pub(super) struct Pipeline {
     /// For `AutoConverter`.
     sink_keys: Option<SinkKeys>,
     pub(super) null_check: NullCheck,
+    /// What the sink gets in place of offsets.
+    pub(super) shifts: PartitionShifts,
 }
 
 struct Part {
@@ -147,6 +150,7 @@ impl Pipeline {
             uses_keys: true,
             sink_keys: None,
             null_check: NullCheck::default(),
+            shifts: PartitionShifts::default(),
         })
     }
 
@@ -166,6 +170,15 @@ impl Pipeline {
         for (part, (prefix, ..)) in [&mut self.key, &mut self.value, &mut self.header].into_iter().zip(PARTS)
         {
             part.converter.warn_in(ConverterWarnings { warnings: warnings.clone(), prefix });
+        }
+    }
+
+    /// What the target makes of offsets, also of those in keys.
+    pub(super) fn offset_use(&self, sink: &mut dyn Sink) -> OffsetUse {
+        let has_ids = self.key.converter.form() == Some(Form::Id) && sink.deliveries().is_none();
+        match sink.offset_use() {
+            OffsetUse::None if has_ids => OffsetUse::Records,
+            own => own,
         }
     }
 
@@ -202,6 +215,8 @@ impl Pipeline {
     /// The record of a topic for a sink, or none if a transform drops it.
     pub(super) async fn read(&mut self, raw: &ConsumerRecord<'_>) -> Result<Option<SinkRecord>, Refusal> {
         let header = |name: &str| raw.headers().find(|(key, _)| *key == name.as_bytes())?.1;
+        let original = (ByteString::from(raw.topic()), raw.partition());
+        let offset = self.shifts.apply(&original, raw.offset().0);
         let mut key = SchemaAndValue::null();
         if self.uses_keys && self.sink_keys.is_none() {
             let read = self.key.converter.read(raw.topic(), header, raw.key_bytes().as_ref()).await;
@@ -210,7 +225,7 @@ impl Pipeline {
         let value = self.value.converter.read(raw.topic(), header, raw.value_bytes().as_ref()).await;
         let mut value = value.map_err(|error| self.value.refusal(error))?;
         if let Some(keys) = &mut self.sink_keys {
-            let read = keys.read(&mut self.key.converter, raw, &mut value, self.uses_keys).await;
+            let read = keys.read(&mut self.key.converter, raw, offset, &mut value, self.uses_keys).await;
             key = read.map_err(|error| self.key.refusal(error))?;
         }
         let mut headers = Headers::default();
@@ -220,14 +235,13 @@ impl Pipeline {
             let read = read.map_err(|error| self.header.refusal(error))?;
             headers.add(String::from_utf8_lossy(name).into_owned(), read);
         }
-        let topic = ByteString::from(raw.topic());
         let timestamp_type = match raw.timestamp_type() {
             _ if !raw.has_timestamp() => TimestampType::NoTimestampType,
             ottla_record::TimestampType::CreateTime => TimestampType::CreateTime,
             ottla_record::TimestampType::LogAppendTime => TimestampType::LogAppendTime,
         };
         let record = Record {
-            topic: topic.clone(),
+            topic: original.0.clone(),
             partition: Some(raw.partition()),
             key,
             value,
@@ -235,12 +249,7 @@ impl Pipeline {
             headers,
         };
         let record = self.transform(record, Some(raw.offset().0))?;
-        Ok(record.map(|record| SinkRecord {
-            record,
-            offset: raw.offset().0,
-            timestamp_type,
-            original: (topic, raw.partition()),
-        }))
+        Ok(record.map(|record| SinkRecord { record, offset, timestamp_type, original }))
     }
 }
 

@@ -15,17 +15,17 @@ use ottla_connect_core::{
 use ottla_connect_data::ByteString;
 use ottla_connect_data::topics::{Settings, Waiting};
 use ottla_record::Offset;
-use ottla_wire::KafkaString;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use super::clients::Clients;
 use super::dead_letters::DeadLetters;
-use super::deliveries::KeptRecords;
+use super::deliveries::{KeptRecords, name_of};
 use super::gaps;
 use super::memory::Memory;
 use super::pipeline::{Failure, Pipeline, Refusal};
 use super::rights::group_of;
+use super::sink_topics::SinkTopics;
 use super::task::{Order, Task};
 use super::tolerance::Tolerance;
 use super::worker::kafka_error;
@@ -44,11 +44,10 @@ const DEFAULTS: &[(&str, &str)] = &[
     ("fetch.max.bytes", "4194304"),
     // Sources write in transactions, whose records may yet be withdrawn.
     ("isolation.level", "read_committed"),
+    // A sink learns of new topics and partitions only by asking. Kafka's default is five minutes.
+    ("metadata.max.age.ms", "2000"),
     ("session.timeout.ms", "10000"),
 ];
-
-/// A sink with `topics.regex` learns of new topics only by asking for all topics. Kafka's default is five minutes.
-const NEW_TOPICS: (&str, &str) = ("metadata.max.age.ms", "2000");
 
 /// The longest time between two looks at records on their way while there is no room for others.
 const ROOM_POLL: Duration = Duration::from_millis(100);
@@ -59,7 +58,7 @@ const DELIVERIES_INTERVAL: Duration = Duration::from_secs(1);
 /// Java's error for a record that a target refuses.
 pub(super) const CONNECT_EXCEPTION: &str = "org.apache.kafka.connect.errors.ConnectException";
 
-/// Runs the task until it is told to stop.
+/// Runs the task until it is told to stop, or one of its topics is deleted.
 pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start) -> Result<(), TaskError> {
     let settings = context.settings.clone();
     let tolerance = Tolerance::new(&settings);
@@ -68,7 +67,10 @@ pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start)
     if task.id.task == 0 {
         tell_topics(task, &clients, &settings).await?;
     }
+    let instance = format!("{}-{}", task.id.connector, task.id.task);
+    let mut consumer = consumer(task, &clients, &instance)?;
     let writing = Writing {
+        topics: SinkTopics::new(task, &context, consumer.client()),
         pipeline: task.pipeline(&settings)?,
         tolerance,
         letters: DeadLetters::open(task, &settings).await?,
@@ -87,13 +89,10 @@ pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start)
         failure: None,
     };
     task.show().await;
-    let instance = format!("{}-{}", task.id.connector, task.id.task);
     let admin = clients.admin()?;
-    let mut consumer = consumer(task, &clients, &settings, &instance)?;
     subscribe(&mut consumer, &settings).await?;
     let writing = Arc::new(Mutex::new(writing));
-    let group = group_of(&task.id.connector).into();
-    consumer.set_listener(Flusher { writing: Arc::clone(&writing), admin: admin.clone(), group });
+    consumer.set_listener(Flusher { writing: Arc::clone(&writing) });
     let ended = copy(task, &mut consumer, &writing).await;
     if let Err(error) = &ended {
         let mut writing = writing.lock().await;
@@ -118,12 +117,7 @@ pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start)
     ended
 }
 
-fn consumer(
-    task: &Task,
-    clients: &Clients,
-    settings: &Settings,
-    instance: &str,
-) -> Result<Consumer, TaskError> {
+fn consumer(task: &Task, clients: &Clients, instance: &str) -> Result<Consumer, TaskError> {
     let fixed = vec![
         ("group.id", group_of(&task.id.connector)),
         // After a crash the next worker has the task's partitions at once.
@@ -131,11 +125,7 @@ fn consumer(
         ("client.id", format!("connector-consumer-{instance}")),
         ("enable.auto.commit", "false".to_owned()),
     ];
-    let mut defaults = DEFAULTS.to_vec();
-    if !pattern(settings).is_empty() {
-        defaults.push(NEW_TOPICS);
-    }
-    clients.consumer(&defaults, fixed)
+    clients.consumer(DEFAULTS, fixed)
 }
 
 /// Tells the metrics what the sink has to read, before its target can hold it up.
@@ -248,6 +238,12 @@ async fn copy(task: &mut Task, consumer: &mut Consumer, writing: &Mutex<Writing>
         if let Some(failure) = writing.failure.take() {
             return Err(failure);
         }
+        if writing.topics.has_changed() {
+            // The polled records may be those of a new topic, so they are read again.
+            writing.hold().await;
+            return task.watched(writing.flush(Some(task), consumer, Sealing::Last)).await;
+        }
+        writing.topics.warn_of_deleted(consumer.subscription());
         let polled = polled.map_err(|error| consumer_error(&error))?;
         gaps::report(&task.worker, &task.id, consumer).await?;
         if !polled.is_empty() {
@@ -324,7 +320,8 @@ pub(super) fn consumer_error(error: &ConsumerError) -> TaskError {
 
 /// The connector with all that its records pass.
 pub(super) struct Writing {
-    pipeline: Pipeline,
+    pub(super) topics: SinkTopics,
+    pub(super) pipeline: Pipeline,
     tolerance: Tolerance,
     letters: Option<DeadLetters>,
     pub(super) sink: Box<dyn Sink>,
@@ -407,10 +404,10 @@ impl Writing {
     fn pass_markers(&mut self, consumer: &Consumer) {
         for partition in consumer.assignment() {
             if let Some(offset) = consumer.known_position(&partition) {
-                let name = (ByteString::from(partition.topic.as_str()), partition.partition);
+                let name = name_of(&partition);
                 self.positions.read_up_to(&name, offset.0);
                 if let Some(batches) = self.sink.batches() {
-                    batches.read_up_to(&name, offset.0);
+                    batches.read_up_to(&name, self.pipeline.shifts.apply(&name, offset.0));
                 }
             }
         }
@@ -423,8 +420,17 @@ impl Writing {
         consumer: &mut Consumer,
         sealing: Sealing,
     ) -> Result<(), TaskError> {
-        Box::pin(self.write_batches(task, consumer, sealing)).await?;
-        self.commit(consumer).await.map(drop)
+        if !self.topics.has_changed() {
+            Box::pin(self.write_batches(task, consumer, sealing)).await?;
+            self.commit(consumer).await?;
+        }
+        if self.topics.has_changed() {
+            // What the sink holds of a deleted topic is the only copy.
+            self.sink.stop_holding();
+            Box::pin(self.write_batches(task, consumer, Sealing::Last)).await?;
+            self.commit(consumer).await?;
+        }
+        Ok(())
     }
 
     /// The same without writing batches. Returns whether the group has taken the offsets.
@@ -432,23 +438,34 @@ impl Writing {
         if let Some(letters) = &mut self.letters {
             letters.flush().await?;
         }
-        let done = self.sink.flush().await?;
+        let mut done = self.sink.flush().await?;
+        for (partition, offset) in &mut done {
+            *offset = self.pipeline.shifts.undo(partition, *offset);
+        }
         self.memory.clear();
-        let offsets = offsets(self.positions.flushed(done));
-        // Offsets of partitions that other tasks have by now are theirs to commit.
-        let assigned = consumer.assignment();
-        let mut offsets: Offsets =
-            offsets.into_iter().filter(|(partition, _)| assigned.contains(partition)).collect();
+        let mut offsets = offsets(self.positions.flushed(done));
         self.add_positions(&mut offsets);
-        if offsets.is_empty() {
-            return Ok(false);
+        Box::pin(self.topics.commit(consumer, offsets)).await
+    }
+
+    /// Finds out where the task goes on in these partitions, and tells the sink.
+    async fn take_up(
+        &mut self,
+        consumer: &mut Consumer,
+        partitions: &[TopicPartition],
+    ) -> Result<(), TaskError> {
+        let offset_use = self.pipeline.offset_use(&mut *self.sink);
+        let starts = Box::pin(self.topics.take_up(consumer, partitions, offset_use)).await?;
+        self.pipeline.shifts = self.topics.shifts(offset_use);
+        for (partition, start) in starts {
+            let name = name_of(&partition);
+            // A sink sees by itself that it has another partition than the first.
+            if partition.partition == 0 {
+                self.sink.partitioned(&name.0, start.partitions);
+            }
+            self.recall(&name, start.offset.map(|offset| (offset, &*start.note)));
         }
-        match consumer.commit_offsets(offsets).await {
-            Ok(()) => Ok(true),
-            // The rebalance flushes and commits by itself, or the records are written once more.
-            Err(ConsumerError::RebalanceInProgress | ConsumerError::CommitFailed) => Ok(false),
-            Err(error) => Err(consumer_error(&error)),
-        }
+        Ok(())
     }
 }
 
@@ -462,22 +479,17 @@ fn offsets(offsets: SinkOffsets) -> Offsets {
 /// Flushes before other tasks read the partitions.
 struct Flusher {
     writing: Arc<Mutex<Writing>>,
-    admin: Admin,
-    group: KafkaString,
 }
 
 impl RebalanceListener for Flusher {
-    fn assigned<'a>(&'a mut self, _: &'a mut Consumer, partitions: &'a [TopicPartition]) -> Listening<'a> {
+    fn assigned<'a>(
+        &'a mut self,
+        consumer: &'a mut Consumer,
+        partitions: &'a [TopicPartition],
+    ) -> Listening<'a> {
         Box::pin(async move {
-            let (mut writing, client) = (self.writing.lock().await, self.admin.client());
-            // A sink sees by itself that it has another partition than the first.
-            for name in partitions.iter().filter(|first| first.partition == 0).map(|first| &first.topic) {
-                if let Ok(topic) = client.metadata().topic(name, client.deadline()).await {
-                    writing.sink.partitioned(&name.as_str().into(), topic.partitions.len());
-                }
-            }
-            writing.recall(&self.admin, &self.group, partitions).await;
-            if let Err(error) = writing.recall_batches(&self.admin, &self.group, partitions).await {
+            let mut writing = self.writing.lock().await;
+            if let Err(error) = writing.take_up(consumer, partitions).await {
                 writing.failure = Some(error);
             }
         })
@@ -496,22 +508,30 @@ impl RebalanceListener for Flusher {
             {
                 writing.failure = Some(error);
             }
-            writing.give_up(partitions);
+            writing.give_up(partitions).await;
             writing.resume();
         })
     }
 
     fn lost<'a>(&'a mut self, _: &'a mut Consumer, partitions: &'a [TopicPartition]) -> Listening<'a> {
-        Box::pin(async move { self.writing.lock().await.give_up(partitions) })
+        Box::pin(async move { self.writing.lock().await.give_up(partitions).await })
     }
 }
 
 impl Writing {
-    fn give_up(&mut self, partitions: &[TopicPartition]) {
-        let partitions: Vec<Partition> = partitions
-            .iter()
-            .map(|partition| (ByteString::from(partition.topic.as_str()), partition.partition))
-            .collect();
+    async fn give_up(&mut self, partitions: &[TopicPartition]) {
+        for partition in partitions.iter().filter(|partition| self.topics.is_gone(partition)) {
+            if self.positions.holds(&name_of(partition)) {
+                let topic = &partition.topic;
+                let text = format!(
+                    "{topic} was deleted before the target had taken all records that the sink had read. It lacks them, unless the \
+                     topic is restored"
+                );
+                self.topics.warnings.incident(format!("deleted-records:{topic}"), text);
+            }
+        }
+        self.topics.give_up(partitions).await;
+        let partitions: Vec<Partition> = partitions.iter().map(name_of).collect();
         self.sink.revoked(&partitions);
         self.positions.revoked(&partitions);
         self.forget(&partitions);

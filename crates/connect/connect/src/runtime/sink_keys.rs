@@ -100,6 +100,7 @@ impl SinkKeys {
         &mut self,
         converter: &mut AnyConverter,
         raw: &ConsumerRecord<'_>,
+        offset: i64,
         value: &mut SchemaAndValue,
         is_used: bool,
     ) -> Result<SchemaAndValue, ConverterError> {
@@ -107,7 +108,7 @@ impl SinkKeys {
         // A tombstone has no document of its own to delete.
         let needs_id = form == Form::Id && !value.value.is_null();
         let in_place_of_key = || match needs_id {
-            true => SchemaAndValue::schemaless(format!("{topic}+{}+{}", raw.partition(), raw.offset().0)),
+            true => SchemaAndValue::schemaless(format!("{topic}+{}+{offset}", raw.partition())),
             false => SchemaAndValue::null(),
         };
         let bytes = raw.key_bytes();

@@ -23,7 +23,7 @@ use super::{letter_retry, protected_files, sink, source};
 /// After so long the status says that a task waits for the other system.
 const STALL: Duration = Duration::from_secs(60);
 
-/// The pause after Kafka has not taken an incident.
+/// The pause after Kafka has not taken an incident, or a topic of a sink has changed.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// How often a task checks the rights of its owner.
@@ -195,10 +195,12 @@ impl Task {
             StartTask::Source(start) => Box::pin(source::run(self, context, start)).await,
             StartTask::Sink(start) => {
                 Box::pin(letter_retry::attend(self, &context, start)).await?;
-                if self.is_stopped() {
-                    return Ok(());
+                while !self.is_stopped() {
+                    Box::pin(sink::run(self, context.clone(), start)).await?;
+                    // A topic has changed, and not all brokers may know yet.
+                    let _ = tokio::time::timeout(RETRY_PAUSE, self.stopped()).await;
                 }
-                Box::pin(sink::run(self, context, start)).await
+                Ok(())
             }
         }
     }

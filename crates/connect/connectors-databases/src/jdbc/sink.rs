@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use bytestring::ByteString;
 use ottla_connect_core::Progress;
-use ottla_connect_core::{Refused, Sink, SinkOffsets, TaskContext, TaskError, Warnings, Work, is_table_row};
+use ottla_connect_core::{
+    OffsetUse, Refused, Sink, SinkOffsets, TaskContext, TaskError, Warnings, Work, is_table_row,
+};
 use ottla_connect_data::{Schema, SinkRecord};
 
 use super::change::{self, Action, Change, is_event, source_name};
@@ -18,7 +20,7 @@ use super::fault::{Fault, Note};
 use super::feeds::{Feeds, check_owner};
 use super::pgvector::Extension;
 use super::row::{self, Placed, Row};
-use super::settings::{InsertMode, Product, Settings};
+use super::settings::{InsertMode, KeyMode, Product, Settings};
 use super::table::{Table, TableName};
 use super::transaction::{Rules, write};
 use super::url::Place;
@@ -315,6 +317,10 @@ impl Sink for JdbcSink {
 
     fn partitioned(&mut self, topic: &ByteString, count: usize) {
         self.feeds.set_partitions(topic, count);
+    }
+
+    fn offset_use(&self) -> OffsetUse {
+        if self.settings.key_mode == KeyMode::Kafka { OffsetUse::Records } else { OffsetUse::None }
     }
 
     fn revoked(&mut self, partitions: &[(ByteString, i32)]) {

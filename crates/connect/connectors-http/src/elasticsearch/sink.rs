@@ -8,7 +8,7 @@ use bytestring::ByteString;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use ottla_connect_core::Progress;
-use ottla_connect_core::{Refused, Sink, SinkOffsets, TaskContext, TaskError, Warnings, Work};
+use ottla_connect_core::{OffsetUse, Refused, Sink, SinkOffsets, TaskContext, TaskError, Warnings, Work};
 use ottla_connect_data::{Schema, SinkRecord, Value};
 use ottla_debezium::unavailable::FULL_IDENTITY;
 use ottla_http::{HttpClient, HttpResponse};
@@ -401,6 +401,10 @@ impl Sink for SearchSink {
         }
         self.report_conflicts();
         Box::pin(async { Ok(offsets) })
+    }
+
+    fn offset_use(&self) -> OffsetUse {
+        OffsetUse::Records
     }
 
     fn revoked(&mut self, partitions: &[(ByteString, i32)]) {

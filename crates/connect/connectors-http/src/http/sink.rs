@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use bytestring::ByteString;
 use ottla_connect_core::Progress;
-use ottla_connect_core::{Refused, Sink, SinkOffsets, TaskContext, TaskError, Work};
+use ottla_connect_core::{OffsetUse, Refused, Sink, SinkOffsets, TaskContext, TaskError, Work};
 use ottla_connect_data::{Bytes, SinkRecord};
 use tokio::time::sleep;
 
@@ -111,6 +111,11 @@ impl Sink for HttpSink {
 
     fn flush(&mut self) -> Work<'_, SinkOffsets> {
         Box::pin(async { Ok(self.progress.offsets()) })
+    }
+
+    fn offset_use(&self) -> OffsetUse {
+        // They are part of the header Idempotency-Key.
+        OffsetUse::Records
     }
 
     fn revoked(&mut self, partitions: &[(ByteString, i32)]) {

@@ -122,6 +122,10 @@ impl Settings {
         self.overrides.get(topic).unwrap_or(&self.usual)
     }
 
+    pub(super) fn has_offset_ids(&self) -> bool {
+        self.overrides.values().chain([&self.usual]).any(|rules| matches!(rules.ids, IdStrategy::Offset))
+    }
+
     pub(super) fn databases(&self) -> impl Iterator<Item = &str> {
         self.overrides.values().chain([&self.usual]).filter_map(|rules| rules.database.as_deref())
     }

@@ -11,7 +11,7 @@ use mongodb::error::Error;
 use mongodb::options::Acknowledgment;
 use mongodb::{Client, Database};
 use ottla_connect_core::Progress;
-use ottla_connect_core::{Refused, Sink, SinkOffsets, TaskContext, TaskError, Warnings, Work};
+use ottla_connect_core::{OffsetUse, Refused, Sink, SinkOffsets, TaskContext, TaskError, Warnings, Work};
 use ottla_connect_data::SinkRecord;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -263,6 +263,10 @@ impl Sink for MongoSink {
         } else {
             self.ordered.remove(topic);
         }
+    }
+
+    fn offset_use(&self) -> OffsetUse {
+        if self.settings.has_offset_ids() { OffsetUse::Records } else { OffsetUse::None }
     }
 
     fn revoked(&mut self, partitions: &[(ByteString, i32)]) {

@@ -6,7 +6,7 @@ use bytestring::ByteString;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
-use ottla_connect_core::{Refused, Sink, SinkOffsets, TaskError, Warnings, Work};
+use ottla_connect_core::{OffsetUse, Refused, Sink, SinkOffsets, TaskError, Warnings, Work};
 use ottla_connect_data::SinkRecord;
 use ottla_io::now_ms;
 
@@ -35,8 +35,8 @@ pub(super) struct ObjectSink {
     finished: Vec<Finished>,
     /// The first offset of each partition that is in no file of the store.
     done: BTreeMap<Partition, i64>,
-    /// Whether it writes the records of dead letters.
-    is_retry: bool,
+    /// Whether each flush ends all files.
+    ends_files: bool,
 }
 
 /// The open files of a partition.
@@ -80,7 +80,7 @@ impl ObjectSink {
             earlier_types: BTreeMap::new(),
             finished: Vec::new(),
             done: BTreeMap::new(),
-            is_retry: false,
+            ends_files: false,
         }
     }
 
@@ -227,7 +227,7 @@ impl Sink for ObjectSink {
     fn flush(&mut self) -> Work<'_, SinkOffsets> {
         Box::pin(async move {
             let now = now_ms();
-            let due = self.open.iter().filter(|(_, open)| self.is_retry || open.state.end_at(now));
+            let due = self.open.iter().filter(|(_, open)| self.ends_files || open.state.end_at(now));
             for partition in due.map(|(partition, _)| partition.clone()).collect::<Vec<_>>() {
                 if let Err(WriteError::Task(error)) = end(&mut self.open, &mut self.finished, &partition) {
                     return Err(error);
@@ -247,10 +247,18 @@ impl Sink for ObjectSink {
         Some(format!("their file has flush.size={} records{time}", rules.records_max))
     }
 
+    fn stop_holding(&mut self) {
+        self.ends_files = true;
+    }
+
     fn begin_retry(&mut self) {
-        self.is_retry = true;
+        self.stop_holding();
         // A task that read the record again after a restart may have begun a file at the same offset.
         self.settings.names.extension.insert_str(0, "-retry");
+    }
+
+    fn offset_use(&self) -> OffsetUse {
+        OffsetUse::Files
     }
 
     fn revoked(&mut self, partitions: &[Partition]) {

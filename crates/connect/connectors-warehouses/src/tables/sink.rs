@@ -5,8 +5,8 @@ use std::time::{Duration, SystemTime};
 
 use bytestring::ByteString;
 use ottla_connect_core::{
-    Batches, FoundPosition, Prepared, Refused, RefusedDelivery, Sealing, Sink, SinkOffsets, TaskContext,
-    TaskError, Work,
+    Batches, FoundPosition, OffsetUse, Prepared, Refused, RefusedDelivery, Sealing, Sink, SinkOffsets,
+    TaskContext, TaskError, Work,
 };
 use ottla_connect_data::SinkRecord;
 use tokio::time::Instant;
@@ -161,6 +161,11 @@ impl Sink for TableSink {
 
     fn partitioned(&mut self, topic: &ByteString, count: usize) {
         self.writer.partition_counts.insert(topic.clone(), count);
+    }
+
+    fn offset_use(&self) -> OffsetUse {
+        // A target that gets announced batches knows repeats by their stamps.
+        if self.abilities.announces { OffsetUse::None } else { OffsetUse::Records }
     }
 
     fn revoked(&mut self, partitions: &[Partition]) {

@@ -1,24 +1,17 @@
 //! Runs the task of a sink against a node in this process.
 
-use std::sync::Arc;
-
 use ottla_client::OffsetAndMetadata;
 use ottla_client::producer::ProducerRecord;
 use ottla_connect_core::{
-    BuiltIn, Checks, ConnectorClass, ConnectorKind, Plugins, Refused, Sink, SinkOffsets, StartTask, Work,
+    BuiltIn, Checks, ConnectorClass, ConnectorKind, Refused, Sink, SinkOffsets, StartTask, Work,
 };
-use ottla_connect_data::topics::{ConfigRecord, OffsetKey, Settings};
+use ottla_connect_data::topics::{OffsetKey, Settings};
 use ottla_connect_data::{SinkRecord, SourceOffset};
 use ottla_record::Offset;
-use ottla_testing::TestServer;
-use tokio::sync::{mpsc, watch};
 
 use super::*;
 use crate::runtime::connector_offsets::ConnectorOffsets;
-use crate::runtime::rights::Owner;
-use crate::runtime::state::{State, configs};
-use crate::runtime::task::{Order, Task};
-use crate::runtime::{Child, WorkerConfig, start};
+use crate::runtime::testing::TestWorker;
 
 /// Ends its task at the first record, so that nothing is committed.
 struct FailingSink;
@@ -46,11 +39,7 @@ static SINKS: [BuiltIn; 1] = [BuiltIn {
 }];
 
 /// A worker with the sink `a`, whose topic has ten records.
-struct Scene {
-    worker: Arc<Worker>,
-    _end: watch::Sender<bool>,
-    _server: TestServer,
-}
+struct Scene(TestWorker);
 
 fn settings() -> Settings {
     let converter = ("value.converter", "org.apache.kafka.connect.storage.StringConverter");
@@ -64,18 +53,8 @@ fn partition() -> TopicPartition {
 
 impl Scene {
     async fn new(committed: Option<i64>) -> Self {
-        let server = TestServer::builder().topic("orders", 1).start().unwrap();
-        let plugins = Plugins { connectors: &SINKS, converters: &[], transforms: &[], predicates: &[] };
-        let servers = [("bootstrap.servers".to_owned(), server.bootstrap_servers().to_owned())];
-        let config = WorkerConfig::new(servers, plugins, "w".to_owned()).unwrap();
-        let (end, ended) = watch::channel(false);
-        let (java, _) = Child::start(&config, ended.clone());
-        let worker = start(config, java, State::default(), mpsc::unbounded_channel().0, &ended).unwrap();
-        let connector =
-            ConfigRecord::Connector { connector: "a".to_owned(), settings: Some(settings()), owner: None };
-        worker.configs.catch_up().await.unwrap();
-        worker.statuses.catch_up().await.unwrap();
-        worker.configs.write(&configs(&[connector])).await.unwrap();
+        let scene = Self(TestWorker::new("a", &SINKS, settings()).await);
+        let worker = &scene.0.worker;
         for _ in 0..10 {
             worker.producer.send(&ProducerRecord::value("orders", b"x")).await.unwrap().done().await.unwrap();
         }
@@ -83,29 +62,19 @@ impl Scene {
             let offsets = [(partition(), OffsetAndMetadata::new(Offset(offset)))].into();
             worker.admin.alter_group_offsets(&"connect-a".into(), &offsets).await.unwrap();
         }
-        Self { worker: Arc::new(worker), _end: end, _server: server }
+        scene
     }
 
     async fn delete_before(&self, offset: i64) {
-        let deleted = self.worker.admin.delete_records([(partition(), Offset(offset))].into()).await;
+        let deleted = self.0.worker.admin.delete_records([(partition(), Offset(offset))].into()).await;
         assert!(deleted.values().all(Result::is_ok));
     }
 
     /// The warnings that Kafka has when the sink gets its first record.
     async fn warnings(&self) -> String {
-        let id = TaskId { connector: "a".to_owned(), task: 0 };
-        let (_order, orders) = watch::channel(Order::Run);
-        let task =
-            Task::new(Arc::clone(&self.worker), id, &SINKS[0], settings(), Owner::read(None), orders, 1);
+        let (task, _order) = self.0.task();
         Box::pin(task.run()).await;
-        let known = self.worker.state.read();
-        known
-            .statuses
-            .find("a")
-            .iter()
-            .flat_map(|known| known.incidents.values())
-            .map(|incident| &*incident.text)
-            .collect()
+        self.0.incidents()
     }
 }
 
@@ -133,7 +102,7 @@ async fn new_sink_warns_if_the_first_records_are_gone() {
 #[tokio::test]
 async fn reset_by_the_user_is_no_gap_but_a_later_deletion_is() {
     let scene = Scene::new(Some(9)).await;
-    let offsets = ConnectorOffsets::new(&scene.worker, "a").unwrap();
+    let offsets = ConnectorOffsets::new(&scene.0.worker, "a").unwrap();
     scene.delete_before(4).await;
     offsets.reset().await.unwrap();
     assert_eq!(scene.warnings().await, "");

@@ -23,6 +23,7 @@ use crate::runtime::deliveries::name_of;
 use crate::runtime::pipeline::{Failure, Pipeline, Refusal};
 use crate::runtime::rights::group_of;
 use crate::runtime::sink::{CONNECT_EXCEPTION, Start};
+use crate::runtime::sink_topics::PartitionShifts;
 use crate::runtime::task::{Order, Task};
 use crate::runtime::worker::kafka_error;
 
@@ -97,8 +98,9 @@ pub(super) async fn run(task: &Task, mut context: TaskContext, start: Start) -> 
     context.leaves_out = true;
     let mut sink = start(context).await?;
     sink.begin_retry();
-    let mut retry =
-        Retry { task, mode, reader, pipeline: task.pipeline(&settings)?, sink, dead_letters, state };
+    let mut pipeline = task.pipeline(&settings)?;
+    pipeline.shifts = PartitionShifts::stored(&task.worker, name, pipeline.offset_use(&mut *sink));
+    let mut retry = Retry { task, mode, reader, pipeline, sink, dead_letters, state };
     let mut topics = BTreeMap::new();
     for (partition, letters) in &found {
         if !topics.contains_key(&partition.topic) {
