@@ -74,7 +74,7 @@ impl Known<'_> {
         };
         let first_partitions = i32::try_from(self.topic.partitions).unwrap_or(i32::MAX);
         let mut position =
-            earlier.clone().unwrap_or_else(|| SinkPosition { first_partitions, ..SinkPosition::default() });
+            earlier.unwrap_or_else(|| SinkPosition { first_partitions, ..SinkPosition::default() });
         let changes = [earlier_mark, group_mark].map(|mark| resume(mark, i64::MAX));
         let restored_end = changes.iter().find_map(|change| match *change {
             Resume::Copy(end) if end < i64::MAX => Some(end),
