@@ -162,6 +162,14 @@ groups:
         annotations:
           summary: "Task {{ $labels.task }} of the connector {{ $labels.connector }} on {{ $labels.instance }} has failed."
           description: "ottla connector status shows the cause. Then run ottla connector restart."
+      - alert: OttlaConnectorKeepsRestarting
+        expr: "kafka_connect_connector_status{status=\"restarting\"} > 0"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Task {{ $labels.task }} of the connector {{ $labels.connector }} on {{ $labels.instance }} keeps trying again."
+          description: "ottla connector status shows the cause. The task goes on by itself once that is mended."
       - alert: OttlaConnectorRefusesRecords
         expr: "((kafka_connect_task_error_metrics_total_records_skipped unless kafka_connect_task_error_metrics_total_records_skipped offset 15m) or increase(kafka_connect_task_error_metrics_total_records_skipped[15m])) > 0"
         for: 0m
