@@ -68,13 +68,13 @@ impl Clients {
         self.login.producer(&pairs(&settings)).map_err(|error| wrong("producer", &error))
     }
 
-    /// The same for a consumer. It creates no topic, which would lack its rules and stand in the way of a restore.
+    /// The same for a consumer. It creates no topic, since it cannot tell a new one from a deleted one.
     pub(super) fn consumer(
         &self,
         defaults: &[(&str, &str)],
-        fixed: Vec<(&str, String)>,
+        mut fixed: Vec<(&str, String)>,
     ) -> Result<Consumer, TaskError> {
-        let defaults = &[defaults, &[("allow.auto.create.topics", "false")]].concat();
+        fixed.push(("allow.auto.create.topics", "false".to_owned()));
         let settings = self.worker.config.client_of("consumer", defaults, &self.settings, fixed);
         self.login.consumer(&pairs(&settings)).map_err(|error| wrong("consumer", &error))
     }

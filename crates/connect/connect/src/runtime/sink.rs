@@ -25,7 +25,7 @@ use super::gaps;
 use super::memory::Memory;
 use super::pipeline::{Failure, Pipeline, Refusal};
 use super::rights::group_of;
-use super::sink_topics::SinkTopics;
+use super::sink_topics::{MissingTopics, SinkTopics};
 use super::task::{Order, Task};
 use super::tolerance::Tolerance;
 use super::worker::kafka_error;
@@ -69,6 +69,7 @@ pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start)
     }
     let instance = format!("{}-{}", task.id.connector, task.id.task);
     let mut consumer = consumer(task, &clients, &instance)?;
+    let mut missing = MissingTopics::new(task, &context, consumer.client());
     let writing = Writing {
         topics: SinkTopics::new(task, &context, consumer.client()),
         pipeline: task.pipeline(&settings)?,
@@ -88,12 +89,14 @@ pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start)
         is_paused: false,
         failure: None,
     };
+    // A user who sees the task run may write to its topics at once.
+    missing.create(|_| true).await;
     task.show().await;
     let admin = clients.admin()?;
     subscribe(&mut consumer, &settings).await?;
     let writing = Arc::new(Mutex::new(writing));
     consumer.set_listener(Flusher { writing: Arc::clone(&writing) });
-    let ended = copy(task, &mut consumer, &writing).await;
+    let ended = copy(task, &mut consumer, &writing, &mut missing).await;
     if let Err(error) = &ended {
         let mut writing = writing.lock().await;
         if writing.is_at_bad_record
@@ -145,7 +148,7 @@ async fn tell_topics(task: &Task, clients: &Clients, settings: &Settings) -> Res
     Ok(())
 }
 
-fn named_topics(settings: &Settings) -> impl Iterator<Item = &str> {
+pub(super) fn named_topics(settings: &Settings) -> impl Iterator<Item = &str> {
     let list = settings.get("topics").map_or("", String::as_str);
     list.split(',').map(str::trim).filter(|topic| !topic.is_empty())
 }
@@ -192,7 +195,12 @@ async fn close(task: &Task, admin: &Admin, consumer: Consumer, instance: &str) {
     }
 }
 
-async fn copy(task: &mut Task, consumer: &mut Consumer, writing: &Mutex<Writing>) -> Result<(), TaskError> {
+async fn copy(
+    task: &mut Task,
+    consumer: &mut Consumer,
+    writing: &Mutex<Writing>,
+    missing: &mut MissingTopics,
+) -> Result<(), TaskError> {
     let mut interval = task.worker.config.flush_interval(&task.settings);
     if writing.lock().await.sink.deliveries().is_some() {
         // These commits wait for no records, and the target gets fewer of them twice after a crash.
@@ -243,7 +251,7 @@ async fn copy(task: &mut Task, consumer: &mut Consumer, writing: &Mutex<Writing>
             writing.hold().await;
             return task.watched(writing.flush(Some(task), consumer, Sealing::Last)).await;
         }
-        writing.topics.warn_of_deleted(consumer.subscription());
+        missing.check(consumer.subscription()).await;
         let polled = polled.map_err(|error| consumer_error(&error))?;
         gaps::report(&task.worker, &task.id, consumer).await?;
         if !polled.is_empty() {

@@ -4,6 +4,7 @@
 //! [`SinkPosition`] for each partition, too. From both, `start` decides where a task goes on. The consumer would go on at its old
 //! position in a new topic of the same name, so a task begins anew as soon as the id of a topic changes.
 
+mod missing;
 mod start;
 #[cfg(test)]
 mod tests;
@@ -22,6 +23,7 @@ use ottla_service::{TopicIdentity, TopicMark, topic_identity};
 use ottla_wire::{ErrorCode, KafkaString};
 use tokio::time::Instant;
 
+pub(super) use self::missing::MissingTopics;
 use self::start::{Known, Start, marked};
 use super::rights::group_of;
 use super::sink::{Partition, consumer_error};
@@ -73,8 +75,6 @@ pub(super) struct SinkTopics {
     has_changed: bool,
     /// Whether the consumer repeats a commit for a deleted topic. Later commits would wait behind it.
     is_commit_stuck: bool,
-    /// The version of the metadata at the last look for deleted topics.
-    seen_version: u64,
 }
 
 impl SinkTopics {
@@ -94,7 +94,6 @@ impl SinkTopics {
             next_store: Instant::now() + STORE_INTERVAL,
             has_changed: false,
             is_commit_stuck: false,
-            seen_version: 0,
         }
     }
 
@@ -115,26 +114,6 @@ impl SinkTopics {
         self.has_changed =
             self.has_changed || self.partitions.keys().any(|partition| self.is_gone(partition));
         self.has_changed
-    }
-
-    /// Says which of the subscribed topics the sink has read once, and now waits for.
-    pub(super) fn warn_of_deleted(&mut self, subscription: &BTreeSet<KafkaString>) {
-        let cluster = self.client.metadata().cluster();
-        if std::mem::replace(&mut self.seen_version, cluster.version) == cluster.version {
-            return;
-        }
-        for topic in subscription {
-            let is_missing =
-                cluster.topic(topic).is_some_and(|topic| topic.error == ErrorCode::UnknownTopicOrPartition);
-            let key = format!("deleted:{topic}");
-            if is_missing && self.worker.uses_topic(&self.connector, topic) {
-                let text =
-                    format!("{topic} was deleted. The sink waits until it is restored or created again");
-                self.warnings.condition(key, text);
-            } else {
-                self.warnings.end_condition(&key);
-            }
-        }
     }
 
     pub(super) fn shifts(&self, offset_use: OffsetUse) -> PartitionShifts {

@@ -5,7 +5,8 @@ use std::ops::Range;
 use ottla_client::admin::{CreateTopicsOptions, NewTopic, TopicSelector};
 use ottla_client::producer::ProducerRecord;
 use ottla_connect_core::{
-    BuiltIn, Checks, ConnectorClass, ConnectorKind, Progress, Refused, Sink, SinkOffsets, StartTask, Work,
+    BuiltIn, Checks, ConnectorClass, ConnectorKind, ConnectorStatuses, Progress, Refused, Sink, SinkOffsets,
+    StartTask, Work,
 };
 use ottla_connect_data::SinkRecord;
 use ottla_connect_data::topics::Settings;
@@ -193,26 +194,56 @@ static SINKS: [BuiltIn; 1] = [BuiltIn {
 struct Scene {
     node: TestWorker,
     events: mpsc::UnboundedReceiver<Event>,
-    _order: tokio::sync::watch::Sender<Order>,
+    name: &'static str,
+    order: tokio::sync::watch::Sender<Order>,
+    task: tokio::task::JoinHandle<()>,
 }
 
 impl Scene {
-    /// A running sink that has read three records, whose topic is then deleted. Returns that topic's id, too.
-    async fn after_deletion(name: &'static str) -> (Self, Uuid) {
+    /// A running sink of `orders`, unless `more` names other topics.
+    async fn start(name: &'static str, more: &[(&str, &str)]) -> Self {
         let settings =
             [("connector.class", "Holding"), ("topics", "orders"), ("value.converter", "StringConverter")];
-        let settings = Settings::from(settings.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        let settings =
+            settings.iter().chain(more).map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
         let (sender, events) = mpsc::unbounded_channel();
         EVENTS.lock().insert(name.to_owned(), sender);
-        let node = TestWorker::new(name, &SINKS, settings).await;
+        let node = TestWorker::new(name, &SINKS, settings.collect::<Settings>()).await;
         let (task, order) = node.task();
-        tokio::spawn(Box::pin(task.run()));
-        let mut scene = Self { node, events, _order: order };
+        Self { node, events, name, order, task: tokio::spawn(Box::pin(task.run())) }
+    }
+
+    /// Waits until the topic of states has what `is_reached` looks for.
+    async fn until(&self, is_reached: impl Fn(&ConnectorStatuses) -> bool + Sync) {
+        let worker = &self.node.worker;
+        let reached = async {
+            while !worker.state.read().statuses.find(self.name).is_some_and(&is_reached) {
+                worker.statuses.catch_up().await.unwrap();
+                tokio::task::yield_now().await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(120), reached).await.unwrap();
+    }
+
+    async fn until_warnings(&self, expected: &[&str]) {
+        self.until(|known| known.tasks.get(&0).is_some_and(|task| task.warnings == expected)).await;
+    }
+
+    async fn delete(&self, topic: &'static str) {
+        self.node.worker.admin.delete_topics(&[TopicSelector::Name(topic.into())]).await.unwrap();
+    }
+
+    async fn has_topic(&self, topic: &str) -> bool {
+        topic_identity(&self.node.worker.admin, topic).await.unwrap().is_some()
+    }
+
+    /// A running sink that has read three records, whose topic is then deleted. Returns that topic's id, too.
+    async fn after_deletion(name: &'static str) -> (Self, Uuid) {
+        let mut scene = Self::start(name, &[]).await;
         scene.produce("old", 3).await;
         scene.expect("read", 0..3, "old").await;
-        let admin = &scene.node.worker.admin;
-        let id = topic_identity(admin, "orders").await.unwrap().unwrap().id;
-        admin.delete_topics(&[TopicSelector::Name("orders".into())]).await.unwrap();
+        let id = topic_identity(&scene.node.worker.admin, "orders").await.unwrap().unwrap().id;
+        scene.delete("orders").await;
         (scene, id)
     }
 
@@ -265,4 +296,37 @@ async fn restored_topic_goes_on_where_the_sink_was() {
     scene.produce("new", 1).await;
     scene.expect("read", 3..4, "old").await;
     scene.expect("read", SHIFT + 4..SHIFT + 5, "new").await;
+}
+
+/// Lets a sink without records look at its topics often.
+const QUICK: (&str, &str) = ("offset.flush.interval.ms", "100");
+
+#[tokio::test]
+async fn new_topic_is_created_once_and_stays_deleted_for_later_tasks() {
+    let allowed = ("consumer.override.allow.auto.create.topics", "true");
+    for (name, more) in [("default", QUICK), ("allowed", allowed)] {
+        let mut scene = Scene::start(name, &[("topics", "fresh"), QUICK, more]).await;
+        scene.until(|known| known.positions.contains_key(&("fresh".to_owned(), 0))).await;
+        scene.order.send_replace(Order::Stop);
+        (&mut scene.task).await.unwrap();
+        scene.delete("fresh").await;
+        let (task, _order) = scene.node.task();
+        tokio::spawn(Box::pin(task.run()));
+        scene
+            .until_warnings(&["fresh was deleted. The sink waits until it is restored or created again"])
+            .await;
+        assert!(!scene.has_topic("fresh").await, "{name}");
+    }
+}
+
+#[tokio::test]
+async fn sink_that_may_not_create_its_topic_warns_until_it_exists() {
+    let forbidden = ("consumer.override.allow.auto.create.topics", "false");
+    let scene = Scene::start("forbidden", &[("topics", "orders,odrers"), QUICK, forbidden]).await;
+    let warning = "odrers does not exist, and the sink waits for it. Create the topic, or correct its name in the setting topics";
+    scene.until_warnings(&[warning]).await;
+    assert!(!scene.has_topic("odrers").await);
+    let topic = NewTopic::new("odrers", Some(1), None);
+    scene.node.worker.admin.create_topics(&[topic], CreateTopicsOptions::default()).await.unwrap();
+    scene.until_warnings(&[]).await;
 }
