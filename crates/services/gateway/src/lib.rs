@@ -12,4 +12,6 @@
 pub mod mqtt;
 pub mod rest;
 pub mod shared;
+#[cfg(test)]
+mod tests;
 pub mod webhook;

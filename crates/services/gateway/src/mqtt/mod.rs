@@ -12,6 +12,7 @@ mod transport;
 
 pub use claim::{Claim, ClaimState, ClaimedWill};
 pub use message_record::{message_from_json, message_to_json, read_record};
+pub(crate) use partition_numbers::MarkedPartition;
 pub use partition_numbers::PartitionNumbers;
 pub use retained::{Retained, RetainedMessages, TOPIC_HEADER as RETAINED_TOPIC_HEADER};
 pub use session_table::{OpenClaim, SessionKey, SessionTable};

@@ -1,6 +1,6 @@
 //! Retained messages: the last one of each MQTT topic that clients have asked to keep.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use bytestring::ByteString;
 use ottla_mqtt::MessageRecord;
@@ -66,10 +66,19 @@ impl RetainedMessages {
         self.messages.insert(name, retained);
     }
 
+    /// The Kafka topics of the messages.
+    pub fn kafka_topics(&self) -> BTreeSet<&str> {
+        self.messages.values().map(|retained| retained.kafka_topic.as_str()).collect()
+    }
+
+    /// Whether an MQTT topic has a message.
+    pub fn contains(&self, topic: &str) -> bool {
+        self.messages.contains_key(topic)
+    }
+
     /// Whether a message of this length may be retained.
     pub fn has_room(&self, topic: &str, length: usize) -> bool {
-        let is_known = self.messages.contains_key(topic);
-        (is_known || self.messages.len() < TOPICS_MAX) && self.bytes + length <= BYTES_MAX
+        (self.contains(topic) || self.messages.len() < TOPICS_MAX) && self.bytes + length <= BYTES_MAX
     }
 
     /// The messages whose topics a filter selects, in the order of their topics.

@@ -8,7 +8,7 @@ use ottla_mqtt::connection::Subscription;
 use ottla_mqtt::topic::Filter;
 use serde_json::{Map, Value, json};
 
-use crate::shared::fanout::Positions;
+use crate::shared::fanout::{Positions, TopicPosition};
 
 /// A session in the topic of sessions.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -19,7 +19,7 @@ pub struct StoredSession {
     /// The client's filters.
     pub subscriptions: Vec<(Filter, Subscription)>,
     /// How far the client has been given the records of each Kafka topic.
-    pub positions: BTreeMap<String, Positions>,
+    pub positions: BTreeMap<String, TopicPosition>,
     /// Where filters begin that the client has added while it was behind, by Kafka topic and filter.
     pub starts: BTreeMap<(String, Filter), Positions>,
     /// The share groups of its shared subscriptions. Earlier versions have not stored them.
@@ -67,8 +67,9 @@ impl StoredSession {
     /// The value of a record.
     pub fn to_json(&self) -> Value {
         let subscriptions: Vec<Value> = self.subscriptions.iter().map(subscription_to_json).collect();
-        let positions: Map<String, Value> =
-            self.positions.iter().map(|(topic, at)| (topic.clone(), at.to_string().into())).collect();
+        let by_topic = |part: fn(&TopicPosition) -> Value| -> Map<String, Value> {
+            self.positions.iter().map(|(topic, at)| (topic.clone(), part(at))).collect()
+        };
         let sent = |message: &StoredMessage| {
             let StoredMessage { packet_id, topic, partition, offset, qos } = message;
             json!([packet_id, topic, partition, offset, *qos as u8])
@@ -77,7 +78,9 @@ impl StoredSession {
             self.starts.iter().map(|((topic, filter), at)| json!([topic, filter.as_str(), at.to_string()]));
         json!({
             "subscriptions": subscriptions,
-            "positions": positions,
+            "positions": by_topic(|at| at.offsets.to_string().into()),
+            "topic_ids": by_topic(|at| at.mark.map(|mark| mark.to_string()).into()),
+            "leader_epochs": by_topic(|at| json!(at.epochs)),
             "sent": self.sent.iter().map(sent).collect::<Vec<_>>(),
             "released": self.released,
             "last_packet_id": self.last_packet_id,
@@ -95,7 +98,10 @@ impl StoredSession {
         let ids = |name: &str| Some(list(name)?.iter().filter_map(packet_id).collect::<Vec<_>>());
         let position = |(topic, at): (&String, &Value)| {
             // An empty text is a topic without a position.
-            Some((topic.clone(), at.as_str()?.parse().unwrap_or_default()))
+            let offsets = at.as_str()?.parse().unwrap_or_default();
+            let mark = json["topic_ids"][topic].as_str().and_then(|mark| mark.parse().ok());
+            let epochs = serde_json::from_value(json["leader_epochs"][topic].clone()).unwrap_or_default();
+            Some((topic.clone(), TopicPosition { offsets, mark, epochs }))
         };
         let text = |value: &Value| value.as_str().map(str::to_owned);
         Some(Self {
@@ -175,9 +181,10 @@ mod tests {
         };
         let identifier = NonZeroU32::new(7).map(SubscriptionId);
         let id = |id| NonZeroU16::new(id).unwrap();
+        let offsets = Positions::from_iter([(0, 42), (1, 0)]);
         StoredSession {
             subscriptions: vec![(Filter::parse("a/\"b\"/#").unwrap(), Subscription { options, identifier })],
-            positions: [("mqtt".to_owned(), Positions::from_iter([(0, 42), (1, 0)]))].into(),
+            positions: [("mqtt".to_owned(), TopicPosition { offsets, ..TopicPosition::default() })].into(),
             sent: vec![StoredMessage {
                 packet_id: id(65_535),
                 topic: "mqtt".to_owned(),
@@ -231,5 +238,18 @@ mod tests {
         assert!(!session.has_expired(60_999));
         assert!(session.has_expired(61_000));
         assert!(!StoredSession { ended_at_ms: None, ..session }.has_expired(i64::MAX));
+    }
+
+    #[test]
+    fn topic_id_and_epochs_have_fields_of_their_own() {
+        let mut marked = session();
+        let position = marked.positions.get_mut("mqtt").unwrap();
+        position.mark = Some("AQEBAQEBAQEBAQEBAQEBAQ~AgICAgICAgICAgICAgICAg".parse().unwrap());
+        position.raise_epoch(1, 7);
+        let mut json: Value = serde_json::from_str(&marked.to_json().to_string()).unwrap();
+        assert_eq!(StoredSession::from_json(&json), Some(marked));
+        // Earlier versions read the other fields only.
+        json.as_object_mut().unwrap().retain(|name, _| name != "topic_ids" && name != "leader_epochs");
+        assert_eq!(StoredSession::from_json(&json), Some(session()));
     }
 }

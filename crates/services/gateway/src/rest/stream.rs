@@ -3,6 +3,8 @@
 //! Each event's id is the position in all partitions after it. After a lost connection the browser sends the last id in the header
 //! `Last-Event-ID`, and so goes on where it was, at any node.
 
+use std::ops::Range;
+
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use jiff::{Span, SpanRelativeTo};
@@ -163,6 +165,17 @@ pub fn event_text(positions: &Positions, data: &str) -> String {
     }
     text.push('\n');
     text
+}
+
+/// Tells the browser of offsets whose records were removed before it got them. The event has a name, so `onmessage` does not get it.
+pub fn skipped_text(positions: &Positions, partition: i32, offsets: &Range<i64>) -> String {
+    let data = serde_json::json!({
+        "partition": partition,
+        "first_offset": offsets.start,
+        "last_offset": offsets.end - 1,
+        "message": "retention or a deletion has removed these records before the stream read them",
+    });
+    format!("event: skipped\n{}", event_text(positions, &data.to_string()))
 }
 
 /// Tells the browser a position without an event. It also keeps the connection open.

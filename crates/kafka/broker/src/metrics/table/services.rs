@@ -44,4 +44,14 @@ family! { "Services":
     MQTT_CONNECTIONS = Metric::gauge("ottla_mqtt_connections", Unit::Number, "MQTT clients that are connected to this node");
     MQTT_MESSAGES = Metric::counter("ottla_mqtt_messages", Unit::Number, "Messages from and to MQTT clients")
     .by(&["direction"]);
+    MQTT_SKIPPED = Metric::counter("ottla_mqtt_skipped_records", Unit::Number, "Records that MQTT subscribers have passed without reading them")
+    .alert(Alert {
+        name: "OttlaMqttSkipsRecords",
+        expression: recent_growth!("ottla_mqtt_skipped_records_total"),
+        limit: Limit::Above(0.0),
+        minutes: 0,
+        severity: Severity::Warning,
+        summary: "MQTT subscribers of {{ $labels.instance }} have missed records.",
+        remedy: "The node's log names client and topic. Raise the topic's retention, or ottla.mqtt.offline.bytes.",
+    });
 }

@@ -1,14 +1,17 @@
 //! What all connections share.
 
 use std::net::IpAddr;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use ottla_client::ClientError;
 use ottla_io::now_ms;
 use ottla_mqtt::connection::Position;
 use ottla_mqtt::topic::TopicMap;
-use ottla_service::{Cluster, Logins, Sample};
+use ottla_service::{Cluster, Logins, Sample, TopicMark, topic_identity};
+use ottla_wire::ErrorCode;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::timeout;
@@ -18,8 +21,10 @@ use super::exactly_once::ExactlyOnce;
 use super::hub::Hubs;
 use super::retention::Retention;
 use super::sessions::Sessions;
-use crate::mqtt::{Access, Origins, PartitionNumbers, RETAINED_TOPIC, SESSIONS_TOPIC};
-use crate::shared::clients::Clients;
+use crate::mqtt::{
+    Access, MarkedPartition, Origins, PartitionNumbers, RETAINED_TOPIC, SESSIONS_TOPIC, StoredSession,
+};
+use crate::shared::clients::{Clients, missing_topic};
 use crate::shared::log_limit::LogLimit;
 use crate::shared::{add_metrics, node_id};
 
@@ -51,12 +56,16 @@ pub(super) struct Broker {
     /// Messages that clients have published, and that they were sent.
     pub(super) messages_in: AtomicU64,
     pub(super) messages_out: AtomicU64,
+    /// Offsets that subscribers have passed without getting their records.
+    pub(super) skipped: AtomicU64,
     numbers: Mutex<PartitionNumbers>,
     connections_max: usize,
     connections: AtomicUsize,
     is_idle: Notify,
     next_subscriber: AtomicU64,
     log_limit: Mutex<LogLimit>,
+    /// A limit of its own, so that faulty clients cannot crowd out these lines.
+    warn_limit: Mutex<LogLimit>,
 }
 
 /// A connection that counts as long as it lives.
@@ -105,12 +114,14 @@ impl Broker {
             stopped,
             messages_in: AtomicU64::new(0),
             messages_out: AtomicU64::new(0),
+            skipped: AtomicU64::new(0),
             numbers: Mutex::default(),
             connections_max: config.connections_max,
             connections: AtomicUsize::new(0),
             is_idle: Notify::new(),
             next_subscriber: AtomicU64::new(0),
             log_limit: Mutex::default(),
+            warn_limit: Mutex::default(),
         });
         add_metrics(&config.context.metrics, &broker, Self::samples);
         tokio::spawn(Arc::clone(&broker).create_topics());
@@ -121,16 +132,47 @@ impl Broker {
     }
 
     async fn create_topics(self: Arc<Self>) {
-        for topic in self.topics.kafka_topics() {
-            while let Err(error) = self.clients.ensure_topic(topic).await {
-                tracing::warn!(%error, topic, "the topic of ottla.mqtt.topics cannot be created");
-                if !error.is_retriable() {
-                    break;
+        let mut missing: Vec<&str> = self.topics.kafka_topics().collect();
+        while !missing.is_empty() {
+            let mut is_settled = true;
+            for topic in std::mem::take(&mut missing) {
+                let Err(error) = self.create_topic(topic).await else { continue };
+                if !*self.has_topics.borrow() {
+                    tracing::warn!(%error, topic, "the topic of ottla.mqtt.topics cannot be created");
                 }
-                tokio::time::sleep(PAUSE).await;
+                is_settled &= !error.is_retriable();
+                // The cluster may have too few brokers so far.
+                missing.push(topic);
             }
+            if is_settled {
+                self.has_topics.send_replace(true);
+            }
+            tokio::time::sleep(PAUSE).await;
         }
         self.has_topics.send_replace(true);
+    }
+
+    /// A topic that sessions or retained messages refer to was deleted. A new one would lack its rules, and be in the way of a restore.
+    async fn create_topic(&self, topic: &str) -> Result<(), ClientError> {
+        if topic_identity(&self.clients.admin, topic).await?.is_some() {
+            return Ok(());
+        }
+        for followed in [&self.sessions.topic, &self.retention.topic] {
+            // The first clients of a cluster need not wait until these topics are created.
+            if followed.end_offsets().await?.iter().any(|end| *end > 0) {
+                followed.ready().await.map_err(|_| ErrorCode::RequestTimedOut)?;
+            }
+        }
+        let has_read = |session: &StoredSession| {
+            session.positions.get(topic).is_some_and(|at| at.offsets.iter().next().is_some())
+        };
+        let was_used = self.sessions.table.lock().all_sessions().any(|(_, session)| has_read(session))
+            || self.retention.messages.read().kafka_topics().contains(topic);
+        if was_used {
+            tracing::warn!("MQTT: {}", missing_topic(topic));
+            return Ok(());
+        }
+        self.clients.ensure_topic(topic).await
     }
 
     fn samples(&self) -> Vec<Sample> {
@@ -145,6 +187,7 @@ impl Broker {
             ("ottla_mqtt_connections", Vec::new(), self.connections.load(Ordering::Relaxed) as f64),
             messages("in", &self.messages_in),
             messages("out", &self.messages_out),
+            ("ottla_mqtt_skipped_records_total", Vec::new(), self.skipped.load(Ordering::Relaxed) as f64),
         ]
     }
 
@@ -175,13 +218,37 @@ impl Broker {
     }
 
     /// The position of a record, as connections know it.
-    pub(super) fn position(&self, topic: &Arc<str>, partition: i32, offset: i64) -> Position {
-        Position { partition: self.numbers.lock().number(topic, partition), offset }
+    pub(super) fn position(
+        &self,
+        topic: &Arc<str>,
+        mark: Option<TopicMark>,
+        partition: i32,
+        offset: i64,
+    ) -> Position {
+        Position { partition: self.numbers.lock().number(topic, mark, partition), offset }
     }
 
     /// The topic and partition of a position.
-    pub(super) fn partition_of(&self, position: Position) -> Option<(Arc<str>, i32)> {
+    pub(super) fn partition_of(&self, position: Position) -> Option<MarkedPartition> {
         self.numbers.lock().partition(position.partition).cloned()
+    }
+
+    /// Counts and logs records that were removed before `reader` got them.
+    pub(super) fn report_removed(&self, reader: &str, topic: &str, partition: i32, offsets: &Range<i64>) {
+        self.skipped.fetch_add(offsets.end.abs_diff(offsets.start), Ordering::Relaxed);
+        self.warn(&format_args!(
+            "{reader} misses the offsets {} to {} of {topic}-{partition}, which retention or a deletion has removed; raise the \
+             topic's retention.ms or retention.bytes to keep messages for longer",
+            offsets.start,
+            offsets.end - 1
+        ));
+    }
+
+    /// Logs a problem that many clients may have, at most once a second.
+    pub(super) fn warn(&self, problem: &dyn std::fmt::Display) {
+        if let Some(left_out) = self.warn_limit.lock().next_line(now_ms()) {
+            tracing::warn!(left_out, "MQTT: {problem}");
+        }
     }
 
     /// Logs what a client did wrong, at most once a second.

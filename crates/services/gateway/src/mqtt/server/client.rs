@@ -34,6 +34,7 @@ use super::sessions::ClaimId;
 use super::share::Share;
 use super::socket::{Event, Socket};
 use crate::mqtt::{ClaimedWill, StoredMessage, StoredSession};
+use crate::shared::fanout::carry;
 
 /// How soon a session that has changed is stored, and how often one whose positions move on.
 const STORE_SOON: Duration = Duration::from_secs(1);
@@ -246,7 +247,15 @@ impl Client {
         let result = result.map_err(|not_stored| not_stored.reason);
         if let (Err(reason), Some(device)) = (result, &self.device) {
             let problem = match reason {
-                TRY_AGAIN => "a message cannot be stored at the moment".to_owned(),
+                TRY_AGAIN => {
+                    let absence = self
+                        .broker
+                        .topics
+                        .kafka_topics()
+                        .find_map(|topic| self.broker.clients.absence(topic));
+                    let cause = absence.map(|absence| format!(": {absence}")).unwrap_or_default();
+                    format!("a message cannot be stored at the moment{cause}")
+                }
                 Reason::NotAuthorized => {
                     "a message was refused: an ACL or ottla.mqtt.topics closes its topic to this client"
                         .to_owned()
@@ -433,7 +442,7 @@ impl Client {
         let (mut positions, mut starts) = (BTreeMap::new(), BTreeMap::new());
         for hub in &self.hubs {
             let position = self.offers.position_of(hub);
-            for (filter, start) in hub.later_starts(self.offers.subscriber, &position) {
+            for (filter, start) in hub.later_starts(self.offers.subscriber, &position.offsets) {
                 starts.insert((hub.topic.to_string(), filter), start);
             }
             positions.insert(hub.topic.to_string(), position);
@@ -444,17 +453,26 @@ impl Client {
             .into_iter()
             .filter(|message| self.shared.iter().all(|(shared, _)| *shared != message.position));
         let sent = own.filter_map(|message| {
-            let (topic, partition) = self.broker.partition_of(message.position)?;
+            let (topic, mark, partition) = self.broker.partition_of(message.position)?;
             let (packet_id, offset, qos) = (message.packet_id, message.position.offset, message.qos);
-            Some(StoredMessage { packet_id, topic: topic.to_string(), partition, offset, qos })
+            // In a topic that was made anew, the offset is that of another message.
+            let is_gone = positions.get(&*topic).is_some_and(|position| position.mark != mark)
+                && self
+                    .hubs
+                    .iter()
+                    .filter(|hub| hub.topic == topic)
+                    .filter_map(|hub| hub.identity())
+                    .any(|now| carry(&now, mark, partition, offset + 1) <= offset);
+            (!is_gone).then(|| StoredMessage { packet_id, topic: topic.to_string(), partition, offset, qos })
         });
+        let sent = sent.collect();
         StoredSession {
             owner: self.device.as_ref().and_then(Device::owner),
             subscriptions: parts.subscriptions,
             positions,
             starts,
             share_groups: self.shares.values().flat_map(Share::groups).collect(),
-            sent: sent.collect(),
+            sent,
             released: parts.released,
             last_packet_id: parts.last_packet_id,
             expires_after,

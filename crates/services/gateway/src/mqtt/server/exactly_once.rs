@@ -28,7 +28,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub(super) struct OnceRecord {
     pub(super) kafka_topic: String,
     pub(super) record: MessageRecord,
-    pub(super) is_retained: bool,
+    pub(super) retained_copy: Option<MessageRecord>,
     pub(super) marker: SessionKey,
 }
 
@@ -222,11 +222,14 @@ async fn send(producer: &Producer, batch: &[Request]) -> Result<Vec<Option<Deliv
     }
     let mut retained = Vec::with_capacity(batch.len());
     for request in batch {
-        let OnceRecord { kafka_topic, record, is_retained, marker } = &request.record;
+        let OnceRecord { kafka_topic, retained_copy, marker, .. } = &request.record;
         let key = marker.to_string();
         let marker = ProducerRecord::keyed(SESSIONS_TOPIC, key.as_bytes(), b"{}");
         producer.send(&ProducerRecord { partition: Some(0), ..marker }).await?;
-        retained.push(if *is_retained { Some(retain(producer, kafka_topic, record).await?) } else { None });
+        retained.push(match retained_copy {
+            Some(copy) => Some(retain(producer, kafka_topic, copy).await?),
+            None => None,
+        });
     }
     Ok(retained)
 }

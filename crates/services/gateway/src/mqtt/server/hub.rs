@@ -1,15 +1,16 @@
 //! One reader for each Kafka topic, which all subscribers of this node share.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client::admin::OffsetSpec;
 use ottla_client::consumer::{ConsumerError, ConsumerRecord};
 use ottla_io::now_ms;
 use ottla_mqtt::Message;
 use ottla_mqtt::codec::Qos;
 use ottla_mqtt::topic::Filter;
+use ottla_service::{TopicIdentity, TopicMark};
+use ottla_wire::ErrorCode;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -17,16 +18,17 @@ use tokio::time::{Instant, timeout};
 use super::broker::Broker;
 use super::inbox::{Inbox, LogMessage};
 use crate::mqtt::read_record;
-use crate::shared::fanout::{Audience, Positions};
+use crate::shared::clients::{is_replaced, take_removed};
+use crate::shared::fanout::{Audience, Positions, TopicPosition, carry, last_epochs};
 
-/// The longest wait for records.
-const POLL: Duration = Duration::from_secs(5);
+/// The longest wait for records, after which the reader looks whether its topic has changed.
+const POLL: Duration = Duration::from_secs(1);
 
 /// The pause after a failure.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// How often to look for new partitions.
-const LOOKUP_INTERVAL: Duration = Duration::from_secs(30);
+/// The pause before a topic that has changed is looked up.
+const SHORT_PAUSE: Duration = Duration::from_millis(100);
 
 /// How long a hub without subscribers goes on.
 const UNUSED_TIME: Duration = Duration::from_secs(10);
@@ -50,6 +52,27 @@ pub(super) struct Hub {
 struct Subscribers {
     audience: Audience,
     inboxes: HashMap<u64, Arc<Inbox>>,
+    /// The topic that the positions of the audience belong to. None until the reader has a position.
+    identity: Option<TopicIdentity>,
+    /// As in a [`TopicPosition`], for the positions of all live subscribers.
+    epochs: BTreeMap<i32, i32>,
+}
+
+impl Subscribers {
+    fn mark(&self) -> Option<TopicMark> {
+        self.identity.as_ref().map(TopicIdentity::mark)
+    }
+
+    fn marked(&self, offsets: Positions) -> TopicPosition {
+        TopicPosition { offsets, mark: self.mark(), epochs: self.epochs.clone() }
+    }
+
+    fn raise_epochs(&mut self, epochs: impl IntoIterator<Item = (i32, i32)>) {
+        for (partition, epoch) in epochs {
+            let known = self.epochs.entry(partition).or_insert(epoch);
+            *known = epoch.max(*known);
+        }
+    }
 }
 
 impl Broker {
@@ -96,15 +119,16 @@ impl Broker {
     }
 
     /// The message of a record, if it is one.
-    pub(super) fn message(&self, topic: &Arc<str>, record: &ConsumerRecord<'_>) -> Option<Arc<LogMessage>> {
+    pub(super) fn message(
+        &self,
+        topic: &Arc<str>,
+        mark: Option<TopicMark>,
+        record: &ConsumerRecord<'_>,
+    ) -> Option<LogMessage> {
         let message = Message::from_record(&read_record(record)?, now_ms())?;
-        let position = self.position(topic, record.partition(), record.offset().0);
-        Some(Arc::new(LogMessage {
-            topic: Arc::clone(topic),
-            partition: record.partition(),
-            position,
-            message,
-        }))
+        let partition = record.partition();
+        let position = self.position(topic, mark, partition, record.offset().0);
+        Some(LogMessage { topic: Arc::clone(topic), mark, partition, position, message })
     }
 }
 
@@ -127,8 +151,20 @@ impl Hub {
     }
 
     /// Makes a subscriber live again if it has read as far as the shared reader.
-    pub(super) fn catch_up(&self, subscriber: u64, positions: &Positions) -> bool {
-        self.subscribers.lock().audience.catch_up(subscriber, positions)
+    pub(super) fn catch_up(&self, subscriber: u64, position: &TopicPosition) -> bool {
+        let mut subscribers = self.subscribers.lock();
+        let is_live = position.mark == subscribers.mark()
+            && subscribers.audience.catch_up(subscriber, &position.offsets);
+        if is_live {
+            // The subscriber may be ahead.
+            subscribers.raise_epochs(position.epochs.clone());
+        }
+        is_live
+    }
+
+    /// See [`Audience::relocate`].
+    pub(super) fn relocate(&self, subscriber: u64, to: &impl Fn(i32, i64) -> i64) {
+        self.subscribers.lock().audience.relocate(subscriber, to);
     }
 
     /// Whether a subscriber that reads by itself gets this record.
@@ -143,16 +179,51 @@ impl Hub {
     }
 
     /// How far the shared reader has read.
-    pub(super) fn positions(&self) -> Positions {
-        self.subscribers.lock().audience.positions().clone()
+    pub(super) fn position(&self) -> TopicPosition {
+        let subscribers = self.subscribers.lock();
+        subscribers.marked(subscribers.audience.positions().clone())
     }
 
-    /// The next offsets that the client has not taken out of its inbox.
-    pub(super) fn position_of(&self, subscriber: u64, inbox: &Inbox) -> Positions {
+    /// The topic that the shared reader reads.
+    pub(super) fn identity(&self) -> Option<TopicIdentity> {
+        self.subscribers.lock().identity.clone()
+    }
+
+    /// The position of a client before the messages in its inbox, and before one that it has `held` back.
+    pub(super) fn position_of(
+        &self,
+        subscriber: u64,
+        inbox: &Inbox,
+        held: Option<&LogMessage>,
+    ) -> TopicPosition {
         let subscribers = self.subscribers.lock();
-        let mut positions = subscribers.audience.position_of(subscriber);
-        inbox.retreat(&self.topic, &mut positions);
-        positions
+        let mut offsets = subscribers.audience.position_of(subscriber);
+        if let Some(identity) = &subscribers.identity {
+            inbox.retreat(&self.topic, identity, &mut offsets);
+            held.iter().for_each(|held| held.retreat(identity, &mut offsets));
+        }
+        subscribers.marked(offsets)
+    }
+
+    /// Begins at the end of the first topic. In one that replaces it, subscribers get all that is new to them.
+    fn begin(&self, mut identity: TopicIdentity, end: TopicPosition) {
+        // If the restore has not noted where it ended, it has at most the records that are there now.
+        if let Some(origin) = identity.origin.as_mut().filter(|origin| origin.ends.is_empty()) {
+            origin.ends = end.offsets.iter().map(|(_, offset)| offset).collect();
+        }
+        let mut subscribers = self.subscribers.lock();
+        let former = subscribers.mark();
+        if former.is_some() {
+            let to = |partition, offset| carry(&identity, former, partition, offset);
+            subscribers.audience.replace_topic(&end.offsets, &to);
+        } else {
+            end.offsets
+                .iter()
+                .for_each(|(partition, offset)| subscribers.audience.advance(partition, offset));
+        }
+        (subscribers.identity, subscribers.epochs) = (Some(identity), end.epochs);
+        drop(subscribers);
+        self.is_ready.send_replace(true);
     }
 
     /// Gives a record to all subscribers that want it.
@@ -166,7 +237,7 @@ impl Hub {
         let recipients = name.map(|name| subscribers.audience.recipients(partition, offset, name));
         let recipients = recipients.unwrap_or_default();
         if !recipients.is_empty()
-            && let Some(message) = broker.message(&self.topic, record)
+            && let Some(message) = broker.message(&self.topic, subscribers.mark(), record).map(Arc::new)
         {
             for (subscriber, qos) in recipients {
                 let Some(inbox) = subscribers.inboxes.get(&subscriber).cloned() else { continue };
@@ -174,7 +245,7 @@ impl Hub {
                     continue;
                 }
                 let from = subscribers.audience.fall_behind(subscriber);
-                inbox.push_behind(Arc::clone(self), from);
+                inbox.push_behind(Arc::clone(self), subscribers.marked(from));
             }
         }
         subscribers.audience.advance(partition, offset + 1);
@@ -195,43 +266,68 @@ impl Hub {
 async fn follow(broker: Arc<Broker>, hub: Arc<Hub>) {
     // The broker keeps the sender.
     let _ = broker.has_topics.subscribe().wait_for(|has_topics| *has_topics).await;
-    while let Err(error) = read(&broker, &hub).await {
-        tracing::warn!(%error, topic = &*hub.topic, "MQTT clients get no messages of this topic at the moment");
+    let mut last_problem = None;
+    loop {
+        let problem = match read(&broker, &hub).await {
+            Ok(Stop::Unused) => return,
+            Ok(Stop::TopicChanged) => None,
+            Err(error) => Some(error.to_string()),
+        };
+        if let Some(error) = problem.as_ref().filter(|_| problem != last_problem) {
+            tracing::warn!(%error, topic = &*hub.topic, "MQTT clients get no messages of this topic at the moment");
+        }
         if broker.end_unused(&hub) {
             return;
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(if problem.is_some() { PAUSE } else { SHORT_PAUSE }).await;
+        last_problem = problem;
     }
 }
 
-async fn read(broker: &Broker, hub: &Arc<Hub>) -> Result<(), ConsumerError> {
-    if !*hub.is_ready.borrow() {
-        for (partition, offset) in broker.clients.edge(&hub.topic, OffsetSpec::Latest).await?.iter() {
-            hub.settle(partition, offset);
-        }
-        hub.is_ready.send_replace(true);
+/// Why a hub gives up its consumer.
+enum Stop {
+    Unused,
+    /// The topic is deleted, is another one, or has more partitions.
+    TopicChanged,
+}
+
+async fn read(broker: &Broker, hub: &Arc<Hub>) -> Result<Stop, ConsumerError> {
+    let topic = &*hub.topic;
+    let identity = broker.clients.identity(topic).await?;
+    let (mark, count) = (identity.mark(), identity.partitions);
+    if hub.identity().is_none_or(|known| known.id != identity.id) {
+        let end = broker.clients.end(topic, &identity).await?;
+        hub.begin(identity, end);
     }
-    let mut consumer = broker.clients.reader_at(&hub.topic, &hub.positions()).await?;
-    let (mut looked_up, mut used) = (Instant::now(), Instant::now());
+    // New partitions are read from their start.
+    (0..).take(count).for_each(|partition| hub.subscribers.lock().audience.advance(partition, 0));
+    let mut consumer = broker.clients.reader_at(topic, &hub.position().offsets).await?;
+    let mut used = Instant::now();
     loop {
         let records = consumer.poll(POLL).await?;
+        if is_replaced(&consumer, topic, Some(mark)) {
+            return Ok(Stop::TopicChanged);
+        }
+        for (partition, offsets) in take_removed(&mut consumer) {
+            broker.report_removed("each connected subscriber", topic, partition, &offsets);
+        }
+        hub.subscribers.lock().raise_epochs(last_epochs(&records));
         records.iter().for_each(|record| hub.deliver(broker, &record));
         for partition in consumer.assignment() {
-            hub.settle(partition.partition, consumer.position(&partition).await?.0);
+            if let Some(next) = consumer.known_position(&partition) {
+                hub.settle(partition.partition, next.0);
+            }
         }
         if !hub.subscribers.lock().audience.is_empty() {
             used = Instant::now();
         } else if used.elapsed() >= UNUSED_TIME && broker.end_unused(hub) {
-            return Ok(());
+            return Ok(Stop::Unused);
         }
-        if looked_up.elapsed() >= LOOKUP_INTERVAL {
-            looked_up = Instant::now();
-            let count = i32::try_from(broker.clients.partition_count(&hub.topic).await?).unwrap_or(i32::MAX);
-            let known = consumer.assignment().len();
-            if usize::try_from(count).is_ok_and(|count| count != known) {
-                (0..count).for_each(|partition| hub.settle(partition, hub.positions().of(partition)));
-                consumer = broker.clients.reader_at(&hub.topic, &hub.positions()).await?;
-            }
+        let cluster = consumer.client().metadata().cluster();
+        if cluster.topic(topic).is_some_and(|now| {
+            now.error == ErrorCode::UnknownTopicOrPartition || now.partitions.len() > count
+        }) {
+            return Ok(Stop::TopicChanged);
         }
     }
 }

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use ottla_mqtt::Message;
 use ottla_mqtt::connection::Position;
+use ottla_service::{TopicIdentity, TopicMark};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::hub::Hub;
-use crate::shared::fanout::Positions;
+use crate::shared::fanout::{Positions, TopicPosition, carry};
 
 /// How many messages may wait, and their bytes. One message may always wait, whatever its size.
 pub(super) const MESSAGES_MAX: usize = 256;
@@ -18,16 +19,25 @@ pub(super) const BYTES_MAX: usize = 128 << 10;
 /// A message from Kafka, which all clients that get it share.
 pub(super) struct LogMessage {
     pub(super) topic: Arc<str>,
+    /// None for retained messages and those of shared subscriptions, which do not count for a session's position.
+    pub(super) mark: Option<TopicMark>,
     pub(super) partition: i32,
     pub(super) position: Position,
     pub(super) message: Message,
+}
+
+impl LogMessage {
+    /// Moves positions in the topic `now` back to this message.
+    pub(super) fn retreat(&self, now: &TopicIdentity, positions: &mut Positions) {
+        positions.retreat(self.partition, carry(now, self.mark, self.partition, self.position.offset));
+    }
 }
 
 /// What waits for a client.
 pub(super) enum Entry {
     Message(Arc<LogMessage>),
     /// From here on, the client must read this topic by itself.
-    Behind(Arc<Hub>, Positions),
+    Behind(Arc<Hub>, TopicPosition),
 }
 
 /// The messages that the hubs have for a client, in their order.
@@ -59,7 +69,7 @@ impl Inbox {
     }
 
     /// Tells the client that it has to read a topic by itself.
-    pub(super) fn push_behind(&self, hub: Arc<Hub>, from: Positions) {
+    pub(super) fn push_behind(&self, hub: Arc<Hub>, from: TopicPosition) {
         self.entries.lock().queue.push_back(Entry::Behind(hub, from));
         self.changed.notify_one();
     }
@@ -74,14 +84,14 @@ impl Inbox {
     }
 
     /// Moves positions back to the first record of the topic that still waits here.
-    pub(super) fn retreat(&self, topic: &str, positions: &mut Positions) {
+    pub(super) fn retreat(&self, topic: &str, now: &TopicIdentity, positions: &mut Positions) {
         for entry in &self.entries.lock().queue {
             match entry {
-                Entry::Message(message) if *message.topic == *topic => {
-                    positions.retreat(message.partition, message.position.offset);
-                }
+                Entry::Message(message) if *message.topic == *topic => message.retreat(now, positions),
                 Entry::Behind(hub, from) if *hub.topic == *topic => {
-                    from.iter().for_each(|(partition, offset)| positions.retreat(partition, offset));
+                    positions.relocate(&|partition, offset| {
+                        offset.min(carry(now, from.mark, partition, from.offsets.of(partition)))
+                    })
                 }
                 _ => {}
             }

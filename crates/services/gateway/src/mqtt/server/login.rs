@@ -1,6 +1,6 @@
 //! From CONNECT to a session.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
@@ -43,6 +43,7 @@ impl Client {
         let caller = credentials.caller(logins).await?;
         let name = credentials.name(&caller, logins.rules()).to_owned();
         let mut device = Device::new(&self.broker, caller, &name, &connect.client_id);
+        self.offers.client_id = Arc::clone(&device.client_id);
         let will = match &connect.will {
             None => None,
             Some(will) => {
@@ -104,19 +105,21 @@ impl Client {
     /// Subscribes to the filters of a session. The client first gets what came while it was away.
     async fn restore(&mut self, stored: StoredSession, received: Vec<NonZeroU16>) -> Session {
         let mut sent = Vec::new();
-        let mut repeats: Vec<(String, BTreeSet<(i32, i64)>)> =
-            stored.positions.keys().map(|topic| (topic.clone(), BTreeSet::new())).collect();
+        let mut repeats = BTreeMap::<&str, BTreeMap<_, _>>::new();
         for message in &stored.sent {
             let topic: Arc<str> = message.topic.as_str().into();
-            let position = self.broker.position(&topic, message.partition, message.offset);
+            let of_topic = stored.positions.get(&message.topic);
+            let mark = of_topic.and_then(|position| position.mark);
+            let position = self.broker.position(&topic, mark, message.partition, message.offset);
             let is_found = if message.topic == RETAINED_TOPIC {
                 let retained = self.broker.retained_at(message.offset);
                 let is_found = retained.is_some();
                 self.offers.add_retained(retained.into_iter().collect(), &Source::Live);
                 is_found
             } else {
-                let of_topic = repeats.iter_mut().find(|(topic, _)| *topic == message.topic);
-                of_topic.is_some_and(|(_, offsets)| offsets.insert((message.partition, message.offset)))
+                let place = (message.partition, message.offset);
+                of_topic.is_some()
+                    && repeats.entry(&message.topic).or_default().insert(place, position).is_none()
             };
             if is_found {
                 sent.push(SentMessage { packet_id: message.packet_id, position, qos: message.qos });
@@ -127,18 +130,17 @@ impl Client {
             let _ = self.subscribe(filter, subscription.options.qos, Some(&stored)).await;
         }
         for hub in self.hubs.clone() {
-            let repeats = repeats.iter_mut().find(|(topic, _)| **topic == *hub.topic);
-            let repeats = repeats.map(|(_, offsets)| std::mem::take(offsets)).unwrap_or_default();
+            let repeats = repeats.remove(&*hub.topic).unwrap_or_default();
             let from = stored.positions.get(&*hub.topic).cloned();
             let from = match from {
                 Some(from) => from,
                 // A topic that the client could not read before.
                 None => {
                     hub.is_ready().await;
-                    hub.positions()
+                    hub.position()
                 }
             };
-            let returned_at = Some(hub.positions());
+            let returned_at = Some(hub.position());
             self.offers.add_behind(Behind { hub, from, repeats, returned_at });
         }
         Session::from(SessionParts {

@@ -14,6 +14,7 @@ mod inbox;
 mod login;
 mod offers;
 mod publishing;
+mod retained_region;
 mod retention;
 mod sessions;
 mod share;

@@ -11,7 +11,7 @@ use super::broker::Broker;
 use super::catch_up::{self, Batch, Behind};
 use super::hub::Hub;
 use super::inbox::{Entry, Inbox, LogMessage};
-use crate::shared::fanout::Positions;
+use crate::shared::fanout::TopicPosition;
 
 /// Messages of shared subscriptions that wait for the client.
 const SHARED_MAX: usize = 16;
@@ -33,6 +33,8 @@ pub(super) enum Next {
 pub(super) struct Offers {
     broker: Arc<Broker>,
     pub(super) subscriber: u64,
+    /// For the log. Empty until the client logs in.
+    pub(super) client_id: Arc<str>,
     pub(super) inbox: Arc<Inbox>,
     /// An offer that the client could not take.
     held: Option<Offer>,
@@ -51,7 +53,7 @@ struct CatchingUp {
     batches: mpsc::Receiver<Batch>,
     batch: Batch,
     /// Where the client stands before the messages of the batch.
-    positions: Positions,
+    position: TopicPosition,
 }
 
 impl Offers {
@@ -60,6 +62,7 @@ impl Offers {
         Self {
             subscriber: broker.next_subscriber(),
             broker: Arc::clone(broker),
+            client_id: Arc::default(),
             inbox: Arc::default(),
             held: None,
             retained: VecDeque::new(),
@@ -102,20 +105,20 @@ impl Offers {
         loop {
             if let Some(catching_up) = &mut self.catching_up {
                 if let Some(message) = catching_up.batch.messages.pop_front() {
-                    catching_up.positions.advance(message.partition, message.position.offset + 1);
+                    catching_up.position.offsets.advance(message.partition, message.position.offset + 1);
                     return Next::Offer(Offer { message, source: Source::Live });
                 }
-                catching_up.positions = catching_up.batch.next.clone();
+                catching_up.position = catching_up.batch.next.clone();
                 if !catching_up.batch.is_last {
                     return Next::Nothing;
                 }
                 self.catching_up = None;
             }
             if let Some(behind) = self.behind.pop_front() {
-                let (hub, positions) = (Arc::clone(&behind.hub), behind.from.clone());
-                let batch = Batch { next: positions.clone(), ..Batch::default() };
-                let batches = catch_up::start(&self.broker, self.subscriber, behind);
-                self.catching_up = Some(CatchingUp { hub, batches, batch, positions });
+                let (hub, position) = (Arc::clone(&behind.hub), behind.from.clone());
+                let batch = Batch { next: position.clone(), ..Batch::default() };
+                let batches = catch_up::start(&self.broker, (self.subscriber, &self.client_id), behind);
+                self.catching_up = Some(CatchingUp { hub, batches, batch, position });
                 return Next::Nothing;
             }
             match self.inbox.pop() {
@@ -152,11 +155,12 @@ impl Offers {
         tokio::select! {
             batch = batch => {
                 if let Some(catching_up) = &mut self.catching_up {
-                    let (hub, batch) = (&catching_up.hub, batch);
                     if let Some(batch) = batch {
-                        let position =
-                            |(partition, offset): &(i32, i64)| self.broker.position(&hub.topic, *partition, *offset);
-                        self.gone.extend(batch.gone.iter().map(position));
+                        self.gone.extend(&batch.gone);
+                        if batch.messages.is_empty() {
+                            catching_up.position.clone_from(&batch.next);
+                        }
+                        catching_up.position.epochs.clone_from(&batch.next.epochs);
                         catching_up.batch = batch;
                     } else {
                         self.catching_up = None;
@@ -168,24 +172,19 @@ impl Offers {
         }
     }
 
-    /// The next offsets of a topic that the client has not been offered.
-    pub(super) fn position_of(&self, hub: &Hub) -> Positions {
-        let mut positions = hub.position_of(self.subscriber, &self.inbox);
-        let mut retreat = |from: &Positions| {
-            from.iter().for_each(|(partition, offset)| positions.retreat(partition, offset));
+    /// The position before the first record of a topic that the client has not been offered.
+    pub(super) fn position_of(&self, hub: &Hub) -> TopicPosition {
+        let held = self.held.as_ref().filter(|held| matches!(held.source, Source::Live));
+        let held = held.map(|held| &*held.message).filter(|held| held.topic == hub.topic);
+        let reading = self.catching_up.iter().map(|catching_up| (&catching_up.hub, &catching_up.position));
+        let mut own = reading.chain(self.behind.iter().map(|behind| (&behind.hub, &behind.from)));
+        let Some((_, position)) = own.find(|(of, _)| of.topic == hub.topic) else {
+            return hub.position_of(self.subscriber, &self.inbox, held);
         };
-        if let Some(catching_up) =
-            self.catching_up.as_ref().filter(|catching_up| catching_up.hub.topic == hub.topic)
-        {
-            retreat(&catching_up.positions);
+        let mut position = position.clone();
+        if let Some(held) = held {
+            position.offsets.retreat(held.partition, held.position.offset);
         }
-        self.behind
-            .iter()
-            .filter(|behind| behind.hub.topic == hub.topic)
-            .for_each(|behind| retreat(&behind.from));
-        if let Some(held) = self.held.as_ref().filter(|held| held.message.topic == hub.topic) {
-            positions.retreat(held.message.partition, held.message.position.offset);
-        }
-        positions
+        position
     }
 }

@@ -12,7 +12,6 @@ use ottla_wire::ErrorCode;
 
 use super::broker::Broker;
 use super::exactly_once::OnceRecord;
-use super::retention::retain;
 use crate::mqtt::SessionKey;
 
 /// The reason for a failure that passes. It closes the connection, so that the client repeats its message.
@@ -52,19 +51,14 @@ impl Broker {
         kafka_topic: &str,
         message: &Message,
     ) -> Result<impl Future<Output = Result<(), NotStored>> + Send + use<>, Reason> {
-        self.check_retention(message).await?;
-        let (producer, record) = (&self.clients.producer, message.to_record(now_ms()));
-        let sent = send(producer, kafka_topic, &record).await.map_err(reason)?;
-        // Both are on their way now, even if the client is gone before they are stored.
-        let retained = if message.retain {
-            Some((Arc::clone(self), retain(producer, kafka_topic, &record).await.map_err(reason)?))
-        } else {
-            None
-        };
+        let record = message.to_record(now_ms());
+        let copy = self.retained_copy(kafka_topic, message, &record).await?;
+        let sent = send(&self.clients.producer, kafka_topic, &record).await.map_err(reason)?;
+        let retained = copy.map(|copy| self.retain_after(sent.clone(), kafka_topic, copy));
         Ok(async move {
             sent.done().await?;
-            if let Some((broker, retained)) = retained {
-                broker.until_retained(&retained).await.map_err(reason)?;
+            if let Some(retained) = retained {
+                retained.await.map_err(|_| TRY_AGAIN)?.map_err(reason)?;
             }
             Ok(())
         })
@@ -78,11 +72,11 @@ impl Broker {
         client: &str,
         packet_id: NonZeroU16,
     ) -> Result<impl Future<Output = Result<(), NotStored>> + Send + use<>, Reason> {
-        self.check_retention(message).await?;
+        let record = message.to_record(now_ms());
         let record = OnceRecord {
             kafka_topic: kafka_topic.to_owned(),
-            record: message.to_record(now_ms()),
-            is_retained: message.retain,
+            retained_copy: self.retained_copy(kafka_topic, message, &record).await?,
+            record,
             marker: SessionKey::Received(packet_id, client.to_owned()),
         };
         let stored = self.exactly_once.store(record).await;

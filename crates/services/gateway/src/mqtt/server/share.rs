@@ -219,7 +219,9 @@ impl Member {
             let is_meant = name
                 .is_some_and(|name| self.group.has(&self.device.topics, &self.filter, record.topic(), name));
             let topic = self.group.topics.iter().find(|topic| is_meant && ***topic == *record.topic());
-            if let Some(message) = topic.and_then(|topic| self.broker.message(topic, &record)) {
+            if let Some(message) =
+                topic.and_then(|topic| self.broker.message(topic, None, &record)).map(Arc::new)
+            {
                 let partition = TopicPartition::new(record.topic(), record.partition());
                 self.outstanding.insert(message.position, (partition, record.offset().0));
                 offers.push(Offer { message, source: Source::Shared(self.filter.clone()) });

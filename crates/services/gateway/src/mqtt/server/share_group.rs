@@ -16,9 +16,12 @@ use tokio::time::{Instant, sleep};
 
 use super::broker::Broker;
 
-/// Configuration of a new group. In a partition that is added later, it begins with what is a little older than its first fetch there.
+/// Configuration of a new group. A subscription sets its first offsets, so the reset counts only for partitions and topics that come later.
 const GROUP_CONFIG: [(&str, &str); 2] =
-    [("share.auto.offset.reset", "by_duration:PT10S"), ("share.isolation.level", "read_committed")];
+    [("share.auto.offset.reset", "earliest"), ("share.isolation.level", "read_committed")];
+
+/// The reset of groups that earlier versions have configured. It skips what a new partition gets while all clients are away.
+const FORMER_RESET: &str = "by_duration:PT10S";
 
 /// How long a subscription waits for its group. The first one of a cluster waits for Kafka's internal topics, too.
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -72,6 +75,7 @@ impl ShareGroup {
             admin.describe_configs(std::slice::from_ref(&resource), &DescribeConfigsOptions::default()).await;
         let has_own = |entries: &Vec<ConfigEntry>| {
             entries.iter().any(|entry| entry.source == ConfigSource::DynamicGroupConfig)
+                && entries.iter().all(|entry| entry.value.as_deref() != Some(FORMER_RESET))
         };
         if described.into_values().any(|entries| entries.as_ref().is_ok_and(has_own)) {
             return Ok(());

@@ -5,9 +5,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client::admin::OffsetSpec;
 use ottla_client::consumer::{Consumer, ConsumerError, ConsumerRecords};
 use ottla_service::Caller;
+use ottla_wire::ErrorCode;
 use parking_lot::Mutex;
 use tokio::sync::{OnceCell, broadcast, watch};
 use tokio::time::Instant;
@@ -18,7 +18,8 @@ use crate::rest::{
     Format, Json, KeyType, Shown, StreamSettings, plain_key, plain_text, typed_key, windowed_text,
     write_record,
 };
-use crate::shared::fanout::{Next, Positions};
+use crate::shared::clients::{is_replaced, take_removed};
+use crate::shared::fanout::{Next, Positions, TopicPosition};
 
 /// Chunks that a stream may lie behind before it reads by itself.
 const CHUNKS: usize = 16;
@@ -40,7 +41,7 @@ pub(super) struct Feeds(Mutex<HashMap<String, Feed>>);
 pub(super) struct Feed {
     /// Receives nothing itself; new streams are made from it.
     chunks: broadcast::Receiver<Arc<Chunk>>,
-    ends: watch::Receiver<Option<Positions>>,
+    ends: watch::Receiver<Option<TopicPosition>>,
 }
 
 /// Records that were read together.
@@ -48,7 +49,9 @@ pub(super) struct Chunk {
     pub(super) records: ConsumerRecords,
     /// The offsets that were read of each partition. They may have gaps and end behind the last record.
     pub(super) read: BTreeMap<i32, Range<i64>>,
-    /// Whether the consumer had to go back: the topic is another one, or has lost records.
+    /// The offsets among these that were removed before they were read, by partition.
+    pub(super) removed: Vec<(i32, Range<i64>)>,
+    /// Whether the consumer had to go back, since the topic has lost records.
     has_gone_back: bool,
     shown: Mutex<HashMap<View, Arc<OnceCell<ShownRecords>>>>,
 }
@@ -71,13 +74,19 @@ pub(super) struct ShownRecord {
 }
 
 impl Chunk {
-    /// Waits for records, and notes how far they go. Without records the positions are still those of the consumer.
+    /// Waits for records, and notes how far they go. Without records the positions are still those of the consumer. Fails once
+    /// another topic has the name.
     pub(super) async fn poll(
         consumer: &mut Consumer,
-        positions: &mut Positions,
+        topic: &str,
+        position: &mut TopicPosition,
         wait: Duration,
     ) -> Result<Self, ConsumerError> {
         let records = consumer.poll(wait).await?;
+        if is_replaced(consumer, topic, position.mark) {
+            return Err(ErrorCode::InconsistentTopicId.into());
+        }
+        let positions = &mut position.offsets;
         let (mut read, mut has_gone_back) = (BTreeMap::new(), false);
         for partition in consumer.assignment() {
             let start = positions.of(partition.partition);
@@ -88,7 +97,7 @@ impl Chunk {
                 read.insert(partition.partition, start.min(end)..end);
             }
         }
-        Ok(Self { records, read, has_gone_back, shown: Mutex::default() })
+        Ok(Self { records, read, removed: take_removed(consumer), has_gone_back, shown: Mutex::default() })
     }
 
     /// Whether a stream at this position can take the records.
@@ -140,7 +149,7 @@ impl Proxy {
     pub(super) fn follow(
         self: &Arc<Self>,
         topic: &str,
-    ) -> (broadcast::Receiver<Arc<Chunk>>, watch::Receiver<Option<Positions>>) {
+    ) -> (broadcast::Receiver<Arc<Chunk>>, watch::Receiver<Option<TopicPosition>>) {
         let mut feeds = self.feeds.0.lock();
         if let Some(feed) = feeds.get(topic) {
             return (feed.chunks.resubscribe(), feed.ends.clone());
@@ -177,20 +186,20 @@ async fn feed(
     proxy: &Proxy,
     topic: &str,
     chunks: &broadcast::Sender<Arc<Chunk>>,
-    ends: &watch::Sender<Option<Positions>>,
+    ends: &watch::Sender<Option<TopicPosition>>,
 ) -> Result<(), ConsumerError> {
-    let mut positions = proxy.clients.edge(topic, OffsetSpec::Latest).await?;
-    let mut consumer = proxy.clients.reader_at(topic, &positions).await?;
-    ends.send_replace(Some(positions.clone()));
+    let mut position = proxy.clients.end(topic, &proxy.clients.identity(topic).await?).await?;
+    let mut consumer = proxy.clients.reader_at(topic, &position.offsets).await?;
+    ends.send_replace(Some(position.clone()));
     let (mut looked_up, mut used) = (Instant::now(), Instant::now());
     loop {
-        let chunk = Chunk::poll(&mut consumer, &mut positions, POLL).await?;
+        let chunk = Chunk::poll(&mut consumer, topic, &mut position, POLL).await?;
         if chunk.has_gone_back {
             // Each stream finds its new position by itself when its browser comes back.
             return Err(ConsumerError::Closed);
         }
         if !chunk.read.is_empty() {
-            ends.send_replace(Some(positions.clone()));
+            ends.send_replace(Some(position.clone()));
             // An error means that no stream is open at the moment.
             let _ = chunks.send(Arc::new(chunk));
         }
@@ -202,11 +211,11 @@ async fn feed(
         if looked_up.elapsed() >= LOOKUP_INTERVAL {
             looked_up = Instant::now();
             let count = proxy.clients.partition_count(topic).await?;
-            if count != positions.iter().count() {
+            if count != position.offsets.iter().count() {
                 for partition in 0..i32::try_from(count).unwrap_or(i32::MAX) {
-                    positions.advance(partition, 0);
+                    position.offsets.advance(partition, 0);
                 }
-                consumer = proxy.clients.reader_at(topic, &positions).await?;
+                consumer = proxy.clients.reader_at(topic, &position.offsets).await?;
             }
         }
     }

@@ -11,7 +11,7 @@ use ottla_client::admin::OffsetSpec;
 use ottla_client::consumer::{Consumer, ConsumerError};
 use ottla_io::now_ms;
 use ottla_record::Timestamp;
-use ottla_service::{AclOperation, Caller, QuotaKind};
+use ottla_service::{AclOperation, Caller, QuotaKind, TopicMark};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{OwnedSemaphorePermit, broadcast, watch};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -20,8 +20,8 @@ use super::answer::Incoming;
 use super::codec::Codec;
 use super::feed::Chunk;
 use super::proxy::Proxy;
-use crate::rest::{RestError, Start, StreamSettings, event_text, position_text};
-use crate::shared::fanout::Positions;
+use crate::rest::{RestError, Start, StreamSettings, event_text, position_text, skipped_text};
+use crate::shared::fanout::{Positions, TopicPosition, carry};
 
 /// How often a stream without records says that it is still there.
 const HEARTBEAT: Duration = Duration::from_secs(15);
@@ -51,8 +51,11 @@ struct Stream {
     settings: StreamSettings,
     /// Behind the last record that was handed to the connection or passed over.
     positions: Positions,
+    /// The topic that the positions belong to.
+    mark: Option<TopicMark>,
+    has_failed: bool,
     chunks: broadcast::Receiver<Arc<Chunk>>,
-    ends: watch::Receiver<Option<Positions>>,
+    ends: watch::Receiver<Option<TopicPosition>>,
     /// A reader of its own, while the stream is behind the others.
     own: Option<OwnReader>,
     /// Records that are not written yet, from this index on.
@@ -123,6 +126,7 @@ async fn begin(
     let Ok(Ok(end)) = end.map(|end| end.map(|end| end.clone().unwrap_or_default())) else {
         return Err(ottla_wire::ErrorCode::RequestTimedOut.into());
     };
+    let TopicPosition { offsets: end, mark, .. } = end;
     let positions = match &settings.start {
         Start::Latest => end.clone(),
         Start::Earliest => proxy.clients.edge(&topic, OffsetSpec::Earliest).await?,
@@ -146,6 +150,8 @@ async fn begin(
         topic,
         settings,
         positions,
+        mark,
+        has_failed: false,
         chunks,
         ends,
         own: None,
@@ -162,7 +168,7 @@ async fn begin(
 impl Stream {
     /// The next events; none if the stream ends, after which a browser connects again.
     async fn next(&mut self) -> Option<String> {
-        loop {
+        while !self.has_failed {
             if let Some((chunk, index)) = self.current.take() {
                 self.check_right()?;
                 let text = self.write(&chunk, index).await;
@@ -178,9 +184,19 @@ impl Stream {
             }
             if let Err(error) = self.read().await {
                 tracing::debug!(%error, topic = self.topic, "a stream ends, and its browser connects again");
-                return None;
+                self.has_failed = true;
+                return self.position_in_new_topic().await;
             }
         }
+        None
+    }
+
+    /// The id with which the browser must come back, if another topic has taken the name.
+    async fn position_in_new_topic(&mut self) -> Option<String> {
+        let now = self.proxy.clients.identity(&self.topic).await.ok()?;
+        self.mark.filter(|mark| mark.id != now.id)?;
+        self.positions.relocate(&|partition, offset| carry(&now, self.mark, partition, offset));
+        Some(position_text(&self.positions))
     }
 
     /// None if the caller has lost its right since the stream began.
@@ -191,8 +207,13 @@ impl Stream {
     /// Waits for records of the shared reader or of the stream's own.
     async fn read(&mut self) -> Result<(), ConsumerError> {
         if let Some(own) = &mut self.own {
-            let mut positions = self.positions.clone();
-            let chunk = Chunk::poll(&mut own.consumer, &mut positions, CATCH_UP_POLL).await?;
+            let mut position = TopicPosition {
+                offsets: self.positions.clone(),
+                mark: self.mark,
+                ..TopicPosition::default()
+            };
+            let chunk = Chunk::poll(&mut own.consumer, &self.topic, &mut position, CATCH_UP_POLL).await?;
+            let positions = position.offsets;
             // The position may have been that of an older topic.
             for (partition, read) in &chunk.read {
                 if read.start < self.positions.of(*partition) {
@@ -205,8 +226,9 @@ impl Stream {
                     self.positions.set(partition, first.offset().0.min(self.positions.of(partition)));
                 }
             }
-            let is_at_end = self.ends.borrow().as_ref().is_some_and(|ends| positions.has_reached(ends));
-            if chunk.records.is_empty() {
+            let is_at_end =
+                self.ends.borrow().as_ref().is_some_and(|ends| positions.has_reached(&ends.offsets));
+            if chunk.records.is_empty() && chunk.removed.is_empty() {
                 self.positions = positions;
             } else {
                 self.current = Some((Arc::new(chunk), 0));
@@ -236,6 +258,13 @@ impl Stream {
     async fn write(&mut self, chunk: &Arc<Chunk>, index: usize) -> String {
         let shown = chunk.shown(&self.settings, &self.codec).await;
         let mut text = String::new();
+        for (partition, removed) in &chunk.removed {
+            let missed = removed.start.max(self.positions.of(*partition))..removed.end;
+            if !missed.is_empty() {
+                self.positions.set(*partition, missed.end);
+                text.push_str(&skipped_text(&self.positions, *partition, &missed));
+            }
+        }
         for ((at, record), shown) in chunk.records.iter().enumerate().zip(shown.iter()).skip(index) {
             if record.offset().0 < self.positions.of(record.partition()) {
                 continue;

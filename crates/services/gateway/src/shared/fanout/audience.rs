@@ -33,6 +33,13 @@ struct Subscribed {
     start: Positions,
 }
 
+impl Member {
+    fn relocate(&mut self, to: &impl Fn(i32, i64) -> i64) {
+        self.from.relocate(to);
+        self.filters.values_mut().for_each(|subscribed| subscribed.start.relocate(to));
+    }
+}
+
 impl Audience {
     /// Adds a filter for the records from now on. A new subscriber is live.
     pub fn subscribe(&mut self, subscriber: u64, filter: &Filter, qos: Qos) {
@@ -115,17 +122,30 @@ impl Audience {
         self.positions.advance(partition, next);
     }
 
-    /// The partition begins anew at an earlier offset: the topic is another one, or has lost records.
+    /// Another topic has taken the name, and has these `ends` so far. `to` returns the offset in it for one of the former topic.
+    pub fn replace_topic(&mut self, ends: &Positions, to: &impl Fn(i32, i64) -> i64) {
+        for member in self.members.values_mut() {
+            // A restore may not have reached this position yet.
+            self.positions.iter().for_each(|(partition, offset)| member.from.advance(partition, offset));
+            member.relocate(to);
+        }
+        let next =
+            |(partition, end): (i32, i64)| (partition, to(partition, self.positions.of(partition)).min(end));
+        self.positions = ends.iter().map(next).collect();
+    }
+
+    /// Moves the starts of a subscriber whose position was in a former topic, or behind lost records.
+    pub fn relocate(&mut self, subscriber: u64, to: &impl Fn(i32, i64) -> i64) {
+        if let Some(member) = self.members.get_mut(&subscriber) {
+            member.relocate(to);
+        }
+    }
+
+    /// The partition has lost the records from this offset on.
     pub fn go_back(&mut self, partition: i32, next: i64) {
         self.positions.set(partition, next);
-        for member in self.members.values_mut() {
-            let starts = member.filters.values_mut().map(|subscribed| &mut subscribed.start);
-            for positions in
-                starts.chain([&mut member.from]).filter(|positions| positions.of(partition) > next)
-            {
-                positions.set(partition, next);
-            }
-        }
+        let to = |of: i32, offset: i64| if of == partition { offset.min(next) } else { offset };
+        self.members.values_mut().for_each(|member| member.relocate(&to));
     }
 
     /// A subscriber cannot take the next record. Returns where it must go on by itself.
@@ -260,5 +280,14 @@ mod tests {
         audience.leave(1);
         assert_eq!(audience.recipients(0, 0, "a"), []);
         assert!(audience.catch_up(1, &Positions::default()));
+    }
+
+    #[test]
+    fn subscriber_gets_nothing_twice_from_a_running_restore() {
+        let mut audience = audience(&[(1, "#", Qos::AtLeastOnce)]);
+        audience.advance(0, 50);
+        audience.replace_topic(&Positions::from_iter([(0, 10)]), &|_, offset| offset.min(40));
+        assert_eq!((audience.positions().of(0), audience.position_of(1).of(0)), (10, 40));
+        assert_eq!([39, 40].map(|offset| audience.recipients(0, offset, "a").len()), [0, 1]);
     }
 }

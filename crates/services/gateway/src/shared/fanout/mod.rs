@@ -3,7 +3,10 @@
 mod audience;
 mod backlog;
 mod positions;
+mod topic_position;
 
 pub use audience::Audience;
 pub use backlog::Backlog;
 pub use positions::{Next, ParsePositionsError, Positions};
+pub use topic_position::TopicPosition;
+pub(crate) use topic_position::{carry, last_epochs};

@@ -47,6 +47,11 @@ impl Positions {
         self.0.insert(partition, next);
     }
 
+    /// Moves each partition to the offset that `to` returns for it and its current one.
+    pub fn relocate(&mut self, to: &impl Fn(i32, i64) -> i64) {
+        self.0.iter_mut().for_each(|(partition, offset)| *offset = to(*partition, *offset));
+    }
+
     /// Whether everything before `others` has been read.
     pub fn has_reached(&self, others: &Self) -> bool {
         others.0.iter().all(|(partition, offset)| self.of(*partition) >= *offset)

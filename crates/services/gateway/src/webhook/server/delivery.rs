@@ -34,6 +34,12 @@ pub(super) async fn store(
     let memory = &endpoint.memory;
     let (waiter, outcome) = oneshot::channel();
     let id = event.id.as_ref().map(|id| EventId::new(id.as_bytes()));
+    let explain = |refusal: Refusal| match refusal {
+        Refusal::NotStored(cause) => {
+            Refusal::NotStored(webhooks.clients.absence(&endpoint.settings.topic).unwrap_or(cause))
+        }
+        other => other,
+    };
     let mut lone_waiter = None;
     match id {
         None => lone_waiter = Some(waiter),
@@ -51,7 +57,7 @@ pub(super) async fn store(
             }
             match arrival {
                 Arrival::Stored => return Ok(()),
-                Arrival::UnderWay => return wait(outcome, deadline).await,
+                Arrival::UnderWay => return wait(outcome, deadline).await.map_err(explain),
                 Arrival::New => {}
             }
         }
@@ -74,7 +80,7 @@ pub(super) async fn store(
             let _ = waiter.send(result.clone());
         }
     });
-    wait(outcome, deadline).await
+    wait(outcome, deadline).await.map_err(explain)
 }
 
 async fn wait(outcome: oneshot::Receiver<Result<(), Refusal>>, deadline: Instant) -> Result<(), Refusal> {
