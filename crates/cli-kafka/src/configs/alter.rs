@@ -13,7 +13,7 @@ use ottla_wire::ErrorCode;
 
 use super::entity::{Entity, EntityType};
 use super::options::{ADD_CONFIG, ADD_CONFIG_FILE, DELETE_CONFIG};
-use super::{credentials, failed, quotas};
+use super::{credentials, failed, quotas, racks};
 use crate::share_groups::warn_of_dead_letters;
 
 pub(super) async fn run(
@@ -59,6 +59,7 @@ pub(super) async fn run(
         }
     }
     write_done(console, kind, name)?;
+    racks::warn(admin, &added, console).await?;
     if let Some((_, topic)) = added.iter().find(|(key, _)| key.as_str() == GroupConfig::DEAD_LETTER_TOPIC)
         && kind == EntityType::Group
     {

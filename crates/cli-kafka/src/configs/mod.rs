@@ -7,6 +7,7 @@ mod describe;
 mod entity;
 mod options;
 mod quotas;
+mod racks;
 
 use ottla_cli_frame::java::exception_text;
 use ottla_cli_frame::{Arguments, Console, Run, Stop, Syntax, Tool, admin_client_of_either};
