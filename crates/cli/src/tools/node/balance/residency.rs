@@ -2,20 +2,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
+use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use ottla_balance::{PartitionId, Tolerance};
 use ottla_cli_frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Run, Stop, Syntax, TIMEOUT, Tool,
-    write_columns,
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, ClientProperties, Column, Console, OptionSpec, Run, Service,
+    Stop, Syntax, TIMEOUT, Tool, write_columns,
 };
-use ottla_client::admin::GroupFilter;
-use ottla_client::{Admin, Target};
+use ottla_client::admin::{GroupFilter, IsolationLevel, OffsetSpec};
+use ottla_client::consumer::{Consumer, ConsumerConfig};
+use ottla_client::{Admin, Target, TopicPartition};
+use ottla_gateway::mqtt::{RETAINED_TOPIC, RetainedMessages, read_record};
 use ottla_mirror::listed;
 use ottla_residency::messages::UnawareNodes;
 use ottla_residency::{PLACEMENT, PREFIXES, Region, STORE_RACK, rack_text};
 use ottla_wire::KafkaString;
 use ottla_wire::api::describe_cluster::DescribeClusterRequest;
+use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use super::report::{count, obstacles, size};
 use super::survey::Survey;
@@ -24,14 +29,23 @@ use super::survey::Survey;
 const SQL_GROUPS: &str = "_confluent-ksql-";
 const MODEL_CALLS: &str = "_ottla_model_calls";
 
+/// The longest wait for the SQL server, and for the next retained messages.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+
+const SQL_SERVER: OptionSpec = OptionSpec::value(
+    "sql-server",
+    "URL",
+    "The server that knows the results of queries; by default ottla.sql.url of --command-config, or port 8088 of the first server.",
+);
+
 pub(crate) const RESIDENCY: Tool = Tool {
     name: "residency",
     script: None,
     summary: "Show where topics must stay, where they are, and each breach.",
-    description: "Lists the rules of ottla.placement and ottla.placement.prefixes, the racks that hold the bytes of each such topic, and each breach: replicas, tiered segments, and topics or state of SQL queries outside the region. The exit status is 1 if there is a breach. It changes nothing; ottla balance moves replicas into their region.",
+    description: "Lists the rules of ottla.placement and ottla.placement.prefixes, the racks that hold the bytes of each such topic, and each breach: replicas, tiered segments, retained MQTT messages, and topics or state of SQL queries outside the region. The exit status is 1 if there is a breach. It changes nothing; ottla balance moves replicas into their region.",
     syntax: Syntax::Operands {
         operands: &[],
-        options: &[BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG],
+        options: &[BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG, SQL_SERVER],
         examples: &[("ottla residency", "The rules, and what breaks them.")],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
@@ -39,6 +53,9 @@ pub(crate) const RESIDENCY: Tool = Tool {
 
 /// The topics that each SQL query has read, by its group.
 type Queries = BTreeMap<KafkaString, BTreeSet<KafkaString>>;
+
+/// The topic that each SQL query writes, by its id.
+type Results = BTreeMap<String, String>;
 
 #[derive(Default)]
 struct Findings {
@@ -59,9 +76,20 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     findings.add_unaware(UnawareNodes::within(&described.unknown_tagged_fields));
     if !survey.cluster.regions.is_empty() {
         findings.add_replicas(&survey);
+        if !covers_all(&survey, RETAINED_TOPIC) {
+            match Box::pin(retained_messages(arguments.client_properties()?, &admin)).await {
+                Ok(messages) => findings.add_retained(&survey, &messages.kafka_topics()),
+                Err(error) => findings.warnings.push(format!(
+                    "cannot tell whether {RETAINED_TOPIC} has MQTT's retained messages of a topic with a region: {error:#}."
+                )),
+            }
+        }
         let nodes = ottla_service::nodes_with_sql(&admin).await.context("cannot find the SQL servers")?;
         let nodes: Vec<i32> = nodes.iter().map(|node| node.id).collect();
-        findings.add_queries(&survey, &queries(&admin).await.context("cannot list the SQL queries")?, &nodes);
+        let queries = queries(&admin).await.context("cannot list the SQL queries")?;
+        // An SQL server that was never used would start.
+        let results = if queries.is_empty() { Results::new() } else { results(arguments).await? };
+        findings.add_queries(&survey, &queries, &results, &nodes);
     }
     write(console.out(), &survey, &findings)?;
     findings.warnings.iter().try_for_each(|warning| writeln!(console.err()?, "Warning: {warning}"))?;
@@ -81,6 +109,55 @@ async fn queries(admin: &Admin) -> anyhow::Result<Queries> {
         queries.insert(group, offsets?.into_keys().map(|partition| partition.topic).collect());
     }
     Ok(queries)
+}
+
+/// Empty if the SQL server does not answer.
+async fn results(arguments: &Arguments) -> Result<Results, Stop> {
+    let client = Service::SQL.client(arguments.value(&SQL_SERVER)?, &arguments.client_properties()?)?;
+    let (headers, body) =
+        ([("Content-Type", "application/json")], json!({"ksql": "SHOW QUERIES;"}).to_string());
+    let response = client.send("POST", "/ksql", &headers, body.as_bytes(), READ_TIMEOUT).await.ok();
+    let answer: Value =
+        response.and_then(|response| serde_json::from_slice(&response.body).ok()).unwrap_or_default();
+    let result = |query: &Value| {
+        Some((query["id"].as_str()?.to_owned(), query["sinkKafkaTopics"][0].as_str()?.to_owned()))
+    };
+    Ok(answer[0]["queries"].as_array().into_iter().flatten().filter_map(result).collect())
+}
+
+async fn retained_messages(
+    mut properties: ClientProperties,
+    admin: &Admin,
+) -> anyhow::Result<RetainedMessages> {
+    let partition = TopicPartition::new(RETAINED_TOPIC, 0);
+    let ends =
+        admin.list_offsets([(partition.clone(), OffsetSpec::Latest)].into(), IsolationLevel::default()).await;
+    let end = ends.into_values().next().context("it has no partition")??.offset;
+    properties.remove("group.id");
+    let own = [("auto.offset.reset", "earliest"), ("allow.auto.create.topics", "false")];
+    properties.extend(own.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    let mut consumer = Consumer::new(ConsumerConfig::new(&properties)?);
+    consumer.assign([partition.clone()]).await?;
+    let (mut messages, mut progress) = (RetainedMessages::default(), Instant::now());
+    while consumer.position(&partition).await? < end {
+        ensure!(progress.elapsed() < READ_TIMEOUT, "it cannot be read to its end");
+        for record in consumer.poll(Duration::from_millis(200)).await?.iter() {
+            read_record(&record).into_iter().for_each(|message| messages.replay(record.offset().0, message));
+            progress = Instant::now();
+        }
+    }
+    Ok(messages)
+}
+
+fn region_of(survey: &Survey, topic: &str) -> Region {
+    survey.cluster.regions.get(topic).cloned().unwrap_or_default()
+}
+
+/// Whether a topic of a service may have the records of all topics, or does not exist.
+fn covers_all(survey: &Survey, topic: &str) -> bool {
+    let own = region_of(survey, topic);
+    survey.topics().iter().all(|other| **other != topic)
+        || survey.cluster.regions.values().all(|region| own.is_within(region))
 }
 
 fn rack_of(survey: &Survey, broker: i32) -> Option<&str> {
@@ -144,9 +221,24 @@ impl Findings {
         }
     }
 
+    /// `sources` are the topics whose MQTT messages are retained.
+    fn add_retained(&mut self, survey: &Survey, sources: &BTreeSet<&str>) {
+        let found = region_of(survey, RETAINED_TOPIC);
+        for source in sources {
+            let needed = region_of(survey, source);
+            if !found.is_within(&needed) {
+                self.breaches.push(format!(
+                    "{source} must stay in {needed}, but {RETAINED_TOPIC} has its retained MQTT messages, and may lie in {found}. A \
+                     node with MQTT mends that within seconds if a rack is in both, and enough brokers have one. Otherwise start such \
+                     brokers, or end the retention with empty retained messages."
+                ));
+            }
+        }
+    }
+
     /// A query that is older than the rule of its source has topics without that rule. `nodes` are those with an SQL server.
-    fn add_queries(&mut self, survey: &Survey, queries: &Queries, nodes: &[i32]) {
-        let region_of = |topic: &str| survey.cluster.regions.get(topic).cloned().unwrap_or_default();
+    fn add_queries(&mut self, survey: &Survey, queries: &Queries, results: &Results, nodes: &[i32]) {
+        let region_of = |topic: &str| region_of(survey, topic);
         let topics = survey.topics();
         for (group, read) in queries {
             let query = group.split_once("query_").map_or(group.as_str(), |(_, query)| query);
@@ -165,15 +257,16 @@ impl Findings {
             }
             let names = || topics.iter().map(|topic| topic.as_str());
             let internal: Vec<&str> = names().filter(|topic| topic.starts_with(&prefix)).collect();
-            let result = names().find(|topic| Some(*topic) == result_name(query));
+            let named = results.get(query).map(String::as_str).or_else(|| result_name(query));
+            let result = names().find(|topic| Some(*topic) == named);
             for topic in internal.iter().copied().chain(result) {
                 let breach = region.check_target(topic, &region_of(topic)).err();
                 self.breaches.extend(breach.map(|breach| format!("From the query {query}, {breach}")));
             }
             if result.is_none() && !query.starts_with("CST_") {
                 self.warnings.push(format!(
-                    "the result of the query {query} must stay in {region}. If the query is older than that rule, set {PLACEMENT} on \
-                     its topic, which SHOW QUERIES names."
+                    "the result of the query {query} must stay in {region}, and no SQL server has named its topic; see --sql-server. If the \
+                     query is older than that rule, set {PLACEMENT} on the topic that SHOW QUERIES names."
                 ));
             }
             let has_state = internal.iter().any(|topic| topic.ends_with("-changelog"));
@@ -186,9 +279,7 @@ impl Findings {
             }
         }
         let of_calls = region_of(MODEL_CALLS);
-        if topics.iter().any(|topic| **topic == MODEL_CALLS)
-            && !survey.cluster.regions.values().all(|region| of_calls.is_within(region))
-        {
+        if !covers_all(survey, MODEL_CALLS) {
             self.warnings.push(format!(
                 "{MODEL_CALLS} may lie in {of_calls}, and has what SELECT statements and queries that are older than a rule ask of \
                  models. Set its {PLACEMENT}, or use ottla.sql.model.audit=hashes."
@@ -267,7 +358,7 @@ mod tests {
         let (mut findings, mut out) = (Findings::default(), Vec::new());
         findings.add_unaware(Some(UnawareNodes { controllers: vec![3], brokers: Vec::new() }));
         findings.add_replicas(&survey);
-        findings.add_queries(&survey, &queries.into(), &[1, 2]);
+        findings.add_queries(&survey, &queries.clone().into(), &Results::new(), &[1, 2]);
         write(&mut out, &survey, &findings).unwrap();
         let said = String::from_utf8(out).unwrap() + &findings.warnings.join("\n");
         for words in [
@@ -285,5 +376,29 @@ mod tests {
             assert!(said.contains(words), "{words} is not in {said}");
         }
         assert_eq!(findings.breaches.len(), 5, "{said}");
+
+        let mut findings = Findings::default();
+        findings.add_queries(
+            &survey,
+            &queries.into(),
+            &[("INSERTQUERY_5".to_owned(), "SUMS".to_owned())].into(),
+            &[],
+        );
+        let named = "From the query INSERTQUERY_5, the topic SUMS would get";
+        assert!(findings.breaches.iter().any(|breach| breach.starts_with(named)), "{:?}", findings.breaches);
+    }
+
+    #[test]
+    fn retained_messages_outside_their_region_are_a_breach() {
+        let breaches = |of_retained: &str| {
+            let (mut survey, mut findings) = (Survey::default(), Findings::default());
+            for (topic, region) in [("doors", "eu-*"), ("others", "us-*"), (RETAINED_TOPIC, of_retained)] {
+                survey.cluster.regions.insert(topic.into(), Region::parse(region).unwrap());
+            }
+            findings.add_retained(&survey, &["doors", "mqtt"].into());
+            findings.breaches
+        };
+        assert_eq!(["", "us-*", "eu-1"].map(|region| breaches(region).len()), [1, 1, 0]);
+        assert!(breaches("")[0].starts_with("doors must stay in eu-*, but _ottla_mqtt_retained has"));
     }
 }
