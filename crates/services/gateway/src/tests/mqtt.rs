@@ -200,6 +200,35 @@ async fn restored_topic_goes_on_behind_the_restored_records() {
 }
 
 #[tokio::test]
+async fn unacknowledged_message_is_repeated_from_a_restored_topic() {
+    let site = Site::new(&[]).await;
+    let mut display = site.subscriber("display").await;
+    site.node.write(&["old 0"]).await;
+    let first = display.message().await;
+    display.leave().await;
+    let origin = format!("{}:1", site.node.delete().await);
+    site.node.create(&[("ottla.origin", &origin)]).await;
+    site.node.write(&["old 0", "new 0"]).await;
+    let mut display = site.connect("display").await;
+    assert_eq!(*display.message().await, Publish { dup: true, ..*first });
+    display.expect(&["new 0"]).await;
+}
+
+#[tokio::test]
+async fn slow_device_goes_on_where_it_has_fallen_behind() {
+    let site = Site::new(&[]).await;
+    let mut display = site.subscriber("display").await;
+    // More than the connection and the inbox hold.
+    let payloads: Vec<String> = (0..600).map(|number| number.to_string()).collect();
+    let payloads: Vec<&str> = payloads.iter().map(String::as_str).collect();
+    site.node.write(&payloads).await;
+    display.expect(&payloads).await;
+    display.leave().await;
+    site.node.write(&["last"]).await;
+    site.connect("display").await.expect(&["last"]).await;
+}
+
+#[tokio::test]
 async fn new_partition_is_read_from_its_start() {
     let site = Site::new(&[]).await;
     site.display().await.leave().await;
