@@ -19,7 +19,18 @@ pub use order::{Entry, Order, Orders, PARTITIONS_MAX, PartitionId, RESOURCE_TYPE
 /// The feature with which a node registers if it knows orders. Like that of mirrors it has no level in the metadata.
 pub const FEATURE: &str = "ottla.erasure.version";
 
-/// Whether a topic has the state of brokers or of a service, which gaps would break. Its records cannot be erased.
+/// The topic with the questions that SQL has sent to models.
+pub const MODEL_CALLS: &str = "_ottla_model_calls";
+
+/// The topic with MQTT's retained messages.
+pub const RETAINED_MESSAGES: &str = "_ottla_mqtt_retained";
+
+/// Whether an order may name a topic. Gaps would break the other internal topics, or falsify an audit log.
+pub fn is_erasable(topic: &str) -> bool {
+    !is_internal(topic) || [MODEL_CALLS, RETAINED_MESSAGES].contains(&topic)
+}
+
+/// Whether a topic belongs to the brokers or to a service.
 pub fn is_internal(topic: &str) -> bool {
     const NAMES: [&str; 10] = [
         "__consumer_offsets",

@@ -12,13 +12,60 @@ use ottla_wire::api::incremental_alter_configs::{
 use ottla_wire::codec::UnknownTaggedFields;
 use ottla_wire::{DecodeError, EncodeError, ErrorCode, KafkaString, Message, Struct, Uuid};
 
-use crate::{Offsets, Order, PartitionId, Run};
+use crate::{Entry, Offsets, Order, PartitionId, Run};
 
 /// The version of IncrementalAlterConfigs that has tagged fields.
 pub const CARRIER_VERSION: i16 = 1;
 
 /// The tag of the field, far above Kafka's own: "eras".
 const TAG: u32 = 0x6572_6173;
+
+/// The tag of the field with the [`Notes`], beside that of the request or the response.
+const NOTES_TAG: u32 = TAG + 1;
+
+/// What the commands of orders have not reached or checked. Earlier releases ignore them.
+#[derive(Clone, Debug, PartialEq, Message)]
+#[message(data, valid = "0", flexible = "none")]
+pub struct Notes {
+    /// The orders that have some.
+    pub orders: Vec<OrderNotes>,
+}
+
+/// The notes of one order.
+#[derive(Clone, Debug, PartialEq, Struct)]
+pub struct OrderNotes {
+    /// The order.
+    pub order_id: Uuid,
+    /// Lines for the receipt.
+    pub text: KafkaString,
+}
+
+impl Notes {
+    /// The notes of these orders.
+    pub fn new<'a>(notes: impl IntoIterator<Item = (Uuid, &'a str)>) -> Self {
+        let of_order = |(order_id, text): (Uuid, &str)| {
+            Some(OrderNotes { order_id, text: Entry::of_notes(text)?.value.into() })
+        };
+        Self { orders: notes.into_iter().filter_map(of_order).collect() }
+    }
+
+    /// Those of one order.
+    pub fn of(&self, order_id: Uuid) -> &str {
+        self.orders.iter().find(|notes| notes.order_id == order_id).map_or("", |notes| notes.text.as_str())
+    }
+
+    /// Adds them to the fields of a carrier.
+    pub fn attach(&self, fields: &mut UnknownTaggedFields) {
+        if let (false, Ok(bytes)) = (self.orders.is_empty(), self.to_bytes(0)) {
+            fields.insert(NOTES_TAG, bytes);
+        }
+    }
+
+    /// The notes in the fields of a carrier.
+    pub fn within(fields: &UnknownTaggedFields) -> Self {
+        fields.carried(NOTES_TAG).and_then(Result::ok).unwrap_or_default()
+    }
+}
 
 /// A request of `ottla forget`.
 #[derive(Clone, Debug, PartialEq, Message)]
@@ -132,11 +179,11 @@ impl ReplicaReport {
 impl From<&Order> for OrderData {
     fn from(order: &Order) -> Self {
         let run =
-            |run: &Run| RunData { leader_epoch: run.leader_epoch.0, first: run.first.0, last: run.last.0 };
+            |run: Run| RunData { leader_epoch: run.leader_epoch.0, first: run.first.0, last: run.last.0 };
         let partition = |(id, offsets): (&PartitionId, &Offsets)| PartitionData {
             topic_id: id.topic_id,
             partition: id.partition,
-            runs: offsets.runs().iter().map(run).collect(),
+            runs: offsets.stored_runs().map(run).collect(),
         };
         Self {
             id: order.id,

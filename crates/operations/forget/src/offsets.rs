@@ -26,14 +26,36 @@ impl Run {
     }
 }
 
+/// The epoch of the [`Run`] that stands for a [purge](Offsets::purge_below) in messages and in the metadata. No batch has it, so earlier
+/// releases erase nothing for it.
+const PURGE_EPOCH: LeaderEpoch = LeaderEpoch(-2);
+
 /// A set of records of one partition. It is collected from [`Run`]s in any order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Offsets {
     /// Sorted by epoch, then by offset. Those of one epoch neither overlap nor touch.
     runs: Vec<Run>,
+    purge_below: Option<Offset>,
 }
 
 impl Offsets {
+    /// No records, and a [purge](Self::purge_below).
+    pub fn purging(below: Offset) -> Self {
+        Self { runs: Vec::new(), purge_below: Some(below) }
+    }
+
+    /// The start offset at the time of the search. Each replica also erases what its files have below both this and its own start
+    /// offset. Those are records of anyone, so a backup or a mirror that still serves them keeps them.
+    pub fn purge_below(&self) -> Option<Offset> {
+        self.purge_below
+    }
+
+    /// The runs and the purge, from which an equal set is collected.
+    pub fn stored_runs(&self) -> impl Iterator<Item = Run> {
+        let purge = self.purge_below.map(|below| Run::of_record(below, PURGE_EPOCH));
+        purge.into_iter().chain(self.runs.iter().copied())
+    }
+
     /// Whether the record at this offset, in a batch with this epoch, is erased.
     pub fn contains(&self, offset: Offset, leader_epoch: LeaderEpoch) -> bool {
         self.touches_batch(offset, offset, leader_epoch)
@@ -56,7 +78,7 @@ impl Offsets {
 
     /// Whether all records of `other` are among these.
     pub fn covers(&self, other: &Self) -> bool {
-        other.runs.iter().all(|run| self.covers_run(run))
+        self.purge_below >= other.purge_below && other.runs.iter().all(|run| self.covers_run(run))
     }
 
     /// The runs, by epoch and then by offset.
@@ -74,14 +96,14 @@ impl Offsets {
         self.runs.iter().fold(0, |sum, run| sum.saturating_add(run.last.0.abs_diff(run.first.0) + 1))
     }
 
-    /// Whether there is no record.
+    /// Whether there is neither a record nor a purge.
     pub fn is_empty(&self) -> bool {
-        self.runs.is_empty()
+        self.runs.is_empty() && self.purge_below.is_none()
     }
 
     /// The records of both.
     pub fn union(&self, other: &Self) -> Self {
-        self.runs.iter().chain(&other.runs).copied().collect()
+        self.stored_runs().chain(other.stored_runs()).collect()
     }
 }
 
@@ -89,6 +111,8 @@ impl FromIterator<Run> for Offsets {
     /// Leaves out runs that are not [valid](Run::is_valid).
     fn from_iter<I: IntoIterator<Item = Run>>(runs: I) -> Self {
         let mut runs: Vec<Run> = runs.into_iter().filter(Run::is_valid).collect();
+        let purge_below =
+            runs.extract_if(.., |run| run.leader_epoch == PURGE_EPOCH).map(|run| run.last).max();
         runs.sort();
         runs.dedup_by(|next, run| {
             let joins = next.leader_epoch == run.leader_epoch && next.first.0 <= run.last.0 + 1;
@@ -97,7 +121,7 @@ impl FromIterator<Run> for Offsets {
             }
             joins
         });
-        Self { runs }
+        Self { runs, purge_below }
     }
 }
 
@@ -131,5 +155,13 @@ mod tests {
         assert!(!offsets.contains(Offset(5), LeaderEpoch(2)) && !offsets.contains(Offset(3), LeaderEpoch(1)));
         assert!(offsets.touches_batch(Offset(0), Offset(5), LeaderEpoch(1)));
         assert!(!offsets.touches_batch(Offset(6), Offset(9), LeaderEpoch(1)));
+    }
+
+    #[test]
+    fn purge_is_stored_but_names_no_record() {
+        let all = offsets(&[(7, 1)]).union(&Offsets::purging(Offset(5))).union(&Offsets::purging(Offset(3)));
+        assert_eq!((all.count(), all.runs().len(), all.purge_below()), (1, 1, Some(Offset(5))));
+        assert_eq!(all.stored_runs().collect::<Offsets>(), all);
+        assert!(!offsets(&[(7, 1)]).covers(&all) && !Offsets::purging(Offset(0)).is_empty());
     }
 }

@@ -5,7 +5,8 @@
 //!
 //! | key | value |
 //! | --- | --- |
-//! | `offsets/TOPIC_ID/PARTITION/N` | runs, such as `3:17-17 4:20-25`: leader epoch, first and last offset |
+//! | `offsets/TOPIC_ID/PARTITION/N` | runs, such as `3:17-17 4:20-25`: leader epoch, first and last offset. The epoch -2 is a purge |
+//! | `notes` | what the command has not reached or checked, in lines for the receipt |
 //! | `order` | time in ms, and principal; written last, and the order exists from then on |
 
 use std::collections::BTreeMap;
@@ -28,6 +29,10 @@ pub const PARTITIONS_MAX: usize = 5000;
 /// A value has at most 32,767 bytes.
 const RUNS_PER_ENTRY: usize = 500;
 
+/// The limit of an order's notes, which are one value.
+const NOTES_BYTES_MAX: usize = 30_000;
+
+const NOTES: &str = "notes";
 const ORDER: &str = "order";
 const OFFSETS_PREFIX: &str = "offsets/";
 
@@ -62,6 +67,14 @@ pub struct Entry {
     pub value: String,
 }
 
+impl Entry {
+    /// The entry with the notes of an order, unless it has none.
+    pub fn of_notes(notes: &str) -> Option<Self> {
+        let value = notes[..notes.floor_char_boundary(NOTES_BYTES_MAX)].to_owned();
+        (!notes.is_empty()).then(|| Self { key: NOTES.to_owned(), value })
+    }
+}
+
 impl Order {
     /// The number of records.
     pub fn count(&self) -> u64 {
@@ -92,7 +105,8 @@ impl Order {
     pub fn entries(&self) -> Vec<Entry> {
         let mut entries = Vec::new();
         for (PartitionId { topic_id, partition }, offsets) in &self.partitions {
-            for (index, runs) in offsets.runs().chunks(RUNS_PER_ENTRY).enumerate() {
+            let runs: Vec<Run> = offsets.stored_runs().collect();
+            for (index, runs) in runs.chunks(RUNS_PER_ENTRY).enumerate() {
                 let text = |run: &Run| format!("{}:{}-{}", run.leader_epoch.0, run.first.0, run.last.0);
                 let value = runs.iter().map(text).collect::<Vec<_>>().join(" ");
                 entries.push(Entry { key: format!("{OFFSETS_PREFIX}{topic_id}/{partition}/{index}"), value });
@@ -108,6 +122,7 @@ impl Order {
 pub struct Orders {
     orders: BTreeMap<Uuid, Arc<Order>>,
     by_partition: BTreeMap<PartitionId, Arc<Offsets>>,
+    notes: BTreeMap<Uuid, String>,
     /// The runs of orders whose last entry has not been replayed yet.
     incomplete: BTreeMap<Uuid, BTreeMap<PartitionId, Vec<Run>>>,
 }
@@ -126,6 +141,11 @@ impl Orders {
     /// The order with this id.
     pub fn order(&self, id: Uuid) -> Option<&Arc<Order>> {
         self.orders.get(&id)
+    }
+
+    /// What the command of an order has not reached or checked, in lines.
+    pub fn notes(&self, id: Uuid) -> &str {
+        self.notes.get(&id).map_or("", String::as_str)
     }
 
     /// All orders, by id.
@@ -153,6 +173,8 @@ impl Orders {
         if let Some(partition) = parse_partition(key) {
             let runs = self.incomplete.entry(id).or_default().entry(partition).or_default();
             runs.extend(value.split(' ').filter_map(parse_run));
+        } else if key == NOTES {
+            self.notes.insert(id, value.to_owned());
         } else if key == ORDER
             && let Some((time, principal)) = value.split_once(' ')
             && let Some(runs) = self.incomplete.remove(&id)

@@ -1,6 +1,6 @@
 //! DeleteRecords, versions 0 to 2: deletes the records of partitions below an offset.
 //!
-//! The response waits until all replicas have deleted them.
+//! The response waits until all replicas have deleted them, and until the leader's disk has the new start offsets.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +27,7 @@ pub(super) async fn handle(
 ) -> DeleteRecordsResponse {
     let mut pending = Vec::new();
     let mut response = delete_all(&broker.partitions, &request, &mut pending);
+    store_start_offsets(broker, &mut response).await;
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let deadline = tokio::time::Instant::now() + timeout;
     for Pending { topic, index, partition, offset } in pending {
@@ -43,6 +44,24 @@ pub(super) async fn handle(
         result.error_code = error.number();
     }
     response
+}
+
+/// Without this a crash before the next periodic checkpoint would bring the records back.
+async fn store_start_offsets(broker: &Arc<Broker>, response: &mut DeleteRecordsResponse) {
+    let is_deleted = |result: &DeleteRecordsPartitionResult| result.error_code == ErrorCode::None.number();
+    if !response.topics.iter().any(|topic| topic.partitions.iter().any(is_deleted)) {
+        return;
+    }
+    let broker = Arc::clone(broker);
+    if !matches!(
+        tokio::task::spawn_blocking(move || broker.partitions.checkpoint_log_starts()).await,
+        Ok(true)
+    ) {
+        let results = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+        results
+            .filter(|result| is_deleted(result))
+            .for_each(|result| result.error_code = ErrorCode::KafkaStorageError.number());
+    }
 }
 
 /// A partition where the leader has deleted the records, and followers have not yet.
@@ -160,5 +179,17 @@ mod tests {
             Arc::make_mut(&mut settings.log).cleanup_policy = CleanupPolicy::COMPACT;
         });
         assert_eq!(delete_below(&rig, 2, 0, 0).await, (ErrorCode::PolicyViolation.number(), -1));
+    }
+
+    #[tokio::test]
+    async fn start_offset_is_on_disk_before_the_response() {
+        let rig = Rig::new();
+        rig.create_topic(1);
+        rig.append(0, 10);
+        assert_eq!(delete_below(&rig, 2, 0, 4).await, (0, 4));
+        let path =
+            std::path::Path::new(&rig.broker.config.log_dirs[0]).join(ottla_log::paths::LOG_START_CHECKPOINT);
+        let text = String::from_utf8(ottla_io::Disk::read(&rig.disk, &path, 1000).unwrap()).unwrap();
+        assert_eq!(text, format!("0\n1\n{TOPIC} 0 4\n"));
     }
 }

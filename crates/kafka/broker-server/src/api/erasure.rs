@@ -6,9 +6,10 @@ use ottla_broker::request::RequestContext;
 use ottla_broker::security::Access;
 use ottla_controller::Via;
 use ottla_controller::image::MetadataImage;
-use ottla_forget::messages::{ErasureRequest, ErasureResponse, ReplicaReport};
+use ottla_forget::messages::{ErasureRequest, ErasureResponse, Notes, OrderData, ReplicaReport};
 use ottla_forget::{Offsets, Order, PartitionId};
 use ottla_security::{AclOperation, ResourceType};
+use ottla_wire::api::incremental_alter_configs::IncrementalAlterConfigsResponse;
 use ottla_wire::{DecodeError, ErrorCode, Uuid};
 
 use super::forwarding::{self, UNAVAILABLE};
@@ -18,6 +19,7 @@ pub(super) async fn handle(
     broker: &Broker,
     context: &RequestContext,
     request: Result<ErasureRequest, DecodeError>,
+    notes: &Notes,
 ) -> ErasureResponse {
     let mut request = match request {
         Ok(request) => request,
@@ -41,10 +43,11 @@ pub(super) async fn handle(
         // The controller's node comes here, too, with the principal of the envelope.
         request.order.principal = format!("{:.1000}", context.connection.principal().to_string()).into();
     }
-    let carrier = match request.wrap() {
+    let mut carrier = match request.wrap() {
         Ok(carrier) => carrier,
         Err(error) => return ErasureResponse::error(ErrorCode::InvalidRequest, error),
     };
+    notes.attach(&mut carrier.unknown_tagged_fields);
     match forwarding::ask(broker, context, carrier).await {
         Ok(decided) => ErasureResponse::within(&decided).unwrap_or_else(|| {
             let message = "the controller does not know ottla forget; all nodes must run a release of Ottla that has it";
@@ -52,6 +55,19 @@ pub(super) async fn handle(
         }),
         Err(error) => ErasureResponse::error(UNAVAILABLE, error),
     }
+}
+
+/// The carrier of a response, with the notes of its orders.
+pub(super) fn with_notes(broker: &Broker, response: &ErasureResponse) -> IncrementalAlterConfigsResponse {
+    let (image, mut carrier) = (broker.metadata.image(), response.wrap());
+    let orders = image.erasures();
+    // Notes name topics, so a caller that sees only a part of an order gets none.
+    let is_whole = |shown: &&OrderData| {
+        orders.order(shown.id).is_some_and(|order| order.partitions.len() == shown.partitions.len())
+    };
+    let notes = response.orders.iter().filter(is_whole).map(|order| (order.id, orders.notes(order.id)));
+    Notes::new(notes).attach(&mut carrier.unknown_tagged_fields);
+    carrier
 }
 
 /// The response if the caller may not delete from each topic of the order.
@@ -120,7 +136,7 @@ mod tests {
     use ottla_broker::security::AUTHORIZER_CLASS;
     use ottla_broker::testing::{Rig, TOPIC, TOPIC_ID};
     use ottla_controller::image::Provenance;
-    use ottla_forget::messages::{OrderData, PartitionData, RunData};
+    use ottla_forget::messages::{PartitionData, RunData};
     use ottla_security::{AccessRule, AccessRules, PatternType, Permission};
     use ottla_wire::api::ApiKey;
     use ottla_wire::metadata::config::ConfigRecord;

@@ -7,7 +7,7 @@ use ottla_broker::Broker;
 use ottla_broker::request::RequestContext;
 use ottla_config::{Change, Operation};
 use ottla_controller::image::ConfigResourceType;
-use ottla_forget::messages::ErasureRequest;
+use ottla_forget::messages::{ErasureRequest, Notes};
 use ottla_mirror::messages::MirrorRequest;
 use ottla_mirror::restore::AppendRequest;
 use ottla_wire::KafkaString;
@@ -35,7 +35,8 @@ pub(super) async fn handle(
         return mirror::append(broker, context, within).await;
     }
     if let Some(within) = ErasureRequest::within(&request) {
-        return erasure::handle(broker, context, within).await.wrap();
+        let notes = Notes::within(&request.unknown_tagged_fields);
+        return erasure::with_notes(broker, &erasure::handle(broker, context, within, &notes).await);
     }
     let resources = request.resources;
     if context.connection.listener == Listener::Controller {

@@ -322,6 +322,14 @@ impl Partitions {
         }
     }
 
+    /// Writes the start offsets of all logs now, and blocks meanwhile. Returns whether each directory has taken them.
+    pub fn checkpoint_log_starts(&self) -> bool {
+        let written = self
+            .online_directories()
+            .map(|directory| with_manager(directory, LogManager::checkpoint_log_starts));
+        written.filter(Result::is_err).count() == 0
+    }
+
     /// Writes the high watermarks of a directory's partitions to its checkpoint file, for the next start.
     fn checkpoint_high_watermarks(&self, directory: &Directory) -> Result<(), ManagerError> {
         let mut offsets: BTreeMap<TopicPartition, Offset> = BTreeMap::new();

@@ -1,7 +1,7 @@
 //! Stores the orders of `ottla forget`. The node has checked the caller's rights, and filled in the principal.
 
-use ottla_forget::messages::{ErasureRequest, ErasureResponse};
-use ottla_forget::{FEATURE, Offsets, Order, PartitionId, is_internal};
+use ottla_forget::messages::{ErasureRequest, ErasureResponse, Notes};
+use ottla_forget::{FEATURE, Offsets, Order, PartitionId, is_erasable};
 use ottla_record::Timestamp;
 use ottla_wire::ErrorCode;
 
@@ -16,8 +16,9 @@ impl Controller {
         &self,
         now: Timestamp,
         request: &ErasureRequest,
+        notes: &Notes,
     ) -> Outcome<ErasureResponse> {
-        self.store_order(now, request).unwrap_or_else(|error| {
+        self.store_order(now, request, notes).unwrap_or_else(|error| {
             Outcome::unchanged(ErasureResponse::error(error.code, error.message.unwrap_or_default()))
         })
     }
@@ -26,6 +27,7 @@ impl Controller {
         &self,
         now: Timestamp,
         request: &ErasureRequest,
+        notes: &Notes,
     ) -> Result<Outcome<ErasureResponse>, ApiError> {
         if ![ErasureRequest::STORE, ErasureRequest::CHECK].contains(&request.action) {
             return Err(ApiError::new(
@@ -56,7 +58,9 @@ impl Controller {
             ApiError::new(ErrorCode::UnsupportedVersion, format!("{remedy}: {reason}"))
         })?;
         Ok(match request.action {
-            ErasureRequest::STORE => Outcome::atomic(order_records(&order).collect(), response(&order)),
+            ErasureRequest::STORE => {
+                Outcome::atomic(order_records(&order, notes.of(order.id)).collect(), response(&order))
+            }
             _ => Outcome::unchanged(response(&order)),
         })
     }
@@ -79,7 +83,7 @@ impl Controller {
                 format!("{}-{partition} has no records of such a late leader epoch yet", topic.name);
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         }
-        if is_internal(&topic.name) {
+        if !is_erasable(&topic.name) {
             let message = format!("{} is an internal topic, whose records cannot be erased", topic.name);
             return Err(ApiError::new(ErrorCode::InvalidTopicException, message));
         }

@@ -2,7 +2,7 @@
 //! and erasures.
 
 use ottla_config::{Change, Operation};
-use ottla_forget::messages::{ErasureRequest, ErasureResponse};
+use ottla_forget::messages::{ErasureRequest, ErasureResponse, Notes};
 use ottla_mirror::messages::{MirrorRequest, MirrorResponse};
 use ottla_record::Timestamp;
 use ottla_wire::api::incremental_alter_configs::{
@@ -35,8 +35,9 @@ impl Controller {
         if let Some(erasure) = ErasureRequest::within(request) {
             let malformed =
                 |error| Outcome::unchanged(ErasureResponse::error(ErrorCode::InvalidRequest, error));
+            let notes = Notes::within(&request.unknown_tagged_fields);
             return erasure
-                .map_or_else(malformed, |request| self.handle_erasure(now, &request))
+                .map_or_else(malformed, |request| self.handle_erasure(now, &request, &notes))
                 .map(|response| response.wrap());
         }
         let requested = request.resources.iter().map(requested).collect();

@@ -1,5 +1,5 @@
 use ottla_forget::FEATURE;
-use ottla_forget::messages::{ErasureRequest, ErasureResponse, OrderData, PartitionData, RunData};
+use ottla_forget::messages::{ErasureRequest, ErasureResponse, Notes, OrderData, PartitionData, RunData};
 
 use super::*;
 
@@ -10,7 +10,8 @@ impl Cluster {
         let runs = vec![RunData { leader_epoch: 0, first: 3, last }];
         let partitions = vec![PartitionData { topic_id, partition, runs }];
         let order = OrderData { id: ID, principal: "User:ann".into(), time_ms: 1, partitions };
-        let carrier = ErasureRequest { action, order }.wrap().unwrap();
+        let mut carrier = ErasureRequest { action, order }.wrap().unwrap();
+        Notes::new([(ID, "Not checked: a topic")]).attach(&mut carrier.unknown_tagged_fields);
         let outcome = self.controller.handle_incremental_alter_configs(self.now, &carrier, Via::Broker);
         ErasureResponse::within(&self.apply(outcome)).unwrap()
     }
@@ -29,6 +30,7 @@ fn order_is_stored_once_and_survives_a_snapshot() {
 
     let image = cluster.image();
     assert_eq!(image.erasures().order(ID).unwrap().count(), 2);
+    assert_eq!(image.erasures().notes(ID), "Not checked: a topic");
     let records = image.records(image.features().metadata_version().unwrap());
     let loaded = MetadataImage::of_snapshot(image.provenance, records.iter().map(|record| &record.record));
     assert_eq!(loaded.unwrap().erasures(), image.erasures());
@@ -53,4 +55,13 @@ fn broker_that_does_not_know_orders_is_named() {
     assert!(
         cluster.erase(ErasureRequest::STORE, topic, 0, 4).error_message.contains("Broker 5 does not support")
     );
+}
+
+#[test]
+fn model_calls_and_retained_messages_are_erasable() {
+    for name in ["_ottla_model_calls", "_ottla_mqtt_retained"] {
+        let mut cluster = Cluster::with_elr(2);
+        let topic = cluster.create_assigned(name, &[&[1, 2]]);
+        assert_eq!(cluster.erase(ErasureRequest::STORE, topic, 0, 4).error_message, "");
+    }
 }

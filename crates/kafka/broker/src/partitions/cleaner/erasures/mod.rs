@@ -10,11 +10,12 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use ottla_forget::messages::Progress;
-use ottla_forget::{Offsets, Orders, PartitionId};
+use ottla_forget::{Offsets, Orders, PartitionId, Run};
 use ottla_log::cleaner::{CleanError, Erasure, Pace, remove_deleted_files};
 use ottla_log::log::Log;
 use ottla_log::manager::{LogHandle, lock};
 use ottla_log::paths::{PartitionDir, PartitionDirState, TopicPartition, partition_dir_name};
+use ottla_record::{LeaderEpoch, Offset};
 use parking_lot::Mutex;
 
 use super::super::directory::Directory;
@@ -44,7 +45,7 @@ struct ReplicaState {
     log: Option<LogIdentity>,
     /// The offsets of all orders at that time.
     wanted: Arc<Offsets>,
-    /// Those that no file of the log has.
+    /// Those that no file of the log has. Its purge is the one that was done, which may end below the wanted one.
     erased: Arc<Offsets>,
     /// Why the log has others.
     obstacle: Option<Progress>,
@@ -120,7 +121,8 @@ impl Partitions {
                     .map_or_else(|| Some(not_yet()), |state| state.elsewhere);
             }
         };
-        let log = Some(LogIdentity::of(&partition.home().log));
+        let home = partition.home();
+        let (log, offsets) = (Some(LogIdentity::of(&home.log)), &due_offsets(&home, offsets));
         Some(match state.filter(|state| state.log == log) {
             Some(state) if state.erased.covers(offsets) => state.elsewhere.unwrap_or_else(Progress::done),
             Some(state) => state.obstacle.unwrap_or_else(not_yet),
@@ -141,7 +143,10 @@ impl Partitions {
             let former = self.erasures.replicas.lock().get(&id).filter(|former| former.log == log).cloned();
             let rests = |progress: &Progress| progress.has_failed && !retries_failed;
             if former.as_ref().is_some_and(|former| {
+                // A follower may learn of the start offset after the order.
+                let purge = replica.as_ref().and_then(|(_, home)| due_purge(home, wanted));
                 Arc::ptr_eq(&former.wanted, wanted)
+                    && (former.obstacle.is_some() || former.erased.purge_below() >= purge)
                     && former.obstacle.iter().chain(&former.elsewhere).all(rests)
             }) {
                 continue;
@@ -190,6 +195,18 @@ impl Partitions {
             self.erase_offsets(partition, home, &reached, pace)
                 .unwrap_or_else(|error| Err(obstacle(home, error)))?;
             state.erased = Arc::new(state.erased.union(&reached));
+        }
+        if let Some(below) =
+            due_purge(home, &state.wanted).filter(|below| Some(*below) > state.erased.purge_below())
+        {
+            // The log has forgotten the epochs below its start.
+            let latest = lock(&home.log).latest_epoch().unwrap_or(LeaderEpoch::NONE);
+            let run =
+                |epoch| Run { leader_epoch: LeaderEpoch(epoch), first: Offset(0), last: Offset(below.0 - 1) };
+            let deleted = (LeaderEpoch::NONE.0..=latest.0).map(run).collect();
+            self.erase_offsets(partition, home, &deleted, pace)
+                .unwrap_or_else(|error| Err(obstacle(home, error)))?;
+            state.erased = Arc::new(state.erased.union(&Offsets::purging(below)));
         }
         match ahead.iter().map(|run| run.last).max() {
             Some(last) => Err(Progress::waiting(format!("it has not replicated offset {last} yet"))),
@@ -284,6 +301,18 @@ impl Partitions {
         }
         result
     }
+}
+
+/// The offset below which a replica must purge its files. It never passes the replica's own start offset.
+fn due_purge(home: &Home, offsets: &Offsets) -> Option<Offset> {
+    let below = offsets.purge_below()?.min(crate::io_pool::lock(&home.log).log_start_offset());
+    (below > Offset(0)).then_some(below)
+}
+
+/// The offsets with the purge that is due on a replica.
+fn due_offsets(home: &Home, offsets: &Offsets) -> Offsets {
+    let purge = due_purge(home, offsets).map(Offsets::purging).unwrap_or_default();
+    offsets.runs().iter().copied().chain(purge.stored_runs()).collect()
 }
 
 type Listing = BTreeMap<TopicPartition, Vec<(PartitionDirState, String)>>;

@@ -159,3 +159,18 @@ fn erasure_waits_until_a_cleaning_has_ended() {
     directory.manager().as_mut().unwrap().end_erasure(&name);
     assert!(round(&rig, &orders).is_done);
 }
+
+#[test]
+fn purge_erases_only_below_the_start_offset_of_the_replica() {
+    let (rig, mut orders) = (rig(), Orders::default());
+    let partitions = [(ID, Offsets::purging(Offset(2)))].into();
+    orders.insert(Order { id: Uuid::from_halves(1, 1), principal: "User:ann".into(), time: NOW, partitions });
+    follow(&rig, &batch(0, 0, &["oldest"]));
+    follow(&rig, &batch(1, 3, &["secret", "after"]));
+    let on_disk = || ["oldest", "secret", "after"].map(|text| is_on_disk(&rig, text));
+    assert!(round(&rig, &orders).is_done);
+    assert_eq!(on_disk(), [true; 3]);
+    rig.partition(0).with_log(|log| log.maybe_increment_log_start_offset(Offset(2))).unwrap();
+    assert!(!progress(&rig, &orders).is_done && round(&rig, &orders).is_done);
+    assert_eq!(on_disk(), [false, false, true]);
+}
