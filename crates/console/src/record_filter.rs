@@ -1,23 +1,16 @@
 //! The filter of a search, for tools that must know which records it could not judge.
 
-use serde_json::Value;
+use ottla_forget_client::{Search, Wanted};
 
 use crate::core::content::{Content, is_json, number};
-use crate::core::filter::Filter;
 use crate::core::json_path::PathCondition;
 
 /// Finds records by their key, by a condition on their value, or by a text.
 #[derive(Debug, Clone)]
 pub struct RecordFilter {
-    kind: Kind,
-    filter: Filter,
-}
-
-#[derive(Debug, Clone)]
-enum Kind {
-    Key,
-    Path(PathCondition),
-    Text,
+    search: Search,
+    /// For a search by a field. It also compares numbers.
+    condition: Option<PathCondition>,
 }
 
 /// A key or a value.
@@ -36,6 +29,8 @@ pub enum Verdict {
     Found,
     /// It does not match.
     Other,
+    /// It has an id that differs only by letter case, which may be that of another person.
+    OtherCase,
     /// The part that the filter needs cannot be decoded, so the record may match.
     Undecoded,
 }
@@ -43,7 +38,7 @@ pub enum Verdict {
 impl RecordFilter {
     /// Finds the records with this key: as text, as a number of four or eight bytes, or as a schema decodes it.
     pub fn of_key(key: &str) -> Self {
-        Self { kind: Kind::Key, filter: Filter::new(Some(key), "text", "").expect("any key is valid") }
+        Self { search: Search::Key(Wanted::new(key)), condition: None }
     }
 
     /// Finds the records whose value meets a condition, such as `customer.id = 7`.
@@ -56,67 +51,70 @@ impl RecordFilter {
         let parsed = parsed
             .into_identity()
             .ok_or("the condition must have the form PATH=VALUE, such as customer.id=42")?;
-        Self::new(Kind::Path(parsed), "path", condition)
+        Ok(Self { search: parsed.to_search(), condition: Some(parsed) })
     }
 
-    /// Finds the records that have a text in their key, value or headers, in upper or lower case.
+    /// Finds the records that have a text in their key, value or headers, in any letter case and in the usual encodings.
     ///
     /// # Errors
     ///
     /// If the text is empty.
     pub fn of_text(text: &str) -> Result<Self, String> {
-        Self::new(Kind::Text, "text", text)
+        if text.is_empty() {
+            return Err("an empty search would find all records".to_owned());
+        }
+        Ok(Self { search: Search::Text(Wanted::new(text)), condition: None })
     }
 
-    fn new(kind: Kind, name: &str, text: &str) -> Result<Self, String> {
-        match Filter::new(None, name, text) {
-            Ok(filter) if filter.is_open() => Err("an empty search would find all records".to_owned()),
-            Ok(filter) => Ok(Self { kind, filter }),
-            Err(error) => Err(error.to_string()),
-        }
+    /// Lets it find ids in any letter case, as it finds mail addresses and UUIDs.
+    pub fn ignore_case(&mut self) {
+        self.search.ignore_case();
+    }
+
+    /// What it looks for.
+    pub fn search(&self) -> &Search {
+        &self.search
     }
 
     /// Judges a record. `headers` are the names and values of its headers.
     pub fn judge(&self, key: RecordPart<'_>, value: RecordPart<'_>, headers: &[&[u8]]) -> Verdict {
-        let as_key = |text: &str| self.filter.matches(&Content::Text(text), &Content::Null, &[]);
-        let as_value = |text: &str| self.filter.matches(&Content::Null, &Content::Text(text), &[]);
-        let (is_found, is_decoded) = match &self.kind {
-            Kind::Key => {
+        let wanted = self.search.wanted();
+        let (is_found, is_similar, is_decoded) = match (&self.search, &self.condition) {
+            (_, Some(condition)) => {
+                let json = value.text().map(|text| text.trim_start_matches('\u{feff}'));
+                let has =
+                    |test: &dyn Fn(&str) -> bool| json.is_some_and(|json| condition.has_text(json, test));
+                // An equal text is for the condition to judge: "null" is not null.
+                let is_variant =
+                    |text: &str| text != wanted.text() && (wanted.is(text) || wanted.is_similar(text));
+                let has_variant = has(&is_variant);
+                let is_found = json.is_some_and(|json| condition.matches(json))
+                    || has_variant && has(&|text| wanted.is(text));
+                (is_found, has_variant, value.bytes.is_none() || json.is_some_and(is_json))
+            }
+            (Search::Key(_), None) => {
                 // A schema decodes a string with its quotes.
                 let unquoted = key.decoded.and_then(|json| serde_json::from_str::<String>(json).ok());
                 let number = key.number().map(|number| number.to_string());
-                let is_found =
-                    [key.text(), unquoted.as_deref(), number.as_deref()].into_iter().flatten().any(as_key);
+                let texts = || [key.text(), unquoted.as_deref(), number.as_deref()].into_iter().flatten();
                 // Four or eight printable bytes are a text or a number, and only the user knows which.
                 let as_number = key.bytes.filter(|_| key.decoded.is_none()).and_then(self::number);
-                let is_doubtful = as_number.is_some_and(|number| as_key(&number.to_string()));
-                (is_found, (key.is_readable() || number.is_some()) && !is_doubtful)
+                let is_doubtful = as_number.is_some_and(|number| wanted.is(&number.to_string()));
+                let is_decoded = (key.is_readable() || number.is_some()) && !is_doubtful;
+                (texts().any(|text| wanted.is(text)), texts().any(|text| wanted.is_similar(text)), is_decoded)
             }
-            Kind::Path(condition) => {
-                let json = value.text().map(|text| text.trim_start_matches('\u{feff}'));
-                (
-                    json.is_some_and(|json| condition.matches(json)),
-                    value.bytes.is_none() || json.is_some_and(is_json),
-                )
-            }
-            Kind::Text => {
-                // Most binary formats keep texts as they are.
-                let mut raw = key
-                    .bytes
-                    .iter()
-                    .chain(&value.bytes)
-                    .chain(headers)
-                    .map(|bytes| String::from_utf8_lossy(bytes));
-                let has = |text: &str| as_value(text) || unescaped(text).is_some_and(|text| as_value(&text));
-                let is_found =
-                    key.decoded.into_iter().chain(value.decoded).any(has) || raw.any(|text| has(&text));
-                (is_found, value.is_readable() && (key.is_readable() || key.number().is_some()))
+            (_, None) => {
+                let decoded = key.decoded.into_iter().chain(value.decoded).map(str::as_bytes);
+                let mut parts = decoded.chain(key.bytes).chain(value.bytes).chain(headers.iter().copied());
+                let is_found = parts.any(|part| wanted.is_in(part));
+                (is_found, false, value.is_readable() && (key.is_readable() || key.number().is_some()))
             }
         };
-        match (is_found, is_decoded) {
-            (true, _) => Verdict::Found,
-            (false, true) => Verdict::Other,
-            (false, false) => Verdict::Undecoded,
+        match (is_found, is_similar, is_decoded) {
+            (true, ..) => Verdict::Found,
+            (false, true, _) => Verdict::OtherCase,
+            (false, false, true) => Verdict::Other,
+            (false, false, false) => Verdict::Undecoded,
         }
     }
 }
@@ -139,14 +137,9 @@ impl<'a> RecordPart<'a> {
     }
 }
 
-/// JSON without needless escapes: some encoders write `ü` as `\u00fc`, or `/` as `\/`.
-fn unescaped(text: &str) -> Option<String> {
-    text.contains('\\').then(|| serde_json::from_str::<Value>(text).ok())?.map(|json| json.to_string())
-}
-
 #[cfg(test)]
 mod tests {
-    use super::Verdict::{Found, Other, Undecoded};
+    use super::Verdict::{Found, Other, OtherCase, Undecoded};
     use super::*;
 
     fn part(bytes: &[u8]) -> RecordPart<'_> {
@@ -195,5 +188,17 @@ mod tests {
         assert_eq!(values.map(judge), [Found, Found, Other, Undecoded]);
         assert_eq!(filter.judge(part(b""), part(b""), &["müller".as_bytes()]), Found);
         assert!(RecordFilter::of_text("").is_err() && RecordFilter::of_condition("").is_err());
+    }
+
+    #[test]
+    fn other_letter_case_is_the_same_address_but_perhaps_another_id() {
+        let (key, value) = (part(b"Ann@Example.com"), part(br#"{"mail":"Ann@Example.com","id":"Ab3"}"#));
+        let judge = |filter: &RecordFilter| filter.judge(key, value, &[]);
+        assert_eq!(judge(&RecordFilter::of_key("ann@example.com")), Found);
+        assert_eq!(judge(&RecordFilter::of_condition("mail=ann@example.com").unwrap()), Found);
+        let mut id = RecordFilter::of_condition("id=aB3").unwrap();
+        assert_eq!(judge(&id), OtherCase);
+        id.ignore_case();
+        assert_eq!(judge(&id), Found);
     }
 }

@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+use ottla_forget_client::{PathStep, Search, Wanted};
 use ottla_json::compact;
 use serde_json::value::RawValue;
 
@@ -124,6 +125,21 @@ impl PathCondition {
         Some(Self { steps: self.steps, comparison: Some((Operator::Equal, literal)) })
     }
 
+    /// The same condition for those who follow its field through queries.
+    pub(crate) fn to_search(&self) -> Search {
+        let step = |step: &Step| match step {
+            Step::Name(name) => PathStep::Name(name.clone()),
+            Step::Index(_) | Step::Each => PathStep::Each,
+            Step::Anywhere(name) => PathStep::Anywhere(name.clone()),
+        };
+        let text = match &self.comparison {
+            Some((_, Literal::Text(text))) => text,
+            Some((_, Literal::Number(number) | Literal::Id(number))) => number.text(),
+            Some((_, Literal::Null)) | None => "null",
+        };
+        Search::Field(self.steps.iter().map(step).collect(), Wanted::new(text))
+    }
+
     /// Bytes that each matching JSON text contains: the last name of the path, and the literal if it has only one spelling.
     pub(crate) fn needles(&self) -> Vec<Needle> {
         let mut names = self.steps.iter().rev().filter_map(|step| match step {
@@ -140,31 +156,45 @@ impl PathCondition {
 
     /// Whether a JSON text matches.
     pub(crate) fn matches(&self, json: &str) -> bool {
-        // Some editors write a byte order mark.
-        let json = json.strip_prefix('\u{feff}').unwrap_or(json);
-        serde_json::from_str(json).is_ok_and(|value| self.holds(&self.steps, value, DEPTH_MAX))
+        self.any_at_path(json, &|node, json| match &self.comparison {
+            None => !matches!(node, Node::Null),
+            Some((operator, wanted)) => operator.holds(compare(node, json, wanted)),
+        })
     }
 
-    fn holds(&self, steps: &[Step], value: &RawValue, depth: usize) -> bool {
+    /// Whether the path leads to a string for which a test holds.
+    pub(crate) fn has_text(&self, json: &str, test: &dyn Fn(&str) -> bool) -> bool {
+        self.any_at_path(json, &|node, _| matches!(node, Node::Text(text) if test(text)))
+    }
+
+    fn any_at_path(&self, json: &str, test: &dyn Fn(&Node<'_>, &str) -> bool) -> bool {
+        // Some editors write a byte order mark.
+        let json = json.strip_prefix('\u{feff}').unwrap_or(json);
+        serde_json::from_str(json).is_ok_and(|value| Self::holds(&self.steps, value, DEPTH_MAX, test))
+    }
+
+    /// `test` gets each value at the path, with its text.
+    fn holds(steps: &[Step], value: &RawValue, depth: usize, test: &dyn Fn(&Node<'_>, &str) -> bool) -> bool {
         let (Some(node), Some(depth)) = (Node::read(value), depth.checked_sub(1)) else { return false };
-        let Some((step, rest)) = steps.split_first() else {
-            return match &self.comparison {
-                None => !matches!(node, Node::Null),
-                Some((operator, wanted)) => operator.holds(compare(&node, value.get(), wanted)),
-            };
-        };
+        let Some((step, rest)) = steps.split_first() else { return test(&node, value.get()) };
         let field = |name: &str| match &node {
-            Node::Object(fields) => fields.get(name).is_some_and(|value| self.holds(rest, value, depth)),
+            Node::Object(fields) => {
+                fields.get(name).is_some_and(|value| Self::holds(rest, value, depth, test))
+            }
             _ => false,
         };
         match step {
             Step::Name(name) => field(name),
             Step::Index(index) => match &node {
-                Node::Array(items) => items.get(*index).is_some_and(|value| self.holds(rest, value, depth)),
+                Node::Array(items) => {
+                    items.get(*index).is_some_and(|value| Self::holds(rest, value, depth, test))
+                }
                 _ => false,
             },
-            Step::Each => node.parts().any(|value| self.holds(rest, value, depth)),
-            Step::Anywhere(name) => field(name) || node.parts().any(|value| self.holds(steps, value, depth)),
+            Step::Each => node.parts().any(|value| Self::holds(rest, value, depth, test)),
+            Step::Anywhere(name) => {
+                field(name) || node.parts().any(|value| Self::holds(steps, value, depth, test))
+            }
         }
     }
 }

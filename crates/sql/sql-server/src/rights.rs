@@ -255,6 +255,15 @@ impl Rights {
         self.cluster.allows(&self.caller, operation, ResourceType::Topic, topic)
     }
 
+    pub(crate) fn may_read(&self, topic: &str) -> bool {
+        self.allows(Read, topic)
+    }
+
+    /// Whether the caller may search a topic, and erase records in it.
+    pub(crate) fn may_erase(&self, topic: &str) -> bool {
+        self.may_read(topic) && self.allows(AclOperation::Delete, topic)
+    }
+
     pub(crate) fn may_write(&self, topic: &str) -> bool {
         self.allows(Write, topic)
     }

@@ -7,6 +7,7 @@
 
 #![allow(missing_docs, reason = "its items are public only for `ottla_sql_server`")]
 
+pub mod erasure;
 pub mod expressions;
 pub mod formats;
 pub mod functions;

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 
 use super::config::ServerConfig;
 use super::engine::Engine;
+use super::erasure::Erasure;
 use super::error::ApiError;
 
 /// The version of the record format.
@@ -74,7 +75,7 @@ impl Command {
             .into()
     }
 
-    fn from_bytes(bytes: &[u8]) -> Option<Self> {
+    pub(super) fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let value: Value = serde_json::from_slice(bytes).ok()?;
         if value["version"] != VERSION {
             return None;
@@ -145,9 +146,12 @@ impl Writer {
 
     /// Writes a command at the offset [`next`](Self::next).
     pub(super) async fn write(self, key: &str, command: &Command) -> Result<(), ApiError> {
+        self.write_bytes(key, &command.to_bytes()).await
+    }
+
+    pub(super) async fn write_bytes(self, key: &str, value: &[u8]) -> Result<(), ApiError> {
         self.producer.begin_transaction().map_err(not_written)?;
-        let value = command.to_bytes();
-        self.producer.send(&self.topic.record(key.as_bytes(), Some(&value))).await.map_err(not_written)?;
+        self.producer.send(&self.topic.record(key.as_bytes(), Some(value))).await.map_err(not_written)?;
         self.producer.commit_transaction().await.map_err(not_written)?;
         self.producer.close(CLOSE_TIMEOUT).await;
         Ok(())
@@ -157,21 +161,38 @@ impl Writer {
 /// Runs the commands of all servers until this server stops.
 pub(super) async fn follow(engine: &Engine) {
     let mut follower = engine.commands.follower();
+    let (mut is_loaded, mut holds_due) = (false, None);
     loop {
-        match follower.next().await {
-            TopicEvent::Records(records) => {
+        let event = match holds_due {
+            Some(due) => tokio::time::timeout(due, follower.next()).await.ok(),
+            None => Some(follower.next().await),
+        };
+        match event {
+            None => {}
+            Some(TopicEvent::Records(records)) => {
                 for record in records.iter() {
-                    let offset = record.offset().0;
-                    let Some(command) = Command::from_bytes(record.value().unwrap_or_default()) else {
+                    let (offset, value) = (record.offset().0, record.value().unwrap_or_default());
+                    if let Some(erasure) = Erasure::from_bytes(value) {
+                        engine.holds.add(erasure);
+                        continue;
+                    }
+                    let Some(command) = Command::from_bytes(value) else {
                         let message = "the command topic has a statement of ksqlDB itself: choose another ksql.service.id";
                         return tracing::error!(offset, "{message}");
                     };
                     engine.apply(offset, &command).await;
                 }
             }
-            TopicEvent::Loaded => engine.models.open(),
-            TopicEvent::Reset => engine.reset().await,
+            Some(TopicEvent::Loaded) => {
+                is_loaded = true;
+                engine.models.open();
+            }
+            Some(TopicEvent::Reset) => {
+                is_loaded = false;
+                engine.reset().await;
+            }
         }
+        holds_due = if is_loaded { engine.holds.apply(engine).await } else { None };
     }
 }
 

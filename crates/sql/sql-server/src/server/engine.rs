@@ -19,6 +19,7 @@ use tokio::task::AbortHandle;
 use super::clients::Clients;
 use super::commands::{Command, command_topic};
 use super::config::ServerConfig;
+use super::erasure::Holds;
 use super::forward::Peers;
 use super::{embeddings, inference, predictors, start};
 use crate::rights::{Needs, Rights};
@@ -82,6 +83,7 @@ pub(super) struct Engine {
     pub(super) models: Arc<Models>,
     pub(super) upstream: Arc<Upstream>,
     pub(super) peers: Peers,
+    pub(super) holds: Holds,
     /// Push queries by their ids, with their users and handles to stop them.
     pub(super) pushes: Mutex<BTreeMap<String, (Principal, AbortHandle)>>,
 }
@@ -103,6 +105,7 @@ impl Engine {
         Ok(Self {
             upstream: Arc::new(Upstream::new(admin.clone())),
             peers: Peers::default(),
+            holds: Holds::default(),
             admin,
             commands: command_topic(&config, own),
             directory: Arc::new(StateDirectory::new(directory, budget.state_bytes())),
@@ -336,6 +339,7 @@ impl Engine {
         models.keys().for_each(|name| self.models.remove(name));
         self.outcomes.lock().clear();
         self.offsets.lock().clear();
+        self.holds.clear();
     }
 
     /// Adds a query that has started.
@@ -382,7 +386,7 @@ impl Engine {
     }
 
     /// The names of this process in the groups of queries, one for each thread.
-    fn members(&self) -> Vec<String> {
+    pub(super) fn members(&self) -> Vec<String> {
         (0..self.config.query_threads).map(|runner| member_name(&self.process, runner)).collect()
     }
 

@@ -19,7 +19,7 @@ use super::engine::Engine;
 use super::error::ApiError;
 use super::queries::{self, ResponseFormat};
 use super::statements::{self, Request};
-use super::{inserts, service};
+use super::{erasure, inserts, service};
 
 const BODY_BYTES_MAX: usize = 16 << 20;
 const BODY_LIMITS: BodyLimits = BodyLimits {
@@ -95,6 +95,17 @@ async fn respond(engine: &Arc<Engine>, request: axum::extract::Request) -> Resul
         }
         ("POST", "/close-query") => {
             service::close_query(engine, rights, &read_json(body).await?).map(|()| reply(&json!({})))
+        }
+        ("POST", "/erasures" | "/erasures/topics" | "/erasures/preview" | "/erasures/status") => {
+            let body = read_json(body).await?;
+            wait_until_ready(engine).await?;
+            let answer = match path.as_str() {
+                "/erasures/topics" => erasure::topics(engine, rights, &body).await,
+                "/erasures/preview" => Box::pin(erasure::preview(engine, rights, &body)).await,
+                "/erasures/status" => Box::pin(erasure::status(engine, &body)).await,
+                _ => erasure::erase(engine, rights, &body).await,
+            };
+            answer.map(|answer| reply(&answer))
         }
         ("POST", "/ksql/terminate") => {
             let body = read_json(body).await?;

@@ -10,6 +10,7 @@ mod connectors;
 mod embeddings;
 mod engine;
 mod entities;
+mod erasure;
 mod error;
 mod forward;
 mod history;

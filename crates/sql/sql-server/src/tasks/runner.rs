@@ -233,14 +233,15 @@ enum Order {
 pub(crate) struct Runners {
     order: watch::Sender<Order>,
     threads: Vec<JoinHandle<()>>,
+    job: Arc<Job>,
 }
 
 impl Runners {
     /// Runs a query with this number of threads.
-    pub(crate) fn start(job: Job, threads: usize, is_paused: bool) -> std::io::Result<Self> {
+    pub(crate) fn start(job: impl Into<Arc<Job>>, threads: usize, is_paused: bool) -> std::io::Result<Self> {
         let (order, _) = watch::channel(if is_paused { Order::Pause } else { Order::Run });
-        let mut runners = Self { order, threads: Vec::new() };
-        let job = Arc::new(job);
+        let job: Arc<Job> = job.into();
+        let mut runners = Self { order, threads: Vec::new(), job: Arc::clone(&job) };
         for number in 0..threads {
             let (job, orders) = (Arc::clone(&job), runners.order.subscribe());
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -252,6 +253,11 @@ impl Runners {
             runners.threads.push(thread.spawn(work)?);
         }
         Ok(runners)
+    }
+
+    /// The job and the number of threads, with which an erasure starts the query again.
+    pub(crate) fn job(&self) -> (Arc<Job>, usize) {
+        (Arc::clone(&self.job), self.threads.len())
     }
 
     /// Pauses or resumes the query.

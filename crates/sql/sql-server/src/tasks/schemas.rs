@@ -7,9 +7,11 @@ use ottla_client::consumer::ConsumerRecord;
 use ottla_client::schema_registry::{
     Part, RegistryError, SchemaId, SchemaRegistry, SchemaText, SubjectStrategy, frame, unframe_record,
 };
+use ottla_forget_client::ReadRecord;
 use ottla_registry::{FetchError, Schemas};
 use ottla_schema::{DataType, Schema};
 use ottla_sql::formats::{Format, FormatError, Layout, RecordSchema, WriterSchema, schema};
+use ottla_sql::operators::Row;
 use ottla_sql::plan::Source;
 
 use super::task::QueuedRecord;
@@ -89,7 +91,26 @@ impl SchemaStore {
         source: &Source,
         record: &ConsumerRecord<'_>,
     ) -> Result<QueuedRecord, SchemaError> {
-        let mut queued = QueuedRecord::new(record, Some(source));
+        self.with_schemas(source, QueuedRecord::new(record, Some(source))).await
+    }
+
+    /// The row of a record that an erasure has read. The outer error is temporary.
+    pub(crate) async fn decode(
+        &self,
+        source: &Source,
+        record: &ReadRecord,
+    ) -> Result<Result<Row, FormatError>, SchemaError> {
+        let key = record.key.clone().filter(|_| !source.key.columns.is_empty()).map(Bytes::from);
+        let (value, headers) = (record.value.clone().map(Bytes::from), record.headers.clone());
+        let queued = QueuedRecord { key, value, headers, ..QueuedRecord::default() };
+        Ok(self.with_schemas(source, queued).await?.decode(source))
+    }
+
+    async fn with_schemas(
+        &self,
+        source: &Source,
+        mut queued: QueuedRecord,
+    ) -> Result<QueuedRecord, SchemaError> {
         if !source.has_schemas() {
             return Ok(queued);
         }

@@ -55,6 +55,15 @@ impl Status {
         self.health.lock().errors.remove(&runner);
     }
 
+    /// Drops the messages, which may quote an erased record.
+    pub(crate) fn clear_texts(&self) {
+        let mut health = self.health.lock();
+        health.errors.clear();
+        if let Some(problem) = &mut health.last_problem {
+            "ottla forget has removed the message".clone_into(problem);
+        }
+    }
+
     pub(crate) fn add_records(&self, count: usize) {
         self.health.lock().records += count as u64;
     }

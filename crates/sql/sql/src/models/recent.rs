@@ -36,6 +36,11 @@ impl Recent {
         Some(outcome.clone())
     }
 
+    /// Drops all answers. The audit topic has those that are not erased.
+    pub fn clear(&self) {
+        self.outcomes.lock().clear();
+    }
+
     /// The rows that have used answers are committed.
     pub fn committed(&self, partition: i32) {
         self.outcomes.lock().retain(|(known, _), (_, is_used)| *known != partition || !*is_used);

@@ -1,7 +1,8 @@
 //! `GROUP BY` over a stream, with or without windows.
 
-use super::distinct::GroupValues;
+use super::distinct::{self, GroupValues};
 use super::{Context, Failure, Key, Operator, Row, Windows};
+use crate::erasure::{Shapes, Trace};
 use crate::functions;
 use crate::size::{bytes_inside, bytes_of, check_row};
 use crate::state::{StoreId, Stored, key_behind};
@@ -224,6 +225,13 @@ impl Operator for Aggregate {
 
     fn store(&self) -> Option<StoreId> {
         Some(self.store)
+    }
+
+    fn trace(&self, [rows, _]: [Trace; 2], stores: &mut Shapes) -> Trace {
+        let (states, groups) = rows.aggregated(&self.columns);
+        stores.push((self.store, states));
+        stores.extend(distinct::shapes(self.distinct, &self.columns, &rows, self.windows.is_some()));
+        groups
     }
 
     fn describe(&self) -> String {

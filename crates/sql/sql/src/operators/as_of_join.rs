@@ -5,6 +5,7 @@
 
 use super::versions::{Expired, Versions};
 use super::{Context, Failure, Key, Operator, Problem, Row, RowCounts};
+use crate::erasure::{KeyPart, Shapes, Trace};
 use crate::expressions::Compiled;
 use crate::state::{State, StoreId, Stored};
 use crate::types::{Value, timestamp_text};
@@ -146,6 +147,20 @@ impl Operator for AsOfJoin {
             context.out.push(row);
         }
         true
+    }
+
+    fn trace(&self, [left, right]: [Trace; 2], stores: &mut Shapes) -> Trace {
+        // The number of a waiting row begins with a zero, and the key of the counters does not.
+        let waiting = Trace { key: Vec::new(), ..left.clone() };
+        stores.extend([
+            (
+                self.waiting,
+                waiting.shape_with(&[KeyPart::Tag(vec![0])], [&left.values[..], &left.key].concat()),
+            ),
+            (self.versions.latest, right.shape_with(&[], vec![Value::Null, right.row()])),
+            (self.versions.earlier, right.shape_with(&[], vec![right.row()])),
+        ]);
+        left.joined(&right)
     }
 
     fn describe(&self) -> String {

@@ -3,6 +3,7 @@
 use sha2::{Digest, Sha256};
 
 use super::{AggregateColumn, Context};
+use crate::erasure::{KeyPart, Shapes, Trace};
 use crate::state::codec::write_values;
 use crate::state::{StoreId, Stored};
 use crate::types::Value;
@@ -20,6 +21,23 @@ pub fn identity(out: &mut Vec<u8>, values: &[Value]) {
             _ => write_values(out, std::slice::from_ref(value)),
         }
     }
+}
+
+/// Where the keys of the store have a person, for each function with `DISTINCT`.
+pub(super) fn shapes(
+    store: Option<StoreId>,
+    columns: &[AggregateColumn],
+    rows: &Trace,
+    has_windows: bool,
+) -> Shapes {
+    let of_column = |(index, column): (usize, &AggregateColumn)| {
+        let mut shape = rows.shape_with(&[], Vec::new());
+        shape.key.extend(has_windows.then_some(KeyPart::Skip(16)));
+        shape.key.push(KeyPart::Tag((index as u32).to_be_bytes().into()));
+        shape.key.extend(rows.values.get(column.arguments.clone())?.iter().cloned().map(KeyPart::Value));
+        Some((store.filter(|_| column.is_distinct)?, shape))
+    };
+    columns.iter().enumerate().filter_map(of_column).collect()
 }
 
 /// The values of one group.

@@ -1,7 +1,8 @@
 //! Table functions, which turn a row into several.
 
 use super::{Context, Failure, Operator, Row};
-use crate::expressions::Compiled;
+use crate::erasure::{Shapes, Trace};
+use crate::expressions::{Cells, Compiled};
 use crate::functions::{Fault, TableFunction};
 use crate::size::{EXPLODED_BYTES_MAX, TOO_LARGE, bytes_of};
 use crate::types::Value;
@@ -22,10 +23,9 @@ pub(crate) struct TableCall {
 }
 
 impl TableCall {
-    fn rows(&self, row: &Row, values: &[Value]) -> Result<Vec<Value>, Fault> {
-        let cells = row.cells(values);
+    fn rows(&self, cells: &Cells<'_>) -> Result<Vec<Value>, Fault> {
         let arguments =
-            self.arguments.iter().map(|argument| argument.eval(&cells)).collect::<Result<Vec<_>, _>>()?;
+            self.arguments.iter().map(|argument| argument.eval(cells)).collect::<Result<Vec<_>, _>>()?;
         (self.function.rows)(&arguments)
     }
 }
@@ -38,7 +38,7 @@ impl FlatMap {
         for call in &self.calls {
             let Some(values) = &values else { break };
             let skipped = |fault| format!("a row is skipped: {} fails: {fault}", call.text);
-            let rows = call.rows(&row, values).map_err(skipped)?;
+            let rows = call.rows(&row.cells(values)).map_err(skipped)?;
             bytes += bytes_of(&rows);
             if bytes > EXPLODED_BYTES_MAX {
                 return Err(skipped(Fault::new(TOO_LARGE)));
@@ -69,6 +69,11 @@ impl Operator for FlatMap {
 
     fn follows_keys(&self) -> bool {
         false
+    }
+
+    fn trace(&self, [rows, _]: [Trace; 2], _: &mut Shapes) -> Trace {
+        let first = |call: &TableCall| rows.computed(|cells| call.rows(cells).ok()?.into_iter().next());
+        Trace { values: rows.values.iter().cloned().chain(self.calls.iter().map(first)).collect(), ..rows }
     }
 
     fn describe(&self) -> String {

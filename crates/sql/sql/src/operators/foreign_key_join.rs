@@ -12,6 +12,7 @@
 //! changes all the time would never reach the result.
 
 use super::{Context, Failure, Key, Operator, Row};
+use crate::erasure::{Shapes, Trace};
 use crate::expressions::Compiled;
 use crate::functions::Fault;
 use crate::state::codec::write_values;
@@ -206,6 +207,13 @@ impl Operator for Subscribe {
         Ok(())
     }
 
+    fn trace(&self, [rows, _]: [Trace; 2], stores: &mut Shapes) -> Trace {
+        let key = rows.evaluated([&self.foreign_key]);
+        let values = [vec![Value::Null], key.clone(), rows.evaluated(&self.columns)].concat();
+        stores.push((self.store, rows.shape_with(&[], values)));
+        Trace { key, values: vec![Value::Null, Value::Struct(rows.key.clone())], ..rows }
+    }
+
     fn describe(&self) -> String {
         format!("SUBSCRIBE TO {}", self.text)
     }
@@ -272,6 +280,18 @@ impl Operator for Subscriptions {
         }
         context.state.put(self.table, right_key, right);
         Ok(())
+    }
+
+    fn trace(&self, [requests, right]: [Trace; 2], stores: &mut Shapes) -> Trace {
+        let left_key = requests.values.last().cloned().unwrap_or(Value::Null);
+        // A tombstone has the left key only in its own key.
+        let key = [&requests.key[..], std::slice::from_ref(&left_key)].concat();
+        stores.extend([
+            (self.store, Trace { key, values: Vec::new(), ..requests }.shape()),
+            (self.table, right.shape()),
+        ]);
+        let key = if let Value::Struct(key) = left_key { key } else { Vec::new() };
+        Trace { key, values: vec![Value::Null, right.row()], ..requests.joined(&right) }
     }
 
     fn describe(&self) -> String {
@@ -341,6 +361,16 @@ impl Operator for Answers {
         let Some(new) = answered else { return Ok(()) };
         context.out.push(Row { old: None, new, ..row });
         Ok(())
+    }
+
+    fn trace(&self, [answers, _]: [Trace; 2], stores: &mut Shapes) -> Trace {
+        let left = stores.iter().filter(|(store, _)| *store == self.store);
+        let mut values: Vec<Value> =
+            left.flat_map(|(_, shape)| shape.trace.values.iter().skip(2).cloned()).collect();
+        if let Some(Value::Struct(right)) = answers.values.last() {
+            values.extend(right.iter().cloned());
+        }
+        Trace { values, ..answers }
     }
 
     fn describe(&self) -> String {

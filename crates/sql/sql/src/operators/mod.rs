@@ -44,6 +44,7 @@ pub(crate) use self::time_order::TimeOrder;
 pub(crate) use self::versions::Versions;
 pub(crate) use self::window::Windows;
 
+use crate::erasure::{Shapes, Trace};
 use crate::expressions::Cells;
 use crate::state::codec::{Reader, write_values};
 use crate::state::{State, StoreId, Stored};
@@ -281,6 +282,13 @@ pub trait Operator: fmt::Debug + Send + Sync {
     /// The store that pull queries read.
     fn store(&self) -> Option<StoreId> {
         None
+    }
+
+    /// Says where the rows that it sends have a person, and adds the same for its stores. The default is right only for an operator
+    /// that has no store and moves no column.
+    fn trace(&self, [rows, _]: [Trace; 2], stores: &mut Shapes) -> Trace {
+        let _ = stores;
+        rows
     }
 
     /// Its name and what it does, for `EXPLAIN`.

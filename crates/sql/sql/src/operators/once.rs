@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::{Context, Failure, Key, Operator, Row};
+use crate::erasure::{Shapes, Trace};
 use crate::expressions::Compiled;
 use crate::state::{StoreId, Stored, key_behind};
 
@@ -58,6 +59,11 @@ impl Operator for Once {
             Err(fault) => context.problem(format!("the condition {} fails: {fault}", self.text)),
         }
         Ok(())
+    }
+
+    fn trace(&self, [rows, _]: [Trace; 2], stores: &mut Shapes) -> Trace {
+        stores.push((self.store, rows.shape_with(&[], Vec::new())));
+        rows
     }
 
     fn describe(&self) -> String {

@@ -1,6 +1,7 @@
 //! `SELECT`: the columns of a row.
 
 use super::{Context, Failure, Operator, Row};
+use crate::erasure::{Shapes, Trace};
 use crate::expressions::{Compiled, Slot};
 use crate::functions::Fault;
 use crate::types::Value;
@@ -50,6 +51,10 @@ impl Operator for Project {
 
     fn is_stateless(&self) -> bool {
         true
+    }
+
+    fn trace(&self, [rows, _]: [Trace; 2], _: &mut Shapes) -> Trace {
+        Trace { values: rows.evaluated(self.columns.iter().map(|(_, column)| column)), ..rows }
     }
 
     fn describe(&self) -> String {

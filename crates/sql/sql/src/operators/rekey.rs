@@ -1,6 +1,7 @@
 //! `PARTITION BY` and the first half of `GROUP BY`: gives rows another key.
 
 use super::{Context, Failure, Key, Operator, Row};
+use crate::erasure::{Shapes, Trace};
 use crate::expressions::{Compiled, Slot};
 use crate::functions::Fault;
 use crate::types::Value;
@@ -99,6 +100,10 @@ impl Operator for Rekey {
 
     fn follows_keys(&self) -> bool {
         false
+    }
+
+    fn trace(&self, [rows, _]: [Trace; 2], _: &mut Shapes) -> Trace {
+        Trace { key: rows.evaluated(&self.key), values: rows.evaluated(&self.columns), ..rows }
     }
 
     fn describe(&self) -> String {

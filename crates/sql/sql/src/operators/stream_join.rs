@@ -1,6 +1,7 @@
 //! Joins rows of two streams that have the same key and are near each other in time.
 
 use super::{Context, Failure, JoinCondition, Key, Operator, Row};
+use crate::erasure::{KeyPart, Shapes, Trace};
 use crate::parser::ast::JoinKind;
 use crate::state::{StoreId, Stored, key_behind};
 use crate::types::Value;
@@ -149,6 +150,15 @@ impl Operator for StreamJoin {
 
     fn grace(&self) -> Option<i64> {
         Some(self.retention.saturating_sub(self.before).saturating_sub(self.after))
+    }
+
+    fn trace(&self, [left, right]: [Trace; 2], stores: &mut Shapes) -> Trace {
+        for (side, rows) in [&left, &right].into_iter().enumerate() {
+            let waiting =
+                rows.shape_with(&[KeyPart::Skip(24), KeyPart::Tag(vec![side as u8])], rows.values.clone());
+            stores.extend([(self.stores[side], rows.shape()), (self.unmatched, waiting)]);
+        }
+        left.joined(&right)
     }
 
     fn describe(&self) -> String {

@@ -1,6 +1,7 @@
 //! Joins each row of a stream with the table's current row of the same key.
 
 use super::{Context, Failure, Operator, Row};
+use crate::erasure::{Shapes, Trace};
 use crate::state::{StoreId, Stored};
 use crate::types::Value;
 
@@ -34,6 +35,11 @@ impl Operator for StreamTableJoin {
         }
         context.out.push(Row { new: Some(values), ..row });
         Ok(())
+    }
+
+    fn trace(&self, [left, right]: [Trace; 2], stores: &mut Shapes) -> Trace {
+        stores.push((self.store, right.shape()));
+        left.joined(&right)
     }
 
     fn describe(&self) -> String {

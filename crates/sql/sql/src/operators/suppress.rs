@@ -1,6 +1,7 @@
 //! `EMIT FINAL`: sends each window once, when it can no longer change.
 
 use super::{Context, Failure, Key, Operator, Row};
+use crate::erasure::{KeyPart, Shapes, Trace};
 use crate::state::codec::{Reader, write_values};
 use crate::state::{StoreId, Stored};
 
@@ -62,6 +63,11 @@ impl Operator for Suppress {
             offset: 0,
         });
         true
+    }
+
+    fn trace(&self, [rows, _]: [Trace; 2], stores: &mut Shapes) -> Trace {
+        stores.push((self.store, rows.shape_with(&[KeyPart::Skip(16)], rows.values.clone())));
+        rows
     }
 
     fn describe(&self) -> String {

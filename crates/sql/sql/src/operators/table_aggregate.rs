@@ -1,7 +1,8 @@
 //! `GROUP BY` over a table: removes the old value of a row from its group, then adds the new one.
 
-use super::distinct::GroupValues;
+use super::distinct::{self, GroupValues};
 use super::{AggregateColumn, Context, Failure, Key, Operator, Row};
+use crate::erasure::{Shapes, Trace};
 use crate::state::{StoreId, Stored};
 
 /// Keeps a state for each group of rows.
@@ -54,6 +55,13 @@ impl Operator for TableAggregate {
 
     fn store(&self) -> Option<StoreId> {
         Some(self.store)
+    }
+
+    fn trace(&self, [rows, _]: [Trace; 2], stores: &mut Shapes) -> Trace {
+        let (states, groups) = rows.aggregated(&self.columns);
+        stores.push((self.store, states));
+        stores.extend(distinct::shapes(self.distinct, &self.columns, &rows, false));
+        groups
     }
 
     fn describe(&self) -> String {

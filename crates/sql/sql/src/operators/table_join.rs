@@ -1,6 +1,7 @@
 //! Joins the rows of two tables that have the same key.
 
 use super::{Context, Failure, Operator, Row};
+use crate::erasure::{Shapes, Trace};
 use crate::parser::ast::JoinKind;
 use crate::state::{StoreId, Stored};
 use crate::types::Value;
@@ -50,6 +51,11 @@ impl Operator for TableJoin {
             context.out.push(Row { old, new, time, ..row });
         }
         Ok(())
+    }
+
+    fn trace(&self, [left, right]: [Trace; 2], stores: &mut Shapes) -> Trace {
+        stores.extend([(self.stores[0], left.shape()), (self.stores[1], right.shape())]);
+        left.joined(&right)
     }
 
     fn describe(&self) -> String {

@@ -1,6 +1,7 @@
 //! Reads a topic as a table: stores the value of each key, so that a change has both the old and the new one.
 
 use super::{Context, Failure, Key, Operator, Row};
+use crate::erasure::{Shapes, Trace};
 use crate::state::{StoreId, Stored};
 use crate::types::Value;
 
@@ -35,6 +36,11 @@ impl Operator for TableSource {
 
     fn store(&self) -> Option<StoreId> {
         Some(self.store)
+    }
+
+    fn trace(&self, [rows, _]: [Trace; 2], stores: &mut Shapes) -> Trace {
+        stores.push((self.store, rows.shape()));
+        rows
     }
 
     fn describe(&self) -> String {

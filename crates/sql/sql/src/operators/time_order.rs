@@ -2,6 +2,7 @@
 //! versions then has all rows up to its time, whichever partition was read first.
 
 use super::{Context, Failure, Key, Operator, Row};
+use crate::erasure::{Shapes, Trace};
 use crate::state::{StoreId, Stored};
 use crate::types::Value;
 
@@ -52,6 +53,12 @@ impl Operator for TimeOrder {
 
     fn grace(&self) -> Option<i64> {
         Some(SPREAD)
+    }
+
+    fn trace(&self, [rows, _]: [Trace; 2], stores: &mut Shapes) -> Trace {
+        let values = vec![Value::Struct(rows.key.clone()), rows.row()];
+        stores.push((self.store, Trace { key: Vec::new(), values, ..rows }.shape()));
+        rows
     }
 
     fn describe(&self) -> String {

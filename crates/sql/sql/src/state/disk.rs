@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use fjall::config::PartitioningPolicy;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode};
-use parking_lot::Mutex;
+use parking_lot::{MappedRwLockReadGuard, Mutex, RwLock, RwLockReadGuard};
 
 use super::codec::time_of;
 use super::recent::Recent;
@@ -21,6 +21,9 @@ use super::{Batch, KeyValues, Order, StoreError, Stored, stored};
 
 /// The number of entries that are deleted in one batch.
 const DELETE_BATCH: usize = 10_000;
+
+/// The key for the id of the last erasure that was applied. No task has this name, and earlier releases pass over its value.
+const ERASURE_KEY: &[u8] = b"\0\0\0\0erasure";
 
 /// The minimum size of the journal that the database accepts.
 const JOURNAL_BYTES: u64 = 64 << 20;
@@ -69,9 +72,14 @@ pub struct StateDirectory {
     opened: Mutex<Option<Arc<Shared>>>,
 }
 
-struct Shared {
+struct Files {
     database: Database,
     entries: Keyspace,
+}
+
+struct Shared {
+    /// `None` after an erasure has failed to open the new files.
+    files: RwLock<Option<Files>>,
     /// By the name of the task.
     leases: Mutex<BTreeMap<String, Lease>>,
     /// The maximum size of the recent entries of all tasks.
@@ -88,7 +96,7 @@ fn failed(error: fjall::Error) -> StoreError {
     StoreError(error.to_string())
 }
 
-impl Shared {
+impl Files {
     fn open(path: &Path, memory: u64) -> Result<Self, fjall::Error> {
         let database = Database::builder(path)
             .cache_size(memory / 8)
@@ -106,8 +114,42 @@ impl Shared {
                 .index_block_partitioning_policy(partitioned())
         };
         let entries = database.keyspace("state", options)?;
+        Ok(Self { database, entries })
+    }
+
+    /// Writes the live entries to a new database, and closes it.
+    fn copy_to(&self, path: &Path, memory: u64, erasure: &str) -> Result<(), fjall::Error> {
+        let copy = Self::open(path, memory)?;
+        let mut batch = copy.database.batch();
+        for entry in self.entries.iter() {
+            let (key, value) = entry.into_inner()?;
+            batch.insert(&copy.entries, key, value);
+            if batch.len() == DELETE_BATCH {
+                std::mem::replace(&mut batch, copy.database.batch()).commit()?;
+            }
+        }
+        batch.commit()?;
+        copy.entries.insert(ERASURE_KEY, erasure)?;
+        copy.database.persist(PersistMode::SyncAll)
+    }
+}
+
+/// The folders beside a database that an erasure uses: for the copy, and for the replaced files.
+fn spare_paths(path: &Path) -> [PathBuf; 2] {
+    ["copy", "replaced"].map(|suffix| path.with_added_extension(suffix))
+}
+
+fn remove_spares(path: &Path) -> std::io::Result<()> {
+    spare_paths(path).iter().filter(|spare| spare.exists()).try_for_each(std::fs::remove_dir_all)
+}
+
+impl Shared {
+    fn open(path: &Path, memory: u64) -> Result<Self, fjall::Error> {
+        // An erasure may have ended half way.
+        remove_spares(path)?;
+        let files = Files::open(path, memory)?;
         let mut leases = BTreeMap::new();
-        for entry in entries.prefix(0_u32.to_be_bytes()) {
+        for entry in files.entries.prefix(0_u32.to_be_bytes()) {
             let (name, task) = entry.into_inner()?;
             let name = name.get(4..).and_then(|name| std::str::from_utf8(name).ok());
             if let (Some(name), Ok(task)) = (name, <[u8; 4]>::try_from(&task[..])) {
@@ -123,7 +165,30 @@ impl Shared {
             }
         }
         let recent_bytes_max = usize::try_from(memory / 8 * 3).unwrap_or(usize::MAX);
-        Ok(Self { database, entries, leases: Mutex::new(leases), recent_bytes_max })
+        Ok(Self { files: RwLock::new(Some(files)), leases: Mutex::new(leases), recent_bytes_max })
+    }
+
+    /// Waits while an erasure replaces the files. A scan reads other entries meanwhile, so the lock is recursive.
+    fn files(&self) -> Result<MappedRwLockReadGuard<'_, Files>, StoreError> {
+        let files = RwLockReadGuard::try_map(self.files.read_recursive(), Option::as_ref);
+        files.map_err(|_| StoreError("its files are closed".to_owned()))
+    }
+
+    /// Replaces the files by new ones. A deleted entry would otherwise stay in journals and tables for any time.
+    fn rewrite(&self, path: &Path, memory: u64, erasure: &str) -> Result<(), fjall::Error> {
+        let (mut files, [copy, replaced]) = (self.files.write(), spare_paths(path));
+        remove_spares(path)?;
+        let copied =
+            files.as_ref().map_or(Err(fjall::Error::Poisoned), |old| old.copy_to(&copy, memory, erasure));
+        if copied.is_ok() {
+            *files = None;
+            // After a crash between these two there is no state, and all tasks read their changelogs.
+            std::fs::rename(path, replaced)?;
+            std::fs::rename(copy, path)?;
+            *files = Some(Files::open(path, memory)?);
+        }
+        drop(files);
+        copied.and(remove_spares(path).map_err(fjall::Error::from))
     }
 
     /// Divides the memory for recent entries among the tasks of this process.
@@ -135,11 +200,12 @@ impl Shared {
 
     /// Writes the changes that are only in memory, all or none.
     fn flush(&self, lease: &Lease, recent: &mut Recent) -> Result<(), StoreError> {
-        let mut batch = self.database.batch();
+        let files = self.files()?;
+        let mut batch = files.database.batch();
         for (key, value) in recent.changed() {
             match value {
-                Some(value) => batch.insert(&self.entries, lease.key(key), value),
-                None => batch.remove(&self.entries, lease.key(key)),
+                Some(value) => batch.insert(&files.entries, lease.key(key), value),
+                None => batch.remove(&files.entries, lease.key(key)),
             }
         }
         batch.commit().map_err(failed)?;
@@ -154,7 +220,9 @@ impl Shared {
         let _ = self.flush(lease, &mut recent);
         recent.clear();
     }
+}
 
+impl Files {
     /// Deletes all entries of a task.
     fn clear(&self, task: u32) -> Result<(), fjall::Error> {
         let mut from = task.to_be_bytes().to_vec();
@@ -187,7 +255,7 @@ impl StateDirectory {
         let mut opened = self.opened.lock();
         if let Some(shared) = &*opened {
             // After a failed write, for example on a full disk, the database fails until it is opened again.
-            if shared.database.persist(PersistMode::Buffer).is_ok() {
+            if shared.files().is_ok_and(|files| files.database.persist(PersistMode::Buffer).is_ok()) {
                 return Ok(Arc::clone(shared));
             }
             *opened = None;
@@ -212,7 +280,7 @@ impl StateDirectory {
             Some(lease) => Lease { owner: lease.owner + 1, location: Location::Here, ..lease.clone() },
             None => {
                 let task = leases.values().map(|lease| lease.task).max().unwrap_or(0) + 1;
-                shared.entries.insert(name_key(name), task.to_be_bytes()).map_err(failed)?;
+                shared.files()?.entries.insert(name_key(name), task.to_be_bytes()).map_err(failed)?;
                 Lease { task, owner: 0, location: Location::Here, recent: Arc::default() }
             }
         };
@@ -245,6 +313,24 @@ impl StateDirectory {
         let names: Vec<String> = shared.leases.lock().keys().filter(is_of_query).cloned().collect();
         remove(&shared, &names)
     }
+
+    /// Deletes the tasks of these queries so that no file has their bytes, and notes the id of the erasure. Other tasks wait meanwhile.
+    pub fn erase(&self, queries: &[String], erasure: &str) -> Result<(), StoreError> {
+        let shared = self.shared()?;
+        if queries.is_empty() {
+            return shared.files()?.entries.insert(ERASURE_KEY, erasure).map_err(failed);
+        }
+        queries.iter().try_for_each(|query| self.delete_query(query))?;
+        let rewritten = shared.rewrite(&self.path, self.memory, erasure);
+        rewritten.map_err(|error| StoreError(format!("{}: {error}", self.path.display())))
+    }
+
+    /// The id of the last [erasure](Self::erase).
+    pub fn last_erasure(&self) -> Result<Option<String>, StoreError> {
+        let shared = self.shared()?;
+        let id = shared.files()?.entries.get(ERASURE_KEY).map_err(failed)?;
+        Ok(id.map(|id| String::from_utf8_lossy(&id).into_owned()))
+    }
 }
 
 /// Deletes the tasks with these names.
@@ -258,8 +344,8 @@ fn remove(shared: &Shared, names: &[String]) -> Result<(), StoreError> {
             lease.recent.lock().clear();
             lease.task
         };
-        shared.clear(task).map_err(failed)?;
-        shared.entries.remove(name_key(name)).map_err(failed)?;
+        shared.files()?.clear(task).map_err(failed)?;
+        shared.files()?.entries.remove(name_key(name)).map_err(failed)?;
         // From now on, a new task may reuse the number.
         shared.leases.lock().remove(name);
     }
@@ -295,7 +381,13 @@ impl KeyValues for Task {
         if let Some(known) = recent.get(key) {
             return Ok(known.map(<[u8]>::to_vec));
         }
-        let value = self.shared.entries.get(self.lease.key(key)).map_err(failed)?.map(|value| value.to_vec());
+        let value = self
+            .shared
+            .files()?
+            .entries
+            .get(self.lease.key(key))
+            .map_err(failed)?
+            .map(|value| value.to_vec());
         if recent.is_full() {
             self.shared.flush(&self.lease, &mut recent)?;
             recent.shrink();
@@ -325,7 +417,8 @@ impl KeyValues for Task {
             return Ok(());
         }
         self.shared.flush(&self.lease, &mut self.lease.recent.lock())?;
-        let mut entries = self.shared.entries.range(self.lease.key(keys.start)..self.lease.key(keys.end));
+        let files = self.shared.files()?;
+        let mut entries = files.entries.range(self.lease.key(keys.start)..self.lease.key(keys.end));
         let mut next = || match order {
             Order::LowestFirst => entries.next(),
             Order::HighestFirst => entries.next_back(),

@@ -306,3 +306,30 @@ fn entry_added_and_deleted_between_commits() {
     state.commit(3).unwrap();
     assert_eq!(state.buffered_bytes(), 0);
 }
+
+#[test]
+fn erased_query_is_in_no_file_and_others_go_on() {
+    fn is_in(path: &Path, text: &[u8]) -> bool {
+        match std::fs::read_dir(path) {
+            Ok(mut entries) => entries.any(|entry| is_in(&entry.unwrap().path(), text)),
+            Err(_) => memchr::memmem::find(&std::fs::read(path).unwrap(), text).is_some(),
+        }
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let open = || StateDirectory::new(folder.path().join("host.example-8088"), 1 << 20);
+    let directory = open();
+    let [erased, other] = ["a/0", "b/0"].map(|task| directory.task(task).unwrap());
+    erased.write(vec![(b"ann@example.com".to_vec(), Some(vec![1]))]).unwrap();
+    other.write(vec![(b"joe".to_vec(), Some(vec![2]))]).unwrap();
+    other.scan(&[0][..]..&[255][..], Order::LowestFirst, &mut |_, _| true).unwrap();
+    drop(erased);
+    assert!(directory.last_erasure() == Ok(None) && is_in(folder.path(), b"ann@example.com"));
+    directory.erase(&["a".to_owned()], "first").unwrap();
+    assert!(!is_in(folder.path(), b"ann@example.com"));
+    other.write(vec![(b"kim".to_vec(), Some(vec![3]))]).unwrap();
+    drop((other, directory));
+    let directory = open();
+    assert_eq!(directory.last_erasure(), Ok(Some("first".to_owned())));
+    let other = directory.task("b/0").unwrap();
+    assert_eq!([other.get(b"joe"), other.get(b"kim")], [Ok(Some(vec![2])), Ok(Some(vec![3]))]);
+}

@@ -1,25 +1,33 @@
-//! `forget`: finds the records of a person, and lets all replicas erase them.
+//! `forget`: finds the records of a person and what the platform has derived from them, and lets all replicas erase them.
 
+mod copies;
 mod readers;
 mod search;
+mod services;
 mod status;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{anyhow, bail};
+use anyhow::anyhow;
 use ottla_cli_frame::random::random_uuid;
 use ottla_cli_frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Stop, Syntax, TIMEOUT,
     Tool, YES, confirm,
 };
-use ottla_client::{Admin, CallOptions, Target};
+use ottla_client::Admin;
+use ottla_client::admin::TopicDescription;
 use ottla_console::RecordFilter;
-use ottla_forget::Order;
-use ottla_forget::messages::{CARRIER_VERSION, ErasureRequest, ErasureResponse};
-use ottla_mirror::count;
-use ottla_record::Timestamp;
-use ottla_wire::{ErrorCode, Versions};
-use tokio::time::Instant;
+use ottla_forget::{MODEL_CALLS, Offsets, Order, PartitionId, RETAINED_MESSAGES, is_internal};
+use ottla_forget_client::{check_cluster, check_order, store_order};
+use ottla_mirror::{count, listed};
+use ottla_record::{Offset, Timestamp};
+use ottla_security::AclOperation;
+use serde_json::{Value, json};
+
+use self::copies::{Origins, Scope};
+use self::search::Searcher;
+use self::services::{Services, allows, items, text, texts};
 
 const TOPICS: OptionSpec =
     OptionSpec::value("topics", "REGEX", "Search the topics whose whole name matches.");
@@ -32,18 +40,22 @@ const WHERE: OptionSpec = OptionSpec::value(
 const TEXT: OptionSpec = OptionSpec::value(
     "text",
     "TEXT",
-    "Find the records that have this text in their key, value or headers, in upper or lower case.",
+    "Find the records that have this text in their key, value or headers, in any letter case, also behind the escapes of JSON, URLs and HTML, or in Base64.",
+);
+const IGNORE_CASE: OptionSpec = OptionSpec::flag(
+    "ignore-case",
+    "Let --key and --where find an id in any letter case. They always do so for mail addresses and UUIDs.",
 );
 const DRY_RUN: OptionSpec = OptionSpec::flag("dry-run", "Show what would be erased, and change nothing.");
 
-/// How long the controller may take to store an order.
-const STORE_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long the SQL server may search.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
 pub(crate) const TOOL: Tool = Tool {
     name: "forget",
     script: None,
     summary: "Erase the records of a person from all replicas.",
-    description: "Searches topics, shows what it has found, and asks. Then all replicas rewrite their logs without these records, also those that return later. All other records keep their offsets. In a compacted topic all records of a found key go. The exit status is 1 if some records could not be decoded, and so may still match. status says which replicas are done, and ends with a receipt; its exit status is 1 until all are.",
+    description: "Searches topics, shows what it has found, and asks. Then all replicas rewrite their logs without these records, also those that return later. All other records keep their offsets. In a compacted topic all records of a found key go. It also erases in the topics' dead letters and retained MQTT messages, and in the results, state and model calls of the queries that read them, which stand still meanwhile; sums of other people stay. The exit status is 1 if some records could not be decoded, and so may still match. status says which replicas are done, and ends with a receipt; its exit status is 1 until all are.",
     syntax: Syntax::Operands {
         operands: &[
             Operand { choices: &["status"], ..Operand::optional("COMMAND") },
@@ -54,12 +66,13 @@ pub(crate) const TOOL: Tool = Tool {
             KEY,
             WHERE,
             TEXT,
+            IGNORE_CASE,
             DRY_RUN,
             YES,
             search::REGISTRY,
             status::WAIT,
-            readers::SQL_SERVER,
-            readers::WORKER,
+            services::SQL_SERVER,
+            services::WORKER,
             BOOTSTRAP_SERVER,
             TIMEOUT,
             COMMAND_CONFIG,
@@ -87,14 +100,17 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         };
     match arguments.words() {
         [] => {
-            refuse(&[&status::WAIT, &readers::SQL_SERVER, &readers::WORKER], "for ottla forget status")?;
-            forget(arguments, console).await
+            refuse(&[&status::WAIT], "for ottla forget status")?;
+            Box::pin(forget(arguments, console)).await
         }
         [_, id @ ..] => {
-            refuse(&[&TOPICS, &KEY, &WHERE, &TEXT, &DRY_RUN, &YES, &search::REGISTRY], "not for status")?;
+            refuse(
+                &[&TOPICS, &KEY, &WHERE, &TEXT, &IGNORE_CASE, &DRY_RUN, &YES, &search::REGISTRY],
+                "not for status",
+            )?;
             let parse =
                 |id: &String| id.parse().map_err(|_| Stop::Usage(format!("{id} is not the id of an order.")));
-            status::show(arguments, id.first().map(parse).transpose()?, console).await
+            Box::pin(status::show(arguments, id.first().map(parse).transpose()?, console)).await
         }
     }
 }
@@ -106,63 +122,174 @@ async fn forget(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), 
         (None, None, Some(text)) => RecordFilter::of_text(text),
         _ => Err("Exactly one of --key, --where and --text must say which records are erased.".to_owned()),
     };
-    let filter = filter.map_err(Stop::Usage)?;
+    let mut filter = filter.map_err(Stop::Usage)?;
+    if arguments.has(&IGNORE_CASE) {
+        filter.ignore_case();
+    }
     let missing = || Stop::Usage("--topics is missing, such as --topics 'orders|payments'.".to_owned());
     let pattern = arguments.value(&TOPICS)?.ok_or_else(missing)?;
     let admin = arguments.admin().await?;
     // A search may take hours, so a cluster that knows no orders is refused before.
-    ask(&admin, &Target::Any, &ErasureRequest::status(Some(random_uuid())), STORE_TIMEOUT).await?;
+    check_cluster(&admin).await.map_err(anyhow::Error::from)?;
+    let services = Services::find(arguments, &admin).await?;
+    let named = search::selected(&services.topics, pattern, console)?;
+    let mut request = json!({ "search": filter.search().to_json(), "topics": named });
+    let lineage = services.ask_sql("/erasures/topics", &request, services::TIMEOUT).await;
+    let results = lineage.as_ref().map(|lineage| texts(&lineage["results"])).unwrap_or_default();
+    let origins = Origins { named, results };
 
-    let found = search::search(arguments, &admin, pattern, &filter, console).await?;
-    found.show(console)?;
-    let order = Order {
+    let mut searcher = Searcher::new(arguments, &admin, &filter, &origins)?;
+    let topics =
+        search_all(&mut searcher, (&admin, &services), &origins, (pattern, &lineage), console).await?;
+    searcher.show(console)?;
+    request["found"] = searcher.found_json();
+    let preview = match &lineage {
+        Ok(_) => services.ask_sql("/erasures/preview", &request, SEARCH_TIMEOUT).await,
+        Err(note) => Err(note.clone()),
+    };
+    let derived = preview.as_ref().map_or(Ok(0), |preview| show_derived(preview, console))?;
+    let mut order = Order {
         id: random_uuid(),
         principal: String::new(),
         time: Timestamp::NONE,
-        partitions: found.offsets(),
+        partitions: searcher.offsets(),
     };
-    if order.partitions.is_empty() {
-        return Ok(());
+    let mut notes = [searcher.notes, services.notes.clone()].concat();
+    notes.extend(preview.clone().err().filter(|_| services.sql.is_expected || lineage.is_ok()));
+    let preview = preview.unwrap_or_default();
+    for note in notes.iter().chain(&texts::<Vec<_>>(&preview["notes"])) {
+        writeln!(console.err()?, "WARNING: not checked: {note}")?;
     }
-    order.check().map_err(anyhow::Error::msg)?;
-    let request = |action| ErasureRequest { action, order: (&order).into() };
-    ask(&admin, &Target::Any, &request(ErasureRequest::CHECK), STORE_TIMEOUT).await?;
+    if order.count() + derived == 0 {
+        let hint = "Nothing matches. Check the spelling of topics and paths; the items of a list need [*], as in items[*].id=42.";
+        writeln!(console.err()?, "{hint}")?;
+    }
+    if order.partitions.is_empty() {
+        // The receipt needs an order, even if only the queries have the person.
+        let is_erasable = |topic: &&TopicDescription| {
+            origins.named.contains(&*topic.name) && allows(topic.authorized_operations, AclOperation::Delete)
+        };
+        let Some(topic) = topics.iter().find(is_erasable).filter(|_| preview["hasRemains"] == true) else {
+            return Ok(());
+        };
+        order
+            .partitions
+            .insert(PartitionId { topic_id: topic.id, partition: 0 }, Offsets::purging(Offset(0)));
+    }
+    check_order(&admin, &order).await.map_err(anyhow::Error::from)?;
     if arguments.has(&DRY_RUN) {
         return Ok(writeln!(console.out(), "Nothing has changed, because of --dry-run.")?);
     }
-    let records = count(order.count(), "record");
-    confirm(arguments, console, &format!("Erase {records}? This cannot be undone."))?;
+    let what = match order.count() + derived {
+        0 => "what the files still have of deleted records".to_owned(),
+        all => count(all, "record"),
+    };
+    confirm(arguments, console, &format!("Erase {what}? This cannot be undone."))?;
+
+    if let Some(retained) = topics.iter().find(|topic| topic.name == RETAINED_MESSAGES) {
+        copies::end_retention(arguments, &admin, retained, &filter, &mut order).await?;
+    }
     let id = order.id;
-    let stored = ask(&admin, &Target::Any, &request(ErasureRequest::STORE), STORE_TIMEOUT).await;
-    stored
-        .map_err(|error| anyhow!("{error:#}; ottla forget status {id} says whether the order was stored"))?;
-    writeln!(console.out(), "The order {id} is stored, and the replicas erase {records}.")?;
+    let stored = store_order(&admin, &order, &notes).await;
+    stored.map_err(|error| anyhow!("{error}; ottla forget status {id} says whether the order was stored"))?;
+    writeln!(
+        console.out(),
+        "The order {id} is stored, and the replicas erase {}.",
+        count(order.count(), "record")
+    )?;
+    if preview.is_object() {
+        request["order"] = id.to_string().into();
+        erase_derived(&services, &request, &preview, console).await?;
+    }
     Ok(writeln!(console.out(), "For the receipt: ottla forget status {id} --wait")?)
 }
 
-async fn ask(
-    admin: &Admin,
-    target: &Target,
-    request: &ErasureRequest,
-    limit: Duration,
-) -> anyhow::Result<ErasureResponse> {
-    let carrier = request.wrap()?;
-    let options = CallOptions {
-        versions: Versions::new(CARRIER_VERSION, CARRIER_VERSION),
-        deadline: Some(Instant::now() + limit),
-        request_timeout: Some(limit),
-    };
-    let code = |carrier: &_| {
-        ErasureResponse::within(carrier).map_or(ErrorCode::None, |response| response.error_code.into())
-    };
-    let response = admin.client().call(target, options, |_| carrier.clone(), code).await?;
-    let Some(response) = ErasureResponse::within(&response) else {
-        bail!(
-            "a broker does not know ottla forget, and keeps the records; all must run a release of Ottla that has it"
-        )
-    };
-    if response.error_code != 0 {
-        bail!("{}", response.error_message);
+/// Searches the named topics and those with copies of their records, without those that the SQL server searches. Returns all of them.
+async fn search_all(
+    searcher: &mut Searcher<'_>,
+    (admin, services): (&Admin, &Services),
+    origins: &Origins,
+    (pattern, lineage): (&str, &Result<Value, String>),
+    console: &mut Console<'_>,
+) -> anyhow::Result<Vec<TopicDescription>> {
+    let connectors = services.connectors().await;
+    searcher.notes.extend(connectors.clone().err().filter(|_| services.connect.is_expected));
+    let copies = origins.copies(admin, &services.topics, &connectors.unwrap_or_default()).await;
+    let topics = search::describe(
+        admin,
+        origins.named.iter().chain(copies.keys().filter(|topic| !origins.named.contains(*topic))),
+    )
+    .await?;
+    let claimed: BTreeSet<String> =
+        lineage.as_ref().map(|lineage| texts(&lineage["claimed"])).unwrap_or_default();
+    for topic in &topics {
+        let name = &*topic.name;
+        let is_log_of_sql = name == MODEL_CALLS || name.ends_with("ksql_processing_log");
+        if claimed.contains(name)
+            || lineage.is_ok() && is_log_of_sql && !allows(topic.authorized_operations, AclOperation::Read)
+        {
+            continue;
+        }
+        if lineage.is_err()
+            && name.starts_with("_confluent-ksql-")
+            && name.ends_with("-changelog")
+            && name != pattern
+        {
+            searcher.notes.push(format!(
+                "the topic {name} (without its SQL server, the sums of other people would go, too)"
+            ));
+            continue;
+        }
+        let scope = match origins.named.contains(name) {
+            true => is_internal(name).then_some(Scope::All),
+            false => copies.get(name).copied(),
+        };
+        searcher.search(topic, scope, console).await?;
     }
-    Ok(response)
+    Ok(topics)
+}
+
+/// Prints what the SQL server has found. Returns the number of records.
+fn show_derived(preview: &Value, console: &mut Console<'_>) -> Result<u64, Stop> {
+    let mut all = 0;
+    for found in items(&preview["topics"]) {
+        let [records, kept] = ["records", "keptRows"].map(|field| found[field].as_u64().unwrap_or(0));
+        write!(console.out(), "{}: found {} of queries", text(&found["topic"]), count(records, "record"))?;
+        if kept > 0 {
+            write!(
+                console.out(),
+                "; {} of other people will stay, without the searched value",
+                count(kept, "row")
+            )?;
+        }
+        writeln!(console.out(), ".")?;
+        all += records;
+    }
+    Ok(all)
+}
+
+async fn erase_derived(
+    services: &Services,
+    request: &Value,
+    preview: &Value,
+    console: &mut Console<'_>,
+) -> Result<(), Stop> {
+    let queries = listed(items(&preview["queries"]).map(text));
+    if !queries.is_empty() {
+        writeln!(
+            console.out(),
+            "The SQL server stops {queries}, erases what they have derived, and starts them again."
+        )?;
+        console.flush()?;
+    }
+    if let Err(cause) = services.sql.call("/erasures", Some(request), SEARCH_TIMEOUT).await
+        && !queries.is_empty()
+    {
+        writeln!(
+            console.err()?,
+            "WARNING: the queries may still have the person, so run the command again: {cause}"
+        )?;
+        console.note_failure();
+    }
+    Ok(())
 }

@@ -1,27 +1,12 @@
-//! The streams, tables and connectors that read some topics. An order does not reach what they have made of the records.
+//! The streams, tables and connectors that read some topics, for the receipt.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
-use std::time::Duration;
 
-use anyhow::{Context, ensure};
-use ottla_cli_frame::{Arguments, OptionSpec, Service, Stop};
-use ottla_client::Admin;
 use ottla_mirror::Filter;
 use serde_json::{Value, json};
 
-pub(super) const SQL_SERVER: OptionSpec = OptionSpec::value(
-    "sql-server",
-    "URL",
-    "With status: the server that knows streams and tables; by default ottla.sql.url of --command-config, or port 8088 of the first server.",
-);
-pub(super) const WORKER: OptionSpec = OptionSpec::value(
-    "worker",
-    "URL",
-    "With status: the Connect worker; by default ottla.connect.url of --command-config, or port 8083 of the first server.",
-);
-
-const TIMEOUT: Duration = Duration::from_secs(10);
+use super::services::{Services, TIMEOUT, items, text};
 
 /// The answers of both services, or why there is none.
 #[derive(Debug)]
@@ -31,59 +16,30 @@ pub(super) struct Readers {
 }
 
 impl Readers {
-    pub(super) async fn ask(arguments: &Arguments, admin: &Admin) -> Result<Self, Stop> {
-        let properties = arguments.client_properties()?;
-        let topics = admin.list_topics().await.context("cannot list the topics")?;
-        let ask = async |service: Service,
-                         given: Option<&str>,
-                         own_topic: &str,
-                         target: &str,
-                         body: Option<Value>| {
-            // The usual port may be that of another cluster's service, and an SQL server that was never used would start.
-            let has_topic = topics.iter().any(|topic| topic.name.ends_with(own_topic));
-            ensure!(
-                has_topic || given.or_else(|| service.named_in(&properties)).is_some(),
-                "the cluster shows no sign of one"
-            );
-            let client = service.client(given, &properties)?;
-            let (method, body) = body.map_or(("GET", String::new()), |body| ("POST", body.to_string()));
-            let response = client
-                .send(method, target, &[("Content-Type", "application/json")], body.as_bytes(), TIMEOUT)
-                .await;
-            let response = response.with_context(|| format!("{} does not answer", client.url()))?;
-            ensure!(response.status == 200, "{} answers with status {}", client.url(), response.status);
-            Ok(serde_json::from_slice::<Value>(&response.body)?)
-        };
+    pub(super) async fn ask(services: &Services) -> Self {
         let statements = json!({"ksql": "DESCRIBE STREAMS; DESCRIBE TABLES;"});
-        let sources =
-            ask(Service::SQL, arguments.value(&SQL_SERVER)?, "_command_topic", "/ksql", Some(statements))
-                .await;
-        let connectors = ask(
-            Service::CONNECT,
-            arguments.value(&WORKER)?,
-            "connect-configs",
-            "/connectors?expand=info",
-            None,
-        )
-        .await;
-        Ok(Self {
-            sources: sources
-                .map_err(|error| format!("streams and tables (SQL server: {error:#}; see --sql-server)")),
-            connectors: connectors
-                .map_err(|error| format!("connectors (Connect worker: {error:#}; see --worker)")),
-        })
+        Self {
+            sources: services.ask_sql("/ksql", &statements, TIMEOUT).await,
+            connectors: services.connectors().await,
+        }
     }
 
-    /// Prints the end of a receipt.
-    pub(super) fn write(&self, topics: &BTreeSet<String>, out: &mut dyn Write) -> io::Result<()> {
-        let readers = self.of(topics);
+    /// Prints the end of a receipt. `has_sql` says whether the SQL server has erased what its queries had derived.
+    pub(super) fn write(
+        &self,
+        topics: &BTreeSet<String>,
+        has_sql: bool,
+        mut notes: BTreeSet<String>,
+        out: &mut dyn Write,
+    ) -> io::Result<()> {
+        let mut readers = self.of(topics);
+        readers.retain(|reader| !has_sql || reader.starts_with("connector "));
         if !readers.is_empty() {
             writeln!(out, "Not reached, and may have copies of the records:")?;
             readers.iter().try_for_each(|reader| writeln!(out, "  {reader}"))?;
         }
-        let unasked =
-            [&self.sources, &self.connectors].into_iter().filter_map(|answer| answer.as_ref().err());
-        unasked.into_iter().try_for_each(|cause| writeln!(out, "Not checked: {cause}"))
+        notes.extend([&self.sources, &self.connectors].into_iter().filter_map(|answer| answer.clone().err()));
+        notes.iter().try_for_each(|note| writeln!(out, "Not checked: {note}"))
     }
 
     /// The readers of these topics, and those of the topics that queries derive from them.
@@ -102,15 +58,8 @@ impl Readers {
             }
         }
         for (name, connector) in self.connectors.iter().filter_map(Value::as_object).flatten() {
-            let config = &connector["info"]["config"];
-            let pattern =
-                config["topics.regex"].as_str().and_then(|pattern| Filter::new(Some(pattern), None).ok());
-            let is_read = |topic: &&str| {
-                text(&config["topics"]).split(',').any(|listed| listed.trim() == *topic)
-                    || pattern.as_ref().is_some_and(|pattern| pattern.selects(topic))
-            };
-            let read: Vec<&str> = reached.iter().copied().filter(is_read).collect();
-            if !read.is_empty() && connector["info"]["type"] != "source" {
+            let read = topics_read(connector, &reached);
+            if !read.is_empty() {
                 readers.insert(format!("connector {name} (reads {})", read.join(", ")));
             }
         }
@@ -118,12 +67,15 @@ impl Readers {
     }
 }
 
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
+/// Those of the topics that a connector reads.
+pub(super) fn topics_read<'a>(connector: &Value, topics: &BTreeSet<&'a str>) -> Vec<&'a str> {
+    let config = &connector["info"]["config"];
+    let pattern = config["topics.regex"].as_str().and_then(|pattern| Filter::new(Some(pattern), None).ok());
+    let is_read = |topic: &&str| {
+        text(&config["topics"]).split(',').any(|listed| listed.trim() == *topic)
+            || pattern.as_ref().is_some_and(|pattern| pattern.selects(topic))
+    };
+    topics.iter().copied().filter(|topic| connector["info"]["type"] != "source" && is_read(topic)).collect()
 }
 
 #[cfg(test)]

@@ -1,22 +1,28 @@
-//! Reads topics from their start to their high watermarks, with the records of open and aborted transactions.
+//! Searches topics, and shows what it has found.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use ottla_cli_frame::schemas::Decoder;
 use ottla_cli_frame::{Arguments, Console, OptionSpec, Service, Stop, write_table};
+use ottla_client::Admin;
 use ottla_client::admin::{
-    ConfigResource, ConfigResourceType, DescribeConfigsOptions, DescribeTopicsOptions, IsolationLevel,
-    OffsetSpec, TopicDescription, TopicSelector,
+    ConfigResource, ConfigResourceType, DescribeConfigsOptions, DescribeTopicsOptions, TopicDescription,
+    TopicSelector,
 };
-use ottla_client::{Admin, TopicPartition};
 use ottla_console::{RecordFilter, RecordPart, Verdict};
-use ottla_forget::{Offsets, PartitionId, Run, is_internal};
+use ottla_forget::{Offsets, PARTITIONS_MAX, PartitionId, RETAINED_MESSAGES, Run, is_erasable};
+use ottla_forget_client::{Pass, ReadBatch, ReadRecord, Reader};
 use ottla_mirror::{Filter, count, listed};
-use ottla_record::{Batches, Decompressor, LeaderEpoch, Offset, Record};
+use ottla_record::Offset;
+use ottla_security::AclOperation;
 use ottla_wire::{ErrorCode, KafkaString, Uuid};
+use serde_json::{Value, json};
 use tokio::time::Instant;
+
+use super::copies::{Origins, Scope};
+use super::services::allows;
 
 pub(super) const REGISTRY: OptionSpec = OptionSpec::value(
     "registry",
@@ -28,25 +34,28 @@ pub(super) const REGISTRY: OptionSpec = OptionSpec::value(
 const SAMPLES_MAX: usize = 10;
 /// How many characters of a key or value are shown.
 const SHOWN_CHARS_MAX: usize = 100;
-/// The limit of a decompressed batch, as in a broker.
-const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
-/// How long a follower may take for one fetch.
-const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often a search says where it is.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The result of a search.
+/// A search of several topics.
 #[derive(Debug)]
-pub(super) struct Found {
+pub(super) struct Searcher<'a> {
+    admin: &'a Admin,
+    filter: &'a RecordFilter,
+    origins: &'a Origins,
+    decoder: Decoder,
+    progress_due: Instant,
     topics: Vec<FoundInTopic>,
-    /// Why schemas could not be fetched.
-    notice: Option<String>,
+    /// What it has not checked, for the user and the receipt.
+    pub(super) notes: Vec<String>,
 }
 
 #[derive(Debug, Default)]
 struct FoundInTopic {
     name: KafkaString,
     id: Uuid,
+    /// `None` unless the topic has copies of other topics' records.
+    scope: Option<Scope>,
     searched: u64,
     matching: u64,
     /// The records to erase, by partition.
@@ -56,107 +65,20 @@ struct FoundInTopic {
     undecoded: u64,
     /// Where the first of those are.
     undecoded_samples: Vec<String>,
-    /// Whether a partition starts above offset 0. Its first segment may still have earlier records, which no client can read.
-    is_cut: bool,
+    other_case: u64,
+    purges: BTreeMap<PartitionId, Offsets>,
 }
 
-/// Searches the topics whose names match.
-pub(super) async fn search(
-    arguments: &Arguments,
-    admin: &Admin,
-    pattern: &str,
-    filter: &RecordFilter,
-    console: &mut Console<'_>,
-) -> Result<Found, Stop> {
-    let registry = Service::REGISTRY.client(arguments.value(&REGISTRY)?, &arguments.client_properties()?)?;
-    let (mut decoder, mut topics) = (Decoder::new(registry), Vec::new());
-    for topic in selected_topics(admin, pattern, console).await? {
-        let mut found = FoundInTopic { name: topic.name.clone(), id: topic.id, ..FoundInTopic::default() };
-        let (is_compacted, mut keys) = (is_compacted(admin, &topic.name).await?, HashSet::new());
-        let mut reader = Reader::new(admin, &topic).await?;
-        reader
-            .read(console, async |partition, epoch, record| {
-                judge(&mut decoder, filter, record, |verdict, parts| {
-                    found.note(verdict, partition, Run::of_record(record.offset, epoch), parts);
-                    keys.extend(
-                        record.key.filter(|_| is_compacted && verdict == Verdict::Found).map(<[u8]>::to_vec),
-                    );
-                })
-                .await;
-            })
-            .await?;
-        if is_compacted {
-            for (broker, cause) in
-                search_compacted(&mut reader, &topic, &mut decoder, filter, keys, &mut found, console).await?
-            {
-                writeln!(
-                    console.err()?,
-                    "WARNING: {} is compacted, and broker {broker} was not searched to its end: {cause}. It may keep an older value that the leader no longer has, so search again later.",
-                    topic.name
-                )?;
-            }
-        }
-        topics.push(FoundInTopic { is_cut: reader.is_cut, ..found });
-    }
-    Ok(Found { topics, notice: decoder.take_notice() })
-}
-
-/// Adds what only followers have, since each replica compacts by itself, and all records of the found keys. Returns the brokers that
-/// could not be read, with the cause.
-async fn search_compacted(
-    reader: &mut Reader<'_>,
-    topic: &TopicDescription,
-    decoder: &mut Decoder,
-    filter: &RecordFilter,
-    mut keys: HashSet<Vec<u8>>,
-    found: &mut FoundInTopic,
-    console: &mut Console<'_>,
-) -> Result<BTreeMap<i32, String>, Stop> {
-    // If the leader has records that cannot be decoded, the user is warned already.
-    let (is_warned, mut undecoded) = (found.undecoded > 0, HashSet::new());
-    let mut unread = reader
-        .read_followers(topic, async |partition, epoch, record| {
-            let run = Run::of_record(record.offset, epoch);
-            judge(decoder, filter, record, |verdict, parts| match verdict {
-                Verdict::Found => {
-                    found.add(partition, run);
-                    found.add_sample(partition, record.offset, parts);
-                    keys.extend(record.key.map(<[u8]>::to_vec));
-                }
-                Verdict::Undecoded if !is_warned && undecoded.insert((partition, record.offset)) => {
-                    found.note(verdict, partition, run, parts);
-                }
-                Verdict::Undecoded | Verdict::Other => {}
-            })
-            .await;
-        })
-        .await?;
-    if !keys.is_empty() {
-        // Otherwise an older value of the key would count again. It may be in another partition, if partitions were added.
-        let mut add = async |partition, epoch, record: &Record<'_>| {
-            if record.key.is_some_and(|key| keys.contains(key)) {
-                found.add(partition, Run::of_record(record.offset, epoch));
-                let parts = [record.key, record.value].map(|bytes| RecordPart { bytes, decoded: None });
-                found.add_sample(partition, record.offset, parts);
-            }
-        };
-        reader.read(console, &mut add).await?;
-        unread.extend(reader.read_followers(topic, &mut add).await?);
-    }
-    Ok(unread)
-}
-
-async fn selected_topics(
-    admin: &Admin,
+/// The names that match, without those of topics that no order may name.
+pub(super) fn selected(
+    all: &BTreeSet<String>,
     pattern: &str,
     console: &mut Console<'_>,
-) -> Result<Vec<TopicDescription>, Stop> {
+) -> Result<BTreeSet<String>, Stop> {
     let filter = Filter::new(Some(pattern), None).map_err(Stop::Usage)?;
-    let all = admin.list_topics().await.context("cannot list the topics")?;
-    let matching = all.into_iter().filter(|topic| filter.selects(&topic.name));
-    let (internal, topics): (Vec<_>, Vec<_>) =
-        matching.partition(|topic| topic.is_internal || is_internal(&topic.name));
-    let names = listed(internal.iter().map(|topic| &topic.name));
+    let matching = all.iter().filter(|topic| filter.selects(topic)).cloned();
+    let (topics, internal): (BTreeSet<_>, BTreeSet<_>) = matching.partition(|topic| is_erasable(topic));
+    let names = listed(&internal);
     match (topics.is_empty(), internal.is_empty()) {
         (true, true) => {
             return Err(anyhow!("no topic that you may describe has a name that matches {pattern}").into());
@@ -167,176 +89,188 @@ async fn selected_topics(
         (false, false) => writeln!(console.err()?, "Internal topics are not searched: {names}")?,
         (false, true) => {}
     }
-    let names: Vec<_> = topics.into_iter().map(|topic| TopicSelector::Name(topic.name)).collect();
-    let described = admin.describe_topics(&names, DescribeTopicsOptions::default()).await;
-    let described = described.and_then(|topics| topics.into_values().collect::<Result<_, _>>());
-    Ok(described.context("cannot describe the topics")?)
+    Ok(topics)
 }
 
-async fn is_compacted(admin: &Admin, topic: &KafkaString) -> anyhow::Result<bool> {
+/// The topics with the user's rights on them.
+pub(super) async fn describe(
+    admin: &Admin,
+    names: impl Iterator<Item = &String>,
+) -> anyhow::Result<Vec<TopicDescription>> {
+    let names: Vec<_> = names.map(|name| TopicSelector::Name(name.as_str().into())).collect();
+    let options =
+        DescribeTopicsOptions { include_authorized_operations: true, ..DescribeTopicsOptions::default() };
+    let described = admin.describe_topics(&names, options).await;
+    described.and_then(|topics| topics.into_values().collect()).context("cannot describe the topics")
+}
+
+impl<'a> Searcher<'a> {
+    pub(super) fn new(
+        arguments: &Arguments,
+        admin: &'a Admin,
+        filter: &'a RecordFilter,
+        origins: &'a Origins,
+    ) -> Result<Self, Stop> {
+        let registry =
+            Service::REGISTRY.client(arguments.value(&REGISTRY)?, &arguments.client_properties()?)?;
+        let (decoder, progress_due) = (Decoder::new(registry), Instant::now() + PROGRESS_INTERVAL);
+        Ok(Self { admin, filter, origins, decoder, progress_due, topics: Vec::new(), notes: Vec::new() })
+    }
+
+    /// Searches a topic, unless the user lacks a right on it. Without a scope it is one that the user has named.
+    pub(super) async fn search(
+        &mut self,
+        topic: &TopicDescription,
+        scope: Option<Scope>,
+        console: &mut Console<'_>,
+    ) -> anyhow::Result<()> {
+        let name = &topic.name;
+        let mut needed = vec![AclOperation::Read, AclOperation::DescribeConfigs];
+        needed.extend(scope.map(|_| AclOperation::Delete));
+        needed.extend((*name == RETAINED_MESSAGES).then_some(AclOperation::Write));
+        needed.retain(|operation| !allows(topic.authorized_operations, *operation));
+        if !needed.is_empty() {
+            let rights = listed(needed.iter().map(|operation| operation.name()));
+            self.notes.push(format!(
+                "the topic {name} (you lack {rights} on it; a topic of a service needs an ACL with its name)"
+            ));
+            if scope.is_none() {
+                console.note_failure();
+            }
+            return Ok(());
+        }
+        let mut found = FoundInTopic { name: name.clone(), id: topic.id, scope, ..FoundInTopic::default() };
+        let ((is_compacted, is_tiered), mut keys) = (policies(self.admin, name).await?, HashSet::new());
+        let reader = Reader::open(self.admin, topic).await?;
+        let mut pass = reader.leaders();
+        while let Some(ReadBatch { partition, records, .. }) = self.next(&mut pass, console).await? {
+            for record in &records {
+                self.judge(scope, record, |verdict, parts| {
+                    found.note(verdict, partition, record.place, parts);
+                    keys.extend(
+                        record.key.as_ref().filter(|_| is_compacted && verdict == Verdict::Found).cloned(),
+                    );
+                })
+                .await;
+            }
+        }
+        if is_compacted {
+            for (broker, cause) in self.search_compacted(&reader, keys, &mut found, console).await? {
+                self.notes.push(format!("older values of {name} on broker {broker}, which the leader may have compacted ({cause}; search again later)"));
+            }
+        }
+        found.purges = reader.purges();
+        if !found.purges.is_empty() && !allows(topic.authorized_operations, AclOperation::Delete) {
+            found.purges.clear();
+            self.notes.push(format!("the files of {name} below its start offsets (you lack DELETE on it)"));
+        } else if !found.purges.is_empty() && is_tiered {
+            self.notes.push(format!(
+                "the remote tier of {name} below its start offsets (retention deletes it segment by segment)"
+            ));
+        }
+        self.topics.push(found);
+        Ok(())
+    }
+
+    /// Adds what only followers have, since each replica compacts by itself, and all records of the found keys. Returns the brokers that
+    /// could not be read, with the cause.
+    async fn search_compacted(
+        &mut self,
+        reader: &Reader<'_>,
+        mut keys: HashSet<Vec<u8>>,
+        found: &mut FoundInTopic,
+        console: &mut Console<'_>,
+    ) -> anyhow::Result<BTreeMap<i32, String>> {
+        // If the leader has records that cannot be decoded, the user is warned already.
+        let (is_warned, mut undecoded, mut pass) = (found.undecoded > 0, HashSet::new(), reader.followers());
+        while let Some(ReadBatch { partition, records, .. }) = self.next(&mut pass, console).await? {
+            for record in &records {
+                self.judge(found.scope, record, |verdict, parts| match verdict {
+                    Verdict::Found => {
+                        found.add(partition, record.place);
+                        found.add_sample(partition, record.place.first, parts);
+                        keys.extend(record.key.clone());
+                    }
+                    Verdict::Undecoded if !is_warned && undecoded.insert((partition, record.place.first)) => {
+                        found.note(verdict, partition, record.place, parts);
+                    }
+                    Verdict::Undecoded | Verdict::OtherCase | Verdict::Other => {}
+                })
+                .await;
+            }
+        }
+        let mut unread = pass.unread;
+        // The key of a retained message is its MQTT topic, whose later messages may be about other people.
+        if keys.is_empty() || found.scope.is_some() {
+            return Ok(unread);
+        }
+        // Otherwise an older value of the key would count again. It may be in another partition, if partitions were added.
+        for mut pass in [reader.leaders(), reader.followers()] {
+            while let Some(ReadBatch { partition, records, .. }) = self.next(&mut pass, console).await? {
+                for record in
+                    records.iter().filter(|record| record.key.as_ref().is_some_and(|key| keys.contains(key)))
+                {
+                    found.add(partition, record.place);
+                    let parts = [&record.key, &record.value]
+                        .map(|bytes| RecordPart { bytes: bytes.as_deref(), decoded: None });
+                    found.add_sample(partition, record.place.first, parts);
+                }
+            }
+            unread.extend(pass.unread);
+        }
+        Ok(unread)
+    }
+
+    async fn next(
+        &mut self,
+        pass: &mut Pass<'_>,
+        console: &mut Console<'_>,
+    ) -> anyhow::Result<Option<ReadBatch>> {
+        if Instant::now() >= self.progress_due && !pass.position().is_empty() {
+            writeln!(console.err()?, "Searching {}", pass.position())?;
+            self.progress_due = Instant::now() + PROGRESS_INTERVAL;
+        }
+        pass.next().await.context("nothing is erased")
+    }
+
+    /// Gives `take` the verdict on a record that counts, with its key and value as their schemas decode them.
+    async fn judge(
+        &mut self,
+        scope: Option<Scope>,
+        record: &ReadRecord,
+        take: impl FnOnce(Verdict, [RecordPart<'_>; 2]),
+    ) {
+        let mut text =
+            async |bytes: Option<&[u8]>, name: &str| self.decoder.text(bytes?, record.header(name)).await;
+        let (key, value) = (
+            text(record.key.as_deref(), "__key_schema_id").await,
+            text(record.value.as_deref(), "__value_schema_id").await,
+        );
+        let key = RecordPart { bytes: record.key.as_deref(), decoded: key.as_deref() };
+        let value = RecordPart { bytes: record.value.as_deref(), decoded: value.as_deref() };
+        let verdict = self.filter.judge(key, value, &record.header_parts().collect::<Vec<_>>());
+        let verdict = scope.map_or(Some(verdict), |scope| {
+            self.origins.judge(scope, self.filter, record, [key, value], verdict)
+        });
+        if let Some(verdict) = verdict {
+            take(verdict, [key, value]);
+        }
+    }
+}
+
+/// Whether a topic is compacted, and whether it is tiered.
+async fn policies(admin: &Admin, topic: &KafkaString) -> anyhow::Result<(bool, bool)> {
     let resources = [ConfigResource::new(ConfigResourceType::Topic, topic.clone())];
     let mut configs = admin.describe_configs(&resources, &DescribeConfigsOptions::default()).await;
     let entries =
         configs.remove(&resources[0]).unwrap_or_else(|| Err(ErrorCode::UnknownTopicOrPartition.into()));
     let entries = entries.with_context(|| format!("cannot read the cleanup.policy of {topic}"))?;
-    let policy =
-        entries.iter().find(|entry| entry.name == "cleanup.policy").and_then(|entry| entry.value.as_ref());
-    Ok(policy.is_some_and(|policy| policy.contains("compact")))
-}
-
-/// Gives `take` the verdict on a record, with its key and value as their schemas decode them.
-async fn judge(
-    decoder: &mut Decoder,
-    filter: &RecordFilter,
-    record: &Record<'_>,
-    take: impl FnOnce(Verdict, [RecordPart<'_>; 2]),
-) {
-    let mut text = async |bytes: Option<&[u8]>, name: &[u8]| {
-        let header = record.headers.iter().find(|header| header.key == name).and_then(|header| header.value);
-        decoder.text(bytes?, header).await
+    let has = |name: &str, word: &str| {
+        entries
+            .iter()
+            .any(|entry| entry.name == name && entry.value.as_ref().is_some_and(|value| value.contains(word)))
     };
-    let (key, value) =
-        (text(record.key, b"__key_schema_id").await, text(record.value, b"__value_schema_id").await);
-    let key = RecordPart { bytes: record.key, decoded: key.as_deref() };
-    let value = RecordPart { bytes: record.value, decoded: value.as_deref() };
-    let headers = record.headers.iter().flat_map(|header| [Some(header.key), header.value]);
-    take(filter.judge(key, value, &headers.flatten().collect::<Vec<_>>()), [key, value]);
-}
-
-/// Reads a topic up to the high watermarks that it had at first.
-struct Reader<'a> {
-    admin: &'a Admin,
-    ends: BTreeMap<TopicPartition, Offset>,
-    decompressor: Decompressor,
-    progress_due: Instant,
-    is_cut: bool,
-}
-
-impl<'a> Reader<'a> {
-    async fn new(admin: &'a Admin, topic: &TopicDescription) -> anyhow::Result<Self> {
-        let partitions =
-            topic.partitions.iter().map(|partition| TopicPartition::new(topic.name.clone(), partition.index));
-        let ends = offsets(admin, partitions, OffsetSpec::Latest).await?;
-        let decompressor = Decompressor::with_limit(DECOMPRESSED_BYTES_MAX);
-        Ok(Self {
-            admin,
-            ends,
-            decompressor,
-            progress_due: Instant::now() + PROGRESS_INTERVAL,
-            is_cut: false,
-        })
-    }
-
-    /// Calls `visit` with each record, its partition, and the leader epoch of its batch.
-    async fn read(
-        &mut self,
-        console: &mut Console<'_>,
-        mut visit: impl AsyncFnMut(i32, LeaderEpoch, &Record<'_>),
-    ) -> Result<(), Stop> {
-        for (partition, mut next) in
-            offsets(self.admin, self.ends.keys().cloned(), OffsetSpec::Earliest).await?
-        {
-            let end = self.ends[&partition];
-            self.is_cut |= next > Offset(0);
-            while next < end {
-                if Instant::now() >= self.progress_due {
-                    writeln!(console.err()?, "Searching {partition}: at offset {next} of {end}")?;
-                    self.progress_due = Instant::now() + PROGRESS_INTERVAL;
-                }
-                let from = next;
-                let failed = || format!("cannot read {partition} at offset {from}, so nothing is erased");
-                let bytes = match self.admin.fetch_batches(&partition, from).await {
-                    // Retention may have deleted the records meanwhile.
-                    Err(error) if error.code() == ErrorCode::OffsetOutOfRange => {
-                        next =
-                            offsets(self.admin, [partition.clone()], OffsetSpec::Earliest).await?[&partition];
-                        Default::default()
-                    }
-                    bytes => bytes.with_context(failed)?,
-                };
-                next = self.visit_batches(&partition, &bytes, next, &mut visit).await.with_context(failed)?;
-                if next <= from {
-                    return Err(anyhow!("the leader has no whole batch there").context(failed()).into());
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// The same for all followers. Returns the brokers that could not be read, with the cause.
-    async fn read_followers(
-        &mut self,
-        topic: &TopicDescription,
-        mut visit: impl AsyncFnMut(i32, LeaderEpoch, &Record<'_>),
-    ) -> anyhow::Result<BTreeMap<i32, String>> {
-        let starts = offsets(self.admin, self.ends.keys().cloned(), OffsetSpec::Earliest).await?;
-        let mut unread = BTreeMap::new();
-        for described in &topic.partitions {
-            let partition = TopicPartition::new(topic.name.clone(), described.index);
-            for &broker in described.replicas.iter().filter(|broker| described.leader != Some(**broker)) {
-                if described.offline.contains(&broker) {
-                    unread.insert(broker, "it is down".to_owned());
-                }
-                let mut next = starts[&partition];
-                while next < self.ends[&partition] && !unread.contains_key(&broker) {
-                    let deadline = Instant::now() + FOLLOWER_TIMEOUT;
-                    let read = match self.admin.fetch_batches_at(broker, &partition, next, deadline).await {
-                        Ok(bytes) => self.visit_batches(&partition, &bytes, next, &mut visit).await,
-                        Err(error) => Err(error.into()),
-                    };
-                    match read {
-                        Ok(end) if end > next => next = end,
-                        // Its high watermark is a moment behind the leader's.
-                        Ok(_) if described.in_sync.contains(&broker) => break,
-                        Ok(_) => drop(unread.insert(broker, format!("{partition} is not in sync"))),
-                        Err(error) => drop(unread.insert(broker, format!("{partition}: {error:#}"))),
-                    }
-                }
-            }
-        }
-        Ok(unread)
-    }
-
-    /// Returns the offset after the last whole batch, at least `next`.
-    async fn visit_batches(
-        &mut self,
-        partition: &TopicPartition,
-        bytes: &[u8],
-        mut next: Offset,
-        visit: &mut impl AsyncFnMut(i32, LeaderEpoch, &Record<'_>),
-    ) -> anyhow::Result<Offset> {
-        // The last batch may be incomplete. If another one is damaged, the next fetch begins with it.
-        for batch in Batches::new(bytes).map_while(Result::ok) {
-            batch.verify()?;
-            next = next.max(batch.next_offset());
-            if batch.attributes.is_control() {
-                continue;
-            }
-            for record in batch.records(&mut self.decompressor)? {
-                visit(partition.partition, batch.partition_leader_epoch, &record?).await;
-            }
-        }
-        Ok(next)
-    }
-}
-
-async fn offsets(
-    admin: &Admin,
-    partitions: impl IntoIterator<Item = TopicPartition>,
-    spec: OffsetSpec,
-) -> anyhow::Result<BTreeMap<TopicPartition, Offset>> {
-    let wanted = partitions.into_iter().map(|partition| (partition, spec)).collect();
-    let mut offsets = BTreeMap::new();
-    for (partition, listed) in admin.list_offsets(wanted, IsolationLevel::ReadUncommitted).await {
-        let offset = listed.and_then(|listed| match listed.offset {
-            offset if offset.is_some() => Ok(offset),
-            _ => Err(ErrorCode::OffsetNotAvailable.into()),
-        });
-        let offset = offset
-            .with_context(|| format!("cannot read the offsets of {partition}, so nothing is erased"))?;
-        offsets.insert(partition, offset);
-    }
-    Ok(offsets)
+    Ok((has("cleanup.policy", "compact"), has("remote.storage.enable", "true")))
 }
 
 impl FoundInTopic {
@@ -354,6 +288,7 @@ impl FoundInTopic {
                     self.undecoded_samples.push(format!("{partition}@{}", record.first));
                 }
             }
+            Verdict::OtherCase => self.other_case += 1,
             Verdict::Other => {}
         }
     }
@@ -398,20 +333,41 @@ fn shown(part: RecordPart<'_>) -> String {
     }
 }
 
-impl Found {
-    /// The records to erase.
-    pub(super) fn offsets(&self) -> BTreeMap<PartitionId, Offsets> {
-        self.topics.iter().flat_map(FoundInTopic::offsets).collect()
+impl Searcher<'_> {
+    /// The records to erase, and the purges if an order has room for them.
+    pub(super) fn offsets(&mut self) -> BTreeMap<PartitionId, Offsets> {
+        let found: BTreeMap<_, _> = self.topics.iter().flat_map(FoundInTopic::offsets).collect();
+        let mut all = found.clone();
+        for (id, purge) in self.topics.iter().flat_map(|topic| &topic.purges) {
+            all.insert(*id, found.get(id).map_or_else(|| purge.clone(), |offsets| offsets.union(purge)));
+        }
+        if all.len() <= PARTITIONS_MAX || all.len() == found.len() {
+            return all;
+        }
+        self.notes.push("the files below the start offsets (an order has too few partitions; name fewer topics at a time)".to_owned());
+        found
     }
 
-    /// Prints what was found. Records that could not be decoded make the command end with status 1.
-    pub(super) fn show(&self, console: &mut Console<'_>) -> Result<(), Stop> {
+    /// The found offsets for the SQL server, which looks for the calls of models that they have caused.
+    pub(super) fn found_json(&self) -> Value {
+        let of_topic = |topic: &FoundInTopic| -> Vec<Value> {
+            let of_partition = |(partition, runs): (&i32, &Vec<Run>)| {
+                let offsets: Vec<_> = runs.iter().map(|run| [run.first.0, run.last.0]).collect();
+                json!({ "topic": &*topic.name, "partition": partition, "offsets": offsets })
+            };
+            topic.runs.iter().map(of_partition).collect()
+        };
+        self.topics.iter().flat_map(of_topic).collect()
+    }
+
+    /// Prints what was found. Records of a named topic that could not be decoded make the command end with status 1.
+    pub(super) fn show(&mut self, console: &mut Console<'_>) -> Result<(), Stop> {
         let samples: Vec<_> = self.topics.iter().flat_map(|topic| topic.samples.iter().cloned()).collect();
         if !samples.is_empty() {
             write_table(console.out(), &["PARTITION", "OFFSET", "KEY", "VALUE"], &samples)?;
             writeln!(console.out())?;
         }
-        for topic in &self.topics {
+        for topic in self.topics.iter().filter(|topic| topic.scope.is_none() || topic.searched > 0) {
             let FoundInTopic { name, matching, .. } = topic;
             write!(console.out(), "{name}: found {matching} of {}", count(topic.searched, "record"))?;
             if *matching > topic.samples.len() as u64 {
@@ -427,30 +383,23 @@ impl Found {
             }
             writeln!(console.out(), ".")?;
         }
-        if samples.is_empty() {
-            let hint = "Nothing matches. Check the spelling of topics and paths; the items of a list need [*], as in items[*].id=42.";
-            writeln!(console.err()?, "{hint}")?;
+        for topic in &self.topics {
+            let FoundInTopic { name, undecoded, other_case, .. } = topic;
+            if *undecoded > 0 {
+                let (records, first) = (count(*undecoded, "record"), topic.undecoded_samples.join(", "));
+                self.notes.push(format!("{records} of {name} could not be decoded, and may match but will stay. The first, as partition@offset: {first}"));
+                if topic.scope.is_none() {
+                    console.note_failure();
+                }
+            }
+            if *other_case > 0 {
+                let records = count(*other_case, "record");
+                self.notes.push(format!("{records} of {name} with the id in another letter case (if that is the same person, add --ignore-case)"));
+            }
         }
-        let cut: Vec<_> = self.topics.iter().filter(|topic| topic.is_cut).map(|topic| &topic.name).collect();
-        if !cut.is_empty() {
-            writeln!(
-                console.err()?,
-                "Records below the start offsets of {} cannot be searched. Some may stay on disk until retention deletes their segment.",
-                listed(cut)
-            )?;
-        }
-        let mut undecoded = self.topics.iter().filter(|topic| topic.undecoded > 0).peekable();
-        let notice = self.notice.as_ref().filter(|_| undecoded.peek().is_some());
-        for topic in undecoded {
-            let (records, first) = (count(topic.undecoded, "record"), topic.undecoded_samples.join(", "));
-            writeln!(
-                console.err()?,
-                "WARNING: {records} of {} could not be decoded, and may match but will stay. The first, as partition@offset: {first}",
-                topic.name
-            )?;
-            console.note_failure();
-        }
-        if let Some(notice) = notice {
+        if let Some(notice) =
+            self.decoder.take_notice().filter(|_| self.topics.iter().any(|topic| topic.undecoded > 0))
+        {
             writeln!(console.err()?, "WARNING: {notice}; --registry names the schema registry.")?;
         }
         Ok(())

@@ -1,0 +1,301 @@
+//! The part of `ottla forget` that erases what queries have derived from the searched topics.
+//!
+//! The server that gets the request does these steps, also if the tool ends meanwhile:
+//!
+//! 1. [`lineage`] finds the queries that the topics reach.
+//! 2. It [holds](holds) them: each server stops them, deletes their local state, and leaves their groups.
+//! 3. [`scan`] searches their topics. A row that sums up other people, too, is written again without the searched value.
+//! 4. An order erases the found records, and the server waits for the live replicas.
+//! 5. It ends the hold, and the queries read their changelogs anew.
+//!
+//! The searched value stays in the memory of that server.
+
+mod holds;
+mod lineage;
+mod scan;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_forget::{Offsets, Order, Run};
+use ottla_forget_client::{ForgetError, Search, State, Survey, derived_order_id, store_order};
+use ottla_io::now_ms;
+use ottla_record::{LeaderEpoch, Offset, Timestamp};
+use ottla_wire::{ErrorCode, KafkaString, Uuid};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+pub(super) use self::holds::{Erasure, Holds};
+use self::holds::{HOLD, Report};
+use self::lineage::Lineage;
+use self::scan::{Findings, SourceOffsets};
+use super::engine::{Engine, shown_address};
+use super::error::{ApiError, FORBIDDEN};
+use crate::rights::Rights;
+use crate::tasks::process_of;
+
+/// How long the other servers may take to stop the queries, and to start them again.
+const SERVERS_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How long the queries stand still for a replica.
+const REPLICAS_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// How long the brokers may take to hear of a new order.
+const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
+
+const POLL: Duration = Duration::from_millis(200);
+
+impl From<ForgetError> for ApiError {
+    fn from(error: ForgetError) -> Self {
+        Self::failed(error.0)
+    }
+}
+
+/// The body of `/erasures` and `/erasures/preview`.
+struct Request {
+    search: Search,
+    /// The topics that the user has named.
+    topics: BTreeSet<String>,
+    /// The records that the tool has found in them.
+    found: SourceOffsets,
+}
+
+impl Request {
+    fn read(body: &Value) -> Result<Self, ApiError> {
+        let wrong = || ApiError::bad_request("the body is not that of ottla forget");
+        let found_in = |found: &Value| {
+            let run = |run: &Value| {
+                let (first, last) = (Offset(run[0].as_i64()?), Offset(run[1].as_i64()?));
+                Some(Run { leader_epoch: LeaderEpoch::NONE, first, last })
+            };
+            let offsets: Offsets = items(&found["offsets"]).filter_map(run).collect();
+            Some(((found["topic"].as_str()?.to_owned(), found["partition"].as_i64()?), offsets))
+        };
+        Ok(Self {
+            search: Search::from_json(&body["search"]).ok_or_else(wrong)?,
+            topics: texts(&body["topics"]).into_iter().collect(),
+            found: items(&body["found"]).map(found_in).collect::<Option<_>>().ok_or_else(wrong)?,
+        })
+    }
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn texts(list: &Value) -> Vec<String> {
+    items(list).filter_map(Value::as_str).map(str::to_owned).collect()
+}
+
+/// `/erasures/topics`: which of the named topics the tool must leave to this server, and the results that they reach.
+pub(super) async fn topics(engine: &Engine, rights: &Rights, body: &Value) -> Result<Value, ApiError> {
+    engine.refresh().await;
+    let lineage = Lineage::of(engine, rights, &Request::read(body)?);
+    let results: Vec<&str> = lineage.queries.iter().map(|query| query.sink.topic.as_str()).collect();
+    Ok(json!({ "claimed": lineage.claimed, "results": results }))
+}
+
+/// `/erasures/preview`: what an erasure would find now.
+pub(super) async fn preview(engine: &Engine, rights: &Rights, body: &Value) -> Result<Value, ApiError> {
+    let request = Request::read(body)?;
+    let lineage = Lineage::of(engine, rights, &request);
+    let findings = Findings::of(engine, &lineage, &request).await?;
+    let is_shown = |topic: &str| !request.topics.contains(topic) || lineage.claimed.contains(topic);
+    // No search finds these: records below a start offset, and local state after an erasure that has failed.
+    let has_remains =
+        findings.topics.iter().any(|found| !found.offsets.is_empty()) || engine.holds.has_unfinished();
+    let topics = findings.topics.iter().filter(|found| found.records() > 0 && is_shown(&found.topic.name));
+    let topics = topics.map(|found| json!({ "topic": &*found.topic.name, "records": found.records(), "keptRows": found.copies.len() }));
+    let notes: Vec<&String> = lineage.notes.iter().chain(&findings.notes).collect();
+    Ok(json!({
+        "topics": topics.collect::<Vec<_>>(), "queries": lineage.ids(), "notes": notes,
+        "hasRemains": has_remains,
+    }))
+}
+
+/// `/erasures`: erases what was derived from the records of an order. Answers when the queries run again.
+pub(super) async fn erase(engine: &Arc<Engine>, rights: &Rights, body: &Value) -> Result<Value, ApiError> {
+    let request = Request::read(body)?;
+    let id = body["order"].as_str().and_then(|id| id.parse::<Uuid>().ok()).filter(|id| !id.is_zero());
+    let id = id.ok_or_else(|| ApiError::bad_request("the body has no id of an order"))?;
+    engine.refresh().await;
+    if !request.topics.iter().any(|topic| rights.may_erase(topic)) {
+        return Err(ApiError::new(FORBIDDEN, "an erasure needs READ and DELETE on its topics"));
+    }
+    if engine.holds.erasure(id).is_some() {
+        return Err(ApiError::bad_request(format!("the order {id} has had its erasure")));
+    }
+    let deadline = Instant::now() + ORDER_TIMEOUT;
+    while Survey::take(engine.admin(), Some(id)).await?.overviews().is_empty() {
+        if Instant::now() >= deadline {
+            return Err(ApiError::bad_request(format!("there is no order {id}")));
+        }
+        sleep(POLL).await;
+    }
+    let (engine, lineage) = (Arc::clone(engine), Lineage::of(engine, rights, &request));
+    // A connection that closes must not end it half way.
+    let task = tokio::spawn(async move { Box::pin(run(&engine, id, &lineage, &request)).await });
+    task.await.map_err(|_| ApiError::failed("the erasure has failed"))?.map(|()| json!({}))
+}
+
+async fn run(engine: &Engine, id: Uuid, lineage: &Lineage, request: &Request) -> Result<(), ApiError> {
+    let groups: Vec<KafkaString> = lineage.queries.iter().map(|query| query.group.as_str().into()).collect();
+    let servers = servers_in(engine, &groups).await?;
+    let mut erasure = Erasure { id, queries: lineage.ids(), until: 0, report: None };
+    let mut report = Report { notes: lineage.notes.clone(), ..Report::default() };
+    if !groups.is_empty() {
+        erasure.hold(engine).await?;
+        let mut until = erasure.until;
+        let result = tokio::select! {
+            result = erase_held(engine, id, lineage, request, &groups, &mut report) => result,
+            error = renew(engine, erasure.clone(), &mut until) => Err(error),
+        };
+        let result = result.and_then(|()| check_held(until));
+        report.error = result.err().map(|error| error.message);
+    }
+    erasure.report = Some(report.clone());
+    erasure.write(engine).await?;
+    if let Some(error) = report.error {
+        return Err(ApiError::failed(error));
+    }
+    // A server joins the groups again only after its state is deleted.
+    let deadline = Instant::now() + SERVERS_TIMEOUT;
+    loop {
+        let back = servers_in(engine, &groups).await.unwrap_or_default();
+        let Some(missing) = servers.difference(&back).next() else { return Ok(()) };
+        if Instant::now() >= deadline {
+            let server = shown_address(missing);
+            report.notes.push(format!("the state of the SQL server {server} (it has not started the queries again; see SHOW QUERIES there)"));
+            return Erasure { report: Some(report), ..erasure }.write(engine).await;
+        }
+        sleep(POLL).await;
+    }
+}
+
+/// Prolongs a hold until that fails.
+async fn renew(engine: &Engine, mut erasure: Erasure, until: &mut i64) -> ApiError {
+    loop {
+        sleep(HOLD / 3).await;
+        match erasure.hold(engine).await.and_then(|()| check_held(*until)) {
+            Ok(()) => *until = erasure.until,
+            Err(error) => return error,
+        }
+    }
+}
+
+fn check_held(until: i64) -> Result<(), ApiError> {
+    if now_ms() < until { Ok(()) } else { Err(ApiError::failed("the queries have started again too early")) }
+}
+
+async fn erase_held(
+    engine: &Engine,
+    id: Uuid,
+    lineage: &Lineage,
+    request: &Request,
+    groups: &[KafkaString],
+    report: &mut Report,
+) -> Result<(), ApiError> {
+    until_stopped(engine, groups).await?;
+    // Otherwise a query that lags would read the records again.
+    until_erased(engine, id).await?;
+    scan::until_stable(engine, lineage).await?;
+    let findings = Findings::of(engine, lineage, request).await?;
+    report.notes.extend(findings.notes.iter().cloned());
+    let partitions: BTreeMap<_, _> = findings.topics.iter().flat_map(|found| found.offsets.clone()).collect();
+    if partitions.is_empty() {
+        return Ok(());
+    }
+    let order =
+        Order { id: derived_order_id(id), principal: String::new(), time: Timestamp::NONE, partitions };
+    order.check().map_err(ApiError::failed)?;
+    until_stopped(engine, groups).await?;
+    // The copies come first: after a crash in between, no sum is lost, and the next search finds the same records.
+    findings.write_copies(engine).await?;
+    store_order(engine.admin(), &order, &[]).await?;
+    report.records = order.count();
+    // Otherwise the servers would restore the records into their files.
+    until_erased(engine, order.id).await
+}
+
+/// The processes that are members of any of these groups.
+async fn servers_in(engine: &Engine, groups: &[KafkaString]) -> Result<BTreeSet<String>, ApiError> {
+    let mut servers = BTreeSet::new();
+    for described in engine.admin().describe_groups(groups, false).await.into_values() {
+        let members = match described {
+            Err(error) if error.code() == ErrorCode::GroupIdNotFound => continue,
+            described => {
+                described
+                    .map_err(|error| ApiError::of_kafka("describe the group of a query", &error))?
+                    .members
+            }
+        };
+        servers.extend(
+            members
+                .iter()
+                .map(|member| process_of(member.instance_id.as_deref().unwrap_or_default()).to_owned()),
+        );
+    }
+    Ok(servers)
+}
+
+/// Waits until the groups are empty. A server that has died leaves them by its session's timeout, and can commit nothing afterwards.
+async fn until_stopped(engine: &Engine, groups: &[KafkaString]) -> Result<(), ApiError> {
+    let deadline = Instant::now() + SERVERS_TIMEOUT;
+    while let Some(server) = servers_in(engine, groups).await?.first() {
+        if Instant::now() >= deadline {
+            let server = shown_address(server);
+            return Err(ApiError::failed(format!(
+                "the SQL server {server} does not stop the queries; all must run this release"
+            )));
+        }
+        sleep(POLL).await;
+    }
+    Ok(())
+}
+
+async fn until_erased(engine: &Engine, id: Uuid) -> Result<(), ApiError> {
+    let deadline = Instant::now() + REPLICAS_TIMEOUT;
+    loop {
+        let survey = Survey::take(engine.admin(), Some(id)).await?;
+        let Some(obstacle) = survey.obstacle(id) else { return Ok(()) };
+        let has_failed = survey.overviews().iter().any(|overview| {
+            overview
+                .replicas
+                .iter()
+                .any(|(.., state)| matches!(state, State::Failed(cause) if obstacle.ends_with(cause)))
+        });
+        if has_failed || Instant::now() >= deadline {
+            return Err(ApiError::failed(format!("the order {id} is not done on {obstacle}")));
+        }
+        sleep(POLL).await;
+    }
+}
+
+/// `/erasures/status`: how far the erasures for these orders are. The caller may not see the query's own topics at the brokers.
+pub(super) async fn status(engine: &Engine, body: &Value) -> Result<Value, ApiError> {
+    engine.refresh().await;
+    let ids = texts(&body["orders"]).into_iter().filter_map(|id| id.parse().ok());
+    let erasures: Vec<Erasure> = ids.filter_map(|id| engine.holds.erasure(id)).collect();
+    let overviews = match &erasures[..] {
+        [] => Vec::new(),
+        [one] => Survey::take(engine.admin(), Some(derived_order_id(one.id))).await?.overviews(),
+        _ => Survey::take(engine.admin(), None).await?.overviews(),
+    };
+    let answer = |erasure: &Erasure| {
+        let of_order = overviews.iter().filter(|overview| overview.order.id == derived_order_id(erasure.id));
+        let replicas =
+            of_order.flat_map(|overview| &overview.replicas).map(|(partition, broker, state)| match state {
+                State::Done => json!([partition, broker]),
+                State::Waiting(cause) => json!([partition, broker, cause, false]),
+                State::Failed(cause) => json!([partition, broker, cause, true]),
+            });
+        let Report { records, notes, error } = erasure.outcome(now_ms()).unwrap_or_default();
+        let answer = json!({
+            "isRunning": erasure.is_held(now_ms()), "queries": erasure.queries, "records": records, "notes": notes, "error": error,
+            "replicas": replicas.collect::<Vec<_>>(),
+        });
+        (erasure.id.to_string(), answer)
+    };
+    Ok(Value::Object(erasures.iter().map(answer).collect()))
+}
