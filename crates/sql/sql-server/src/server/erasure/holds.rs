@@ -136,6 +136,11 @@ impl Holds {
         self.erasures.lock().iter().rfind(|erasure| erasure.id == id).cloned()
     }
 
+    /// Whether this server has read an erasure's hold, and all earlier holds have ended.
+    pub(super) fn has_turn(&self, id: Uuid, now: i64) -> bool {
+        self.erasures.lock().iter().find(|erasure| erasure.is_held(now)).is_some_and(|first| first.id == id)
+    }
+
     /// Whether the last erasure has failed. Its state may then have records that no topic has any more.
     pub(super) fn has_unfinished(&self) -> bool {
         let outcome = self.erasures.lock().last().and_then(|erasure| erasure.outcome(now_ms()));
@@ -302,5 +307,14 @@ mod tests {
         let missed =
             |number| Vec::from_iter(holds.missed(Some(&Uuid::from_halves(1, number).to_string()))).concat();
         assert_eq!([1, 3, 9].map(missed), ["BC", "", "ABC"]);
+    }
+
+    #[test]
+    fn later_erasure_waits_for_its_turn() {
+        let (holds, later) = (Holds::default(), erasure(2, "A"));
+        [erasure(1, "A"), later.clone()].into_iter().for_each(|erasure| holds.add(erasure));
+        assert!(!holds.has_turn(later.id, 400));
+        holds.add(Erasure { report: Some(Report::default()), ..erasure(1, "A") });
+        assert!(holds.has_turn(later.id, 400));
     }
 }

@@ -38,7 +38,7 @@ use crate::tasks::process_of;
 /// How long the other servers may take to stop the queries, and to start them again.
 const SERVERS_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long the queries stand still for a replica.
+/// How long the queries stand still for a replica, or for another erasure.
 const REPLICAS_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// How long the brokers may take to hear of a new order.
@@ -196,6 +196,14 @@ async fn erase_held(
     groups: &[KafkaString],
     report: &mut Report,
 ) -> Result<(), ApiError> {
+    // Two erasures at once would each write a row again that still has the other's person.
+    let deadline = Instant::now() + REPLICAS_TIMEOUT;
+    while !engine.holds.has_turn(id, now_ms()) {
+        if Instant::now() >= deadline {
+            return Err(ApiError::failed("an earlier erasure has not ended"));
+        }
+        sleep(POLL).await;
+    }
     until_stopped(engine, groups).await?;
     // Otherwise a query that lags would read the records again.
     until_erased(engine, id).await?;
