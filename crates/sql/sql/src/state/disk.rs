@@ -188,7 +188,8 @@ impl Shared {
             *files = Some(Files::open(path, memory)?);
         }
         drop(files);
-        copied.and(remove_spares(path).map_err(fjall::Error::from))
+        remove_spares(path)?;
+        copied
     }
 
     /// Divides the memory for recent entries among the tasks of this process.

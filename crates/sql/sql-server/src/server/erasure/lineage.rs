@@ -199,7 +199,7 @@ mod tests {
             };
             let catalogue = ottla_sql::testing::catalogue(&STATEMENTS[..index]);
             let (planned, sink) = plan_create_as(&catalogue, &create, text, Settings::DEFAULT).unwrap();
-            let id = create.name.text.clone();
+            let id = create.name.text;
             Query {
                 group: String::new(),
                 plan: Arc::new(planned.plan),
