@@ -85,10 +85,10 @@ impl Origins {
     ) -> Option<Verdict> {
         let origin = ORIGIN_HEADERS.iter().find_map(|name| record.header(name)).map(String::from_utf8_lossy);
         let is_named = origin.as_ref().is_some_and(|origin| self.named.contains(&**origin));
-        let may_be_result =
-            origin.as_ref().map_or(scope == Scope::Unmarked && !self.results.is_empty(), |origin| {
-                self.results.contains(&**origin)
-            });
+        let may_be_result = match &origin {
+            Some(origin) => self.results.contains(&**origin),
+            None => scope == Scope::Unmarked && !self.results.is_empty(),
+        };
         if !(is_named || may_be_result || scope == Scope::All || origin.is_none() && scope == Scope::Unmarked)
         {
             return None;
