@@ -185,7 +185,7 @@ async def guard():
     ping = {"jsonrpc": "2.0", "id": 1, "method": "ping"}
     status = lambda headers: http(OPEN.ports["console"], "/mcp", ping, headers)[0]
     assert status({}) == status({"Origin": f"http://{OPEN.ports['console']}"}) == 200
-    assert [status({"Origin": "http://shop.example"}), status({"Host": "shop.example"}), status({"Content-Type": "text/plain"})] == [403, 421, 415]
+    assert [status({"Origin": "http://shop.example"}), status({"Host": "shop.example", "Origin": "http://shop.example"}), status({"Content-Type": "text/plain"})] == [403, 421, 415]
 
 
 async def many_calls():

@@ -120,7 +120,7 @@ impl PortGuard {
         Err(self.refusal(origin))
     }
 
-    /// Programs on other machines call a server by any name, and so do proxies on this one.
+    /// Programs and proxies call a server by any name.
     fn checks_host(&self, headers: &HeaderMap) -> bool {
         let has = |name: &str| headers.contains_key(name);
         // A page's own GET request by plain HTTP has neither of the first two. The page cannot remove the language, nor add the mode,
@@ -128,7 +128,9 @@ impl PortGuard {
         let is_browser =
             has("origin") || has("sec-fetch-site") || has("accept-language") && !has("sec-fetch-mode");
         let is_proxy = has("forwarded") || has("x-forwarded-for") || has("x-real-ip");
-        is_browser || self.is_loopback && !is_proxy
+        // A user can take the language out of a browser's settings. Every browser names this engine.
+        let is_like_browser = text(headers, "user-agent").is_some_and(|agent| agent.contains("Gecko"));
+        is_browser || is_like_browser && self.is_loopback && !is_proxy
     }
 
     /// Whether no foreign site can have this name, or the configuration has it.
@@ -243,11 +245,13 @@ mod tests {
     }
 
     #[test]
-    fn programs_use_any_name_from_other_machines_and_through_proxies() {
+    fn programs_and_proxies_use_any_name() {
         assert_eq!(status(&guard(false), &Method::GET, &[FOREIGN_HOST]), 200);
         let node_js = [FOREIGN_HOST, ("accept-language", "*"), ("sec-fetch-mode", "cors")];
         assert_eq!(status(&guard(false), &Method::GET, &node_js), 200);
-        assert_eq!(status(&guard(true), &Method::GET, &[FOREIGN_HOST]), 421);
+        assert_eq!(status(&guard(true), &Method::GET, &[FOREIGN_HOST]), 200);
+        let without_language = [FOREIGN_HOST, ("user-agent", "Mozilla/5.0 (X11) Gecko/20100101 Firefox/140.0")];
+        assert_eq!(status(&guard(true), &Method::GET, &without_language), 421);
         assert_eq!(status(&guard(true), &Method::GET, &[FOREIGN_HOST, ("x-forwarded-for", "10.0.0.1")]), 200);
     }
 
