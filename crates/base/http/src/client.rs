@@ -5,6 +5,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use base64::Engine;
@@ -27,6 +28,9 @@ const ESCAPED: &AsciiSet = &AsciiSet::EMPTY.add(b'"').add(b'<').add(b'>').add(b'
 /// The default of [`HttpOptions::allows`]. Any other function counts as a filter.
 static ANY_ADDRESS: fn(IpAddr) -> bool = |_| true;
 
+/// How long a server in the own network takes at most to be resolved and to accept. Behind a proxy, other names may get no answer.
+const INTERNAL_LIMIT: Duration = Duration::from_secs(1);
+
 /// Behind a box, the code of a future is compiled in this crate, and not again in each crate that awaits it.
 pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;
 
@@ -41,8 +45,10 @@ pub struct HttpClient {
     target: String,
     /// They have settings of TLS exactly if the connections are encrypted.
     options: HttpOptions,
-    /// Connections without a request, each with the time of its last one.
-    idle: Mutex<Vec<(Connection, Instant)>>,
+    /// Connections without a request, each with the time of its last one, and whether a proxy forwards its requests.
+    idle: Mutex<Vec<(Connection, Instant, bool)>>,
+    /// Whether the server has answered at a private address, so that it needs no proxy of the environment.
+    is_internal: AtomicBool,
 }
 
 /// How a client talks to its server.
@@ -161,7 +167,7 @@ impl HttpClient {
             (true, Some(config)) => Some(config),
             (true, None) => Some(TlsSettings::from_keys(|_| Ok::<_, TlsError>(None))?.client()?),
         };
-        Ok(Self { host, target, options, idle: Mutex::default() })
+        Ok(Self { host, target, options, idle: Mutex::default(), is_internal: AtomicBool::new(false) })
     }
 
     /// A client for one request to `HOST:PORT`. The caller limits the time.
@@ -174,7 +180,13 @@ impl HttpClient {
             proxy,
             ..HttpOptions::default()
         };
-        Self { host: host.to_owned(), target: "/".to_owned(), options, idle: Mutex::default() }
+        Self {
+            host: host.to_owned(),
+            target: "/".to_owned(),
+            options,
+            idle: Mutex::default(),
+            is_internal: AtomicBool::new(false),
+        }
     }
 
     /// The address of the server, without credentials.
@@ -237,10 +249,13 @@ impl HttpClient {
         body: &'a [u8],
     ) -> Boxed<'a, HttpResponse> {
         Box::pin(async move {
-            let proxy = self.proxy()?;
+            let mut proxy = self.proxy()?;
+            if proxy.is_some() && self.is_internal().await {
+                proxy = None;
+            }
             let forwarder = proxy.as_ref().filter(|_| !self.needs_tunnel());
             let request = self.request(method, path, headers, body, forwarder)?;
-            if let Some(connection) = self.idle_connection() {
+            if let Some(connection) = self.idle_connection(forwarder.is_some()) {
                 match self.ask(connection, request.clone(), forwarder).await {
                     Err(Failure::Unanswered(_)) => {}
                     result => return Ok(result?),
@@ -260,6 +275,19 @@ impl HttpClient {
             Proxy::Environment => proxy::from_environment(self.protocol(), &self.host),
             Proxy::Server(server) => Ok(Some(server.clone())),
         }
+    }
+
+    /// Whether a server with a public name answers at a private address. The proxy of the environment may not reach it there.
+    async fn is_internal(&self) -> bool {
+        let may_be = matches!(self.options.proxy, Proxy::Environment) && !self.has_filter();
+        if may_be
+            && !self.is_internal.load(Ordering::Relaxed)
+            && self.idle.lock().is_empty()
+            && matches!(timeout(INTERNAL_LIMIT, dial(&self.host, proxy::is_private)).await, Ok(Ok(_)))
+        {
+            self.is_internal.store(true, Ordering::Relaxed);
+        }
+        self.is_internal.load(Ordering::Relaxed)
     }
 
     fn has_filter(&self) -> bool {
@@ -307,12 +335,12 @@ impl HttpClient {
         Ok(request)
     }
 
-    fn idle_connection(&self) -> Option<Connection> {
+    fn idle_connection(&self, is_forwarded: bool) -> Option<Connection> {
         let mut idle = self.idle.lock();
-        idle.retain(|(connection, since)| {
-            connection.is_reusable() && since.elapsed() < self.options.idle_limit
+        idle.retain(|(connection, since, forwards)| {
+            *forwards == is_forwarded && connection.is_reusable() && since.elapsed() < self.options.idle_limit
         });
-        idle.pop().map(|(connection, _)| connection)
+        idle.pop().map(|(connection, ..)| connection)
     }
 
     pub(crate) async fn connect(&self, proxy: Option<&ProxyServer>) -> io::Result<Connection> {
@@ -371,7 +399,7 @@ impl HttpClient {
             .unwrap_or_else(|_| Err(late("no whole answer", limit)))
             .map_err(Failure::Other)?;
         if connection.is_reusable() {
-            self.idle.lock().push((connection, Instant::now()));
+            self.idle.lock().push((connection, Instant::now(), forwarder.is_some()));
         }
         let header = |name| Some(String::from_utf8_lossy(head.headers.get(name)?.as_bytes()).into_owned());
         Ok(HttpResponse {
@@ -553,5 +581,17 @@ mod tests {
         for wrong in ["x", "ftp://x", "http://a:b@x", "http://x/a b", "http://x:99999/"] {
             assert!(HttpClient::new(wrong, HttpOptions::default()).is_err(), "{wrong}");
         }
+    }
+
+    #[tokio::test]
+    async fn public_name_with_a_private_address_needs_no_proxy() {
+        let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        // The system resolves this name by itself.
+        let url = format!("http://127.1:{}", server.local_addr().unwrap().port());
+        let client = |proxy| HttpClient::new(&url, HttpOptions { proxy, ..HttpOptions::default() }).unwrap();
+        assert!(client(Proxy::Environment).is_internal().await);
+        assert!(!client(Proxy::Server(ProxyServer::new("proxy", 1, None))).is_internal().await);
+        drop(server);
+        assert!(!client(Proxy::Environment).is_internal().await, "only the proxy may reach it");
     }
 }

@@ -107,22 +107,25 @@ fn from_variables(
 /// Whether a host is on this machine or in a private network. Containers often get the variables of their machine, whose proxy
 /// knows none of these.
 fn is_internal(host: &str) -> bool {
-    match host.parse::<IpAddr>().map(|address| address.to_canonical()) {
-        Ok(IpAddr::V4(address)) => {
+    if let Ok(address) = host.parse() {
+        return is_private(address);
+    }
+    let name = host.trim_end_matches('.').to_ascii_lowercase();
+    !name.contains('.')
+        || name.ends_with(".localhost")
+        || PRIVATE_ENDINGS.iter().any(|ending| name.ends_with(ending))
+}
+
+/// Whether an address is one of this machine or of a private network.
+pub(crate) fn is_private(address: IpAddr) -> bool {
+    match address.to_canonical() {
+        IpAddr::V4(address) => {
             address.is_loopback()
                 || address.is_unspecified()
                 || address.is_private()
                 || address.is_link_local()
         }
-        Ok(IpAddr::V6(address)) => {
-            address.is_loopback() || address.is_unspecified() || address.is_unique_local()
-        }
-        Err(_) => {
-            let name = host.trim_end_matches('.').to_ascii_lowercase();
-            !name.contains('.')
-                || name.ends_with(".localhost")
-                || PRIVATE_ENDINGS.iter().any(|ending| name.ends_with(ending))
-        }
+        IpAddr::V6(address) => address.is_loopback() || address.is_unspecified() || address.is_unique_local(),
     }
 }
 

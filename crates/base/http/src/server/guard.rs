@@ -250,7 +250,8 @@ mod tests {
         let node_js = [FOREIGN_HOST, ("accept-language", "*"), ("sec-fetch-mode", "cors")];
         assert_eq!(status(&guard(false), &Method::GET, &node_js), 200);
         assert_eq!(status(&guard(true), &Method::GET, &[FOREIGN_HOST]), 200);
-        let without_language = [FOREIGN_HOST, ("user-agent", "Mozilla/5.0 (X11) Gecko/20100101 Firefox/140.0")];
+        let without_language =
+            [FOREIGN_HOST, ("user-agent", "Mozilla/5.0 (X11) Gecko/20100101 Firefox/140.0")];
         assert_eq!(status(&guard(true), &Method::GET, &without_language), 421);
         assert_eq!(status(&guard(true), &Method::GET, &[FOREIGN_HOST, ("x-forwarded-for", "10.0.0.1")]), 200);
     }
