@@ -72,6 +72,8 @@ struct CachedPartition {
     place: u64,
     /// Lists the partition in the session's changes.
     watched: Option<WatchedPartition>,
+    /// The session's number of requests when it was last read.
+    read_at: u64,
 }
 
 /// In place of the offset that was last sent: differs from every offset, so that the partition is sent with the next
@@ -118,6 +120,8 @@ pub struct Session {
     pub(super) last_used: Duration,
     partitions: HashMap<PartitionKey, CachedPartition>,
     next_place: u64,
+    /// The number of requests that have continued it.
+    requests: u64,
     /// Which partitions it must read; `None` if it always reads all.
     unread: Option<Unread>,
 }
@@ -164,6 +168,7 @@ impl Session {
             last_used: now,
             partitions: HashMap::new(),
             next_place: 0,
+            requests: 0,
             // A name may come to mean another topic, so sessions of older clients look all partitions up each time.
             unread: uses_topic_ids.then(unread),
         }
@@ -193,6 +198,7 @@ impl Session {
             log_start_offset: NOT_SENT,
             place: self.next_place,
             watched: None,
+            read_at: self.requests,
         };
         self.next_place += 1;
         self.partitions.insert(key, cached);
@@ -206,6 +212,7 @@ impl Session {
     /// The partitions to read, in order: those that the request names, that have changed, or that were not read to the end.
     /// From time to time these are all.
     pub(super) fn wanted(&mut self, now: Duration, interval: ReadAllInterval) -> Vec<WantedPartition> {
+        self.requests += 1;
         let Some(unread) = &mut self.unread else { return in_order(self.partitions.values()) };
         unread.changes.take(|changed| unread.unfinished.push(key_of(changed)));
         let interval = (READ_ALL_PACE * self.partitions.len() as u32).max(interval.min).min(interval.max);
@@ -235,6 +242,12 @@ impl Session {
     /// Watches a partition that is about to be read.
     pub(super) fn watch(&mut self, key: &PartitionKey, partition: &Arc<Partition>) {
         let (Some(unread), Some(cached)) = (&self.unread, self.partitions.get_mut(key)) else { return };
+        // Each fetch of a consumer counts for all partitions of its session, also for those that it did not have to read.
+        let skipped =
+            (self.requests - std::mem::replace(&mut cached.read_at, self.requests)).saturating_sub(1);
+        if skipped > 0 && !self.is_privileged {
+            partition.topic().metrics.total_fetch_requests.add(skipped);
+        }
         if !cached.watched.as_ref().is_some_and(|watched| watched.is(partition)) {
             cached.watched = Some(unread.changes.watch(partition));
         }

@@ -257,6 +257,9 @@ fn reads_only_changed_partitions(is_from_follower: bool) {
     assert_eq!(read(&[], 0, true), [1, 2], "they were not read to the end");
     assert_eq!(read(&[], 0, true), [0; 0]);
     assert_eq!(read(&[], 1, true), [0, 1, 2, 3], "now and then all are read");
+    // The six requests have read 12 of their 24 partitions, which the API counts.
+    let skipped = rig.partition(0).topic().metrics.total_fetch_requests.value();
+    assert_eq!(skipped, if is_from_follower { 0 } else { 12 });
 
     rig.append(3, 1);
     let dropped = sessions.begin(at(id, epoch + 1, 1), Vec::new(), Vec::new()).unwrap().1;
