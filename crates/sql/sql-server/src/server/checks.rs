@@ -1,4 +1,4 @@
-//! Refuses new statements whose meaning would be a guess. Stored statements are not checked, since earlier releases accepted these.
+//! Checks new statements that have a plan, but that ksqlDB refuses. What an earlier release has accepted only gets a warning.
 
 use ottla_sql::expressions::is_pseudo_column;
 use ottla_sql::formats::Format;
@@ -9,28 +9,23 @@ use ottla_sql::parser::{Result, Signature, StatementError};
 use ottla_sql::plan::Source;
 use ottla_sql::types::SqlType;
 
-/// Checks the properties of a `CREATE`.
-pub(super) fn check_properties(properties: &Properties) -> Result<()> {
-    let find = |names: &[&str]| {
-        properties.iter().map(|(name, _)| name).find(|name| names.contains(&name.text.as_str()))
-    };
-    let (Some(_), Some(other)) = (find(&["FORMAT"]), find(&["KEY_FORMAT", "VALUE_FORMAT"])) else {
-        return Ok(());
-    };
-    let message = format!(
-        "FORMAT sets both formats, so {} contradicts it: use KEY_FORMAT and VALUE_FORMAT",
-        other.text
-    );
-    Err(StatementError::new(other.at, message))
+/// Warns if two properties of a `CREATE` set the same format.
+fn format_warning(properties: &Properties) -> Option<String> {
+    let names = || properties.iter().map(|(name, _)| name.text.as_str());
+    let other = names().find(|name| ["KEY_FORMAT", "VALUE_FORMAT"].contains(name))?;
+    let last = names().rfind(|name| [other, "FORMAT"].contains(name))?;
+    names().any(|name| name == "FORMAT").then(|| {
+        format!("FORMAT and {other} set the same format, and the later one, {last}, counts: use KEY_FORMAT and VALUE_FORMAT")
+    })
 }
 
-/// Checks a declared stream or table.
-pub(super) fn check_source(create: &CreateSource, source: &Source) -> Result<()> {
+/// The warnings about a declared stream or table.
+pub(super) fn source_warnings(create: &CreateSource, source: &Source) -> Vec<String> {
+    let mut warnings = Vec::from_iter(format_warning(&create.properties));
     if source.window.is_some() && source.key.columns.is_empty() {
-        let message = "a window is part of the key, so WINDOW_TYPE needs a KEY column";
-        return Err(StatementError::new(create.name.at, message));
+        warnings.push("a window is part of the key, so WINDOW_TYPE should come with a KEY column".to_owned());
     }
-    Ok(())
+    warnings
 }
 
 /// Checks a query and the stream or table that it creates.
@@ -54,20 +49,26 @@ pub(super) fn check_result(create: &CreateAs, result: &Source) -> Result<()> {
                 .to_owned(),
         );
     }
+    Ok(())
+}
+
+/// The warnings about a query and the stream or table that it creates.
+pub(super) fn result_warnings(create: &CreateAs, result: &Source) -> Vec<String> {
+    let mut warnings = Vec::from_iter(format_warning(&create.properties));
     let has_key_format = create.properties.iter().any(|(name, _)| name.text == "KEY_FORMAT");
-    if keys.is_some_and(<[Expr]>::is_empty) && has_key_format && result.key.format != Format::None {
-        return error(
-            "PARTITION BY NULL removes the key, so it has no format: leave KEY_FORMAT out".to_owned(),
-        );
+    let has_no_key = create.query.partition_by.as_deref().is_some_and(<[Expr]>::is_empty);
+    if has_no_key && has_key_format && result.key.format != Format::None {
+        warnings
+            .push("PARTITION BY NULL removes the key, so it has no format: leave KEY_FORMAT out".to_owned());
     }
     // In a view, a null is a text, as in PostgreSQL.
-    if let Some(untyped) = selected(&create.query).find(|item| create.kind.is_some() && has_no_type(item)) {
-        let message = format!(
-            "{untyped} does not tell the type of its column: use a cast, as in CAST(NULL AS VARCHAR)"
-        );
-        return Err(StatementError::new(untyped.at(), message));
+    for untyped in selected(&create.query).filter(|item| create.kind.is_some() && has_no_type(item)) {
+        warnings.push(format!(
+            "{untyped} does not tell the type of its column, which gets STRING: use a cast, as in CAST(NULL AS INT)"
+        ));
     }
-    check_options(&create.query)
+    warnings.extend(option_warning(&create.query));
+    warnings
 }
 
 fn selected(query: &Query) -> impl Iterator<Item = &Expr> {
@@ -95,9 +96,9 @@ fn has_no_type(expression: &Expr) -> bool {
     }
 }
 
-/// Refuses an option of an aggregate function, such as the number of its values, that may differ from row to row.
-fn check_options(query: &Query) -> Result<()> {
-    let mut error = None;
+/// Warns of an option of an aggregate function, such as the number of its values, that may differ from row to row.
+fn option_warning(query: &Query) -> Option<String> {
+    let mut warning = None;
     for expression in selected(query).chain(&query.having) {
         expression.walk(&mut |call| {
             let ExprKind::Call { name, arguments } = &call.kind else { return };
@@ -109,15 +110,15 @@ fn check_options(query: &Query) -> Result<()> {
             for option in arguments.iter().skip(first_option) {
                 option.walk(&mut |part| {
                     if matches!(part.kind, ExprKind::Column { .. }) {
-                        let message =
-                            format!("this argument of {name} must be a constant, and {part} is a column");
-                        error.get_or_insert_with(|| StatementError::new(part.at(), message));
+                        warning.get_or_insert_with(|| {
+                            format!("an option of {name} should be a constant, and {part} is a column")
+                        });
                     }
                 });
             }
         });
     }
-    error.map_or(Ok(()), Err)
+    warning
 }
 
 #[cfg(test)]
@@ -129,83 +130,87 @@ mod tests {
 
     use super::*;
 
-    /// The refusal of a statement. It must have a plan, since an earlier release may have stored it.
-    fn refusal(text: &str) -> Option<String> {
+    /// The first warning about a statement, or its refusal.
+    fn checked(text: &str) -> Result<Option<String>> {
         let catalogue = catalogue(&[
             "CREATE STREAM sales (shop VARCHAR KEY, n INT) WITH (KAFKA_TOPIC='sales', VALUE_FORMAT='JSON');",
         ]);
-        let checked = match parse(text).unwrap().pop() {
+        let warnings = match parse(text).unwrap().pop() {
             Some(Statement::CreateSource(create)) => {
-                let (source, _) = create_source(&catalogue, &create, text).unwrap();
-                check_properties(&create.properties).and_then(|()| check_source(&create, &source))
+                source_warnings(&create, &create_source(&catalogue, &create, text).unwrap().0)
             }
             Some(Statement::CreateAs(create)) => {
                 let (_, sink) = plan_create_as(&catalogue, &create, text, Settings::DEFAULT).unwrap();
-                check_result(&create, &sink.source)
+                check_result(&create, &sink.source)?;
+                result_warnings(&create, &sink.source)
             }
             _ => panic!("{text}"),
         };
-        checked.err().map(|error| error.message)
+        Ok(warnings.into_iter().next())
+    }
+
+    fn warning(text: &str) -> Option<String> {
+        checked(text).expect("an earlier release has accepted it")
     }
 
     #[test]
-    fn contradicting_properties_are_refused() {
+    fn contradicting_properties_get_a_warning() {
         for (text, expected) in [
             (
                 "CREATE STREAM s (n INT) WITH (KAFKA_TOPIC='s', KEY_FORMAT='AVRO', FORMAT='JSON');",
-                "so KEY_FORMAT contradicts it",
+                "the later one, FORMAT, counts",
             ),
             (
                 "CREATE STREAM s (n INT) WITH (KAFKA_TOPIC='s', FORMAT='JSON', WINDOW_TYPE='SESSION');",
-                "needs a KEY column",
+                "with a KEY column",
             ),
             (
                 "CREATE STREAM s WITH (KEY_FORMAT='JSON') AS SELECT n FROM sales PARTITION BY NULL;",
                 "leave KEY_FORMAT out",
             ),
         ] {
-            assert!(refusal(text).is_some_and(|message| message.contains(expected)), "{text}");
+            assert!(warning(text).is_some_and(|message| message.contains(expected)), "{text}");
         }
         assert_eq!(
-            refusal("CREATE STREAM s WITH (FORMAT='JSON') AS SELECT n FROM sales PARTITION BY NULL;"),
+            warning("CREATE STREAM s WITH (FORMAT='JSON') AS SELECT n FROM sales PARTITION BY NULL;"),
             None
         );
     }
 
     #[test]
-    fn column_needs_a_type() {
-        let is_refused =
-            |item| refusal(&format!("CREATE STREAM s AS SELECT shop, {item} AS x FROM sales;")).is_some();
+    fn column_without_a_type_gets_a_warning() {
+        let is_named =
+            |item| warning(&format!("CREATE STREAM s AS SELECT shop, {item} AS x FROM sales;")).is_some();
         assert_eq!(
             ["NULL", "ARRAY[]", "ARRAY[ARRAY[NULL]]", "MAP(shop := NULL)", "COALESCE(NULL, NULL)"]
-                .map(is_refused),
+                .map(is_named),
             [true; 5]
         );
         assert_eq!(
             ["CAST(NULL AS INT)", "ARRAY[NULL, n]", "UCASE(NULL)", "UUID()", "COALESCE(NULL, n)"]
-                .map(is_refused),
+                .map(is_named),
             [false; 5]
         );
     }
 
     #[test]
-    fn options_of_aggregates_are_constants() {
-        let refusal =
-            |call| refusal(&format!("CREATE TABLE t AS SELECT shop, {call} FROM sales GROUP BY shop;"));
+    fn options_of_aggregates_should_be_constants() {
+        let warning =
+            |call| warning(&format!("CREATE TABLE t AS SELECT shop, {call} FROM sales GROUP BY shop;"));
         assert_eq!(
-            refusal("TOPK(n, n + 1)").as_deref(),
-            Some("this argument of TOPK must be a constant, and N is a column")
+            warning("TOPK(n, n + 1)").as_deref(),
+            Some("an option of TOPK should be a constant, and N is a column")
         );
-        assert!(refusal("LATEST_BY_OFFSET(n, 2, n > 0)").is_some());
-        assert_eq!(refusal("TOPK(n, shop, 3)"), None);
+        assert!(warning("LATEST_BY_OFFSET(n, 2, n > 0)").is_some());
+        assert_eq!(warning("TOPK(n, shop, 3)"), None);
     }
 
     #[test]
     fn pseudo_column_can_only_be_the_new_key() {
         assert_eq!(
-            refusal("CREATE STREAM s AS SELECT ROWOFFSET, n FROM sales PARTITION BY ROWOFFSET;"),
+            warning("CREATE STREAM s AS SELECT ROWOFFSET, n FROM sales PARTITION BY ROWOFFSET;"),
             None
         );
-        assert!(refusal("CREATE STREAM s AS SELECT n, ROWOFFSET FROM sales PARTITION BY n;").is_some());
+        assert!(checked("CREATE STREAM s AS SELECT n, ROWOFFSET FROM sales PARTITION BY n;").is_err());
     }
 }

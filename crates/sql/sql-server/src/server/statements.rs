@@ -181,10 +181,10 @@ async fn run_command(
         guessed = sample::add_columns(engine, rights.caller(), create, &mut command).await?;
     }
     let valid = validate(engine, rights, statement, &command, offset)?;
-    let Some(ValidStatement { key, kafka_change }) = valid else {
+    let Some(ValidStatement { key, kafka_change, mut warnings }) = valid else {
         return Ok(entities::nothing_to_do(&command.statement));
     };
-    let warnings = change_kafka(engine, rights, kafka_change, &command.properties).await?;
+    warnings.extend(change_kafka(engine, rights, kafka_change, &command.properties).await?);
     writer.write(&key, &command).await?;
     if !engine.until_applied(offset + 1, COMMAND_TIMEOUT).await {
         return Ok(entities::command_status(&command.statement, &key, offset, None, &warnings));
@@ -217,15 +217,15 @@ async fn change_kafka(
     let (admin, schemas) = (engine.clients.admin(caller)?, engine.clients.schemas(caller)?);
     match change {
         KafkaChange::Nothing => {}
-        KafkaChange::Warn(warning) => return Ok(vec![warning]),
         KafkaChange::DeclareSource(declared) => {
             let (source, with) = *declared;
             create_missing_topic(engine, rights, &source, &with).await?;
+            let mut warnings = Vec::new();
             // A caller that only reads leaves the schemas to the producers.
             if !source.is_source && rights.may_write(&source.topic) {
-                schemas.register_missing_schemas(&source).await?;
+                warnings = schemas.register_missing_schemas(&source).await?;
             }
-            let mut warnings = Vec::from_iter(history::check_topic(engine.admin(), &source).await);
+            warnings.extend(history::check_topic(engine.admin(), &source).await);
             if source.is_source && source.kind == SourceKind::Table {
                 warnings.extend(residency::check_source_table(engine, &source.topic).await);
             }

@@ -9,7 +9,7 @@ use ottla_sql::plan::{
 use ottla_sql::predictions::ModelFile;
 use ottla_sql::types::SqlType;
 
-use super::checks::{check_properties, check_result, check_source};
+use super::checks::{check_result, result_warnings, source_warnings};
 use super::commands::Command;
 use super::engine::{Engine, Running};
 use super::start::{PlannedQuery, plan_query};
@@ -21,6 +21,8 @@ pub(super) struct ValidStatement {
     /// The key of its command.
     pub(super) key: String,
     pub(super) kafka_change: KafkaChange,
+    /// For the response.
+    pub(super) warnings: Vec<String>,
 }
 
 /// What to create or delete in Kafka before the command is written.
@@ -34,8 +36,6 @@ pub(super) enum KafkaChange {
         replaces_query: bool,
     },
     DeleteTopic(String),
-    /// Nothing, but the response has this warning.
-    Warn(String),
 }
 
 /// Checks a statement that gets this offset in the command topic. Returns `None` if there is nothing to do.
@@ -100,19 +100,18 @@ fn validate_create_source(
     if !may_create(catalogue, name, create.if_taken)? {
         return Ok(None);
     }
-    check_properties(&create.properties)?;
     let create = inference::complete(create, command)?;
     let replaced = catalogue.sources.get(&name.text);
     if replaced.is_some_and(|replaced| !replaced.is_source) {
         refuse_result_of_query(catalogue, name)?;
     }
     let (source, with) = create_source(catalogue, &create, &command.statement)?;
-    check_source(&create, &source)?;
+    let warnings = source_warnings(&create, &source);
     if let Some(replaced) = replaced {
         check_replacement(replaced, &source, name)?;
     }
     let change = KafkaChange::DeclareSource(Box::new((source, with)));
-    Ok(Some(source_command(create.kind, name, "create", change)))
+    Ok(Some(ValidStatement { warnings, ..source_command(create.kind, name, "create", change) }))
 }
 
 fn validate_create_as(
@@ -121,7 +120,6 @@ fn validate_create_as(
     create: &CreateAs,
     query: PlannedQuery,
 ) -> Result<ValidStatement> {
-    check_properties(&create.properties)?;
     check_result(create, &query.sink.source)?;
     check_models(engine, &query, &create.name)?;
     check_same_models(catalogue, &create.query, &query.sink.source, create.name.at)?;
@@ -129,9 +127,9 @@ fn validate_create_as(
     if let Some(replaced) = replaced {
         check_new_query(engine, catalogue, replaced, &create.name, &query)?;
     }
-    let kind = query.planned.kind;
+    let (kind, warnings) = (query.planned.kind, result_warnings(create, &query.sink.source));
     let change = KafkaChange::PrepareQuery { query: Box::new(query), replaces_query: replaced.is_some() };
-    Ok(source_command(kind, &create.name, "create", change))
+    Ok(ValidStatement { warnings, ..source_command(kind, &create.name, "create", change) })
 }
 
 fn validate_create_type(
@@ -184,7 +182,7 @@ fn validate_create_model(
                 checked.map_err(|message| StatementError::new(name.at, message))?;
             }
             if let Some(id) = embeddings::query_with_other_vectors(engine, &definition) {
-                valid.kafka_change = KafkaChange::Warn(format!(
+                valid.warnings.push(format!(
                     "{id} goes on with the new model, whose vectors cannot be compared with those that it has written: if there are any, \
                      create it and its tables anew"
                 ));
@@ -251,12 +249,12 @@ fn validate_drop(
 /// A command that changes a stream or table.
 fn source_command(kind: SourceKind, name: &Name, action: &str, kafka_change: KafkaChange) -> ValidStatement {
     let key = format!("{}/`{}`/{action}", kind.name().to_lowercase(), name.text);
-    ValidStatement { key, kafka_change }
+    ValidStatement { key, kafka_change, warnings: Vec::new() }
 }
 
 /// A command that changes only the catalogue or running queries.
 fn catalogue_command(key: String) -> ValidStatement {
-    ValidStatement { key, kafka_change: KafkaChange::Nothing }
+    ValidStatement { key, kafka_change: KafkaChange::Nothing, warnings: Vec::new() }
 }
 
 /// A command for one query, or for all of them; `None` if there are no queries.

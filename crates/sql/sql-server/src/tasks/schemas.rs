@@ -201,18 +201,27 @@ impl SchemaStore {
         latest.filter(|latest| latest.fits(layout)).ok_or_else(|| failed(error.into()))
     }
 
-    /// Registers the schemas of a source, unless its topic already has schemas. Those that it names by their ids must have its columns.
-    pub(crate) async fn register_missing_schemas(&self, source: &Source) -> Result<(), SchemaError> {
-        let mut missing = source.clone();
+    /// Registers the schemas of a source, unless its topic already has schemas. Returns a warning for each that it names by its id
+    /// and that lacks a column.
+    pub(crate) async fn register_missing_schemas(&self, source: &Source) -> Result<Vec<String>, SchemaError> {
+        let (mut missing, mut warnings) = (source.clone(), Vec::new());
         for (part, layout) in [(Part::Key, &mut missing.key), (Part::Value, &mut missing.value)] {
+            if let Some(id) = layout.options.id.filter(|_| !layout.columns.is_empty()) {
+                let failed = |error| SchemaError::Fetch { subject: subject(&source.topic, part), error };
+                let schema = self.schemas(layout.format)?.get(SchemaId::Id(id)).await.map_err(failed)?;
+                let lack = check_columns(&schema, layout, part, id).err();
+                warnings.extend(lack.map(|lack| {
+                    format!("{lack}; the column is null in its records, and no row can be written")
+                }));
+            }
             let exists = !layout.format.is_registered()
-                || layout.options.id.is_none()
-                    && self.latest(&source.topic, part, layout.format).await?.is_some();
+                || layout.options.id.is_some()
+                || self.latest(&source.topic, part, layout.format).await?.is_some();
             if exists {
                 layout.columns.clear();
             }
         }
-        self.with_registered_schemas(&missing).await.map(drop)
+        self.with_registered_schemas(&missing).await.map(|_| warnings)
     }
 
     /// The latest schema of a topic's keys or values; `None` if there is none.
@@ -388,7 +397,7 @@ mod tests {
             error.to_string(),
             format!("VALUE_SCHEMA_ID: the schema {id} has no column C, it has A, B")
         );
-        assert!(store.register_missing_schemas(&source("c INT", &option)).await.is_err());
+        assert_eq!(store.register_missing_schemas(&source("c INT", &option)).await.unwrap().len(), 1);
         assert!(!error.is_temporary());
     }
 
