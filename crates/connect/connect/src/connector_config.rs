@@ -38,6 +38,22 @@ const RENAMED: &[(&str, &str)] = &[
     ("column.blacklist", "column.exclude.list"),
 ];
 
+/// The keys to which the names of the catalogue have always given defaults.
+const FIRST_DEFAULTS: [&str; 12] = [
+    "topic.prefix",
+    "plugin.name",
+    "slot.name",
+    "database.server.id",
+    EXACT_UNSIGNED.0,
+    "schema.history.internal.kafka.bootstrap.servers",
+    "schema.history.internal.kafka.topic",
+    "key.converter",
+    "key.converter.schemas.enable",
+    "value.converter",
+    "value.converter.schemas.enable",
+    "schema.evolution",
+];
+
 /// A connector to create.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ConnectorConfig {
@@ -129,6 +145,21 @@ impl ConnectorConfig {
         let value = |value: &str| value.replace("{name}", name).replace("{slot}", &slot).replace("{id}", &id);
         config.defaults = defaults.iter().map(|(key, text)| ((*key).to_owned(), value(text))).collect();
         config
+    }
+
+    /// Gives a name of the catalogue or an alias the class and the settings that it had at first: it follows no truncates, and
+    /// `snowflake` and `iceberg` copy no tables. Comes before [`add_sink_defaults`](Self::add_sink_defaults).
+    pub fn keep_first_defaults(&mut self) {
+        let Some(kind) = self.short_name.clone() else { return };
+        match (catalog::by_name(&kind), tables::by_name(&kind)) {
+            (None, Some(_)) => return,
+            (Some(connector), Some(short)) if self.class() == Some(short.class) => {
+                self.set(CLASS, connector.classes[0])
+            }
+            _ => {}
+        }
+        self.defaults.retain(|(key, _)| FIRST_DEFAULTS.contains(&key.as_str()));
+        self.short_name = None;
     }
 
     /// Has a sink with a short name or an alias read its topics in any format. Comes before [`complete`](Self::complete), for a worker
@@ -496,5 +527,33 @@ mod tests {
         let both = settings("Postgres", &["topic.prefix=b", "database.server.name=a"]);
         assert_eq!((&both["topic.prefix"], both.get("database.server.name")), (&json!("b"), None));
         assert_eq!(settings("io.example.Other", &["table.whitelist=a"])["table.whitelist"], "a");
+    }
+
+    #[test]
+    fn first_defaults_follow_no_truncates_and_copy_no_tables() {
+        let first = |kind| {
+            let mut config = ConnectorConfig::of_kind("shop", kind);
+            config.keep_first_defaults();
+            config.add_sink_defaults(|_| true);
+            config.complete(OURS, "");
+            config.settings
+        };
+        assert_eq!(
+            Value::Object(first("debezium-postgres")),
+            json!({
+                "connector.class": "io.debezium.connector.postgresql.PostgresConnector",
+                "topic.prefix": "shop", "plugin.name": "pgoutput", "slot.name": "debezium_shop",
+            })
+        );
+        assert_eq!(first("snowflake")[CLASS], "com.snowflake.kafka.connector.SnowflakeSinkConnector");
+        for (kind, key, is_set) in [
+            ("jdbc", "truncate.enabled", false),
+            ("jdbc", "schema.evolution", true),
+            ("debezium-mysql", "skipped.operations", false),
+            ("iceberg", "ottla.table.mode", false),
+            ("clickhouse", "ottla.table.mode", true),
+        ] {
+            assert_eq!(first(kind).contains_key(key), is_set, "{kind} {key}");
+        }
     }
 }

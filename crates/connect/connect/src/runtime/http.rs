@@ -37,6 +37,9 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// all connectors.
 pub const HAND_OVER: &str = "/ottla/hand-over";
 
+/// Answers with the worker's `ottla.legacy`, which `ottla connector create` follows.
+pub const LEGACY: &str = "/ottla/legacy";
+
 /// Apache's workers sign the requests that they send each other. Those of other nodes reach the one of this node here.
 const SIGNATURE: [&str; 2] = ["x-connect-authorization", "x-connect-request-signature-algorithm"];
 
@@ -62,9 +65,13 @@ async fn respond(
     request: axum::extract::Request,
 ) -> Response {
     let user = User { config: &api.worker.config, caller: &caller };
-    let answer = match request.uri().path() == HAND_OVER && request.method() == Method::POST {
-        true => api.hand_over(user),
-        false => api.answer(user, request).await,
+    let answer = match (request.method(), request.uri().path()) {
+        (&Method::POST, HAND_OVER) => api.hand_over(user),
+        (&Method::GET, LEGACY) => {
+            let legacy = user.config.settings().get("ottla.legacy").cloned().unwrap_or_default();
+            Ok(Answer { status: 200, body: Some(legacy.into()), location: None })
+        }
+        _ => api.answer(user, request).await,
     };
     let Answer { status, body, location } = answer.unwrap_or_else(|refusal| refusal);
     let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);

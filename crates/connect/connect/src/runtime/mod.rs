@@ -61,7 +61,7 @@ use tokio::time::Instant;
 pub use config::{ALLOW_PRIVATE, SqlPeer, WorkerConfig};
 use herder::Herder;
 use http::Api;
-pub use http::HAND_OVER;
+pub use http::{HAND_OVER, LEGACY};
 use java::{Child, JavaList};
 use membership::Membership;
 pub use metrics::ConnectMetrics;

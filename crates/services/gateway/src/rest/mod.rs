@@ -26,5 +26,5 @@ pub use partitions::{Seek, Subscription, read_offsets, read_partitions, read_see
 pub use peer::{FORWARDED, authorization, forwarded_headers, is_forwarded_without_caller, peer_url};
 pub use produce::{Produced, RecordText, SchemaChoice, encode, read_produced};
 pub use route::{Call, InstanceCall, route};
-pub use stream::{KeyFilter, Start, StreamSettings, event_text, position_text, skipped_text, ticket};
+pub use stream::{KeyFilter, Stars, Start, StreamSettings, event_text, position_text, skipped_text, ticket};
 pub use ticket::{TICKET_SECONDS, Tickets, issuer, read_ticket_topics, ticket_text};

@@ -44,7 +44,19 @@ pub enum Start {
     After(Positions),
 }
 
-/// The keys of the wanted records. `*` stands for any text, and `\*` for a star.
+/// Which stars in a key stand for any text.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Stars {
+    /// All but `\*` and those between two letters or digits, as in `5*3`.
+    #[default]
+    OutsideWords,
+    /// All but `\*`.
+    Wildcard,
+    /// None.
+    Literal,
+}
+
+/// The keys of the wanted records.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyFilter {
     /// The texts between the wildcards; at least one.
@@ -57,12 +69,12 @@ impl StreamSettings {
     /// # Errors
     ///
     /// A parameter is unknown or wrong.
-    pub fn read(query: &str, last_event_id: Option<&str>) -> Result<Self, RestError> {
+    pub fn read(query: &str, last_event_id: Option<&str>, stars: Stars) -> Result<Self, RestError> {
         let mut settings = Self { start: Start::Latest, key: None, format: None, key_type: None };
         for (name, value) in form_fields(query.as_bytes()) {
             match name.as_str() {
                 "from" => settings.start = start(&value)?,
-                "key" => settings.key = Some(KeyFilter::new(&value)),
+                "key" => settings.key = Some(KeyFilter::new(&value, stars)),
                 "format" => {
                     let known = Format::of(&value);
                     let expected = "binary, json, avro, jsonschema or protobuf";
@@ -116,15 +128,24 @@ fn age(text: &str) -> Option<Start> {
 }
 
 impl KeyFilter {
-    fn new(pattern: &str) -> Self {
+    fn new(pattern: &str, stars: Stars) -> Self {
+        if stars == Stars::Literal {
+            return Self { parts: vec![pattern.to_owned()] };
+        }
         let mut parts: Vec<String> = Vec::new();
         for part in pattern.split('*') {
-            match parts.last_mut().filter(|before| before.ends_with('\\')) {
-                Some(before) => {
+            let is_in_word = |before: &str| {
+                before.ends_with(char::is_alphanumeric) && part.starts_with(char::is_alphanumeric)
+            };
+            match parts.last_mut() {
+                Some(before) if before.ends_with('\\') => {
                     before.pop();
                     before.extend(["*", part]);
                 }
-                None => parts.push(part.to_owned()),
+                Some(before) if stars == Stars::OutsideWords && is_in_word(before) => {
+                    before.extend(["*", part])
+                }
+                _ => parts.push(part.to_owned()),
             }
         }
         Self { parts }
@@ -189,7 +210,8 @@ mod tests {
 
     #[test]
     fn last_event_comes_before_the_query() {
-        let start = |query, id| StreamSettings::read(query, id).map(|settings| settings.start);
+        let start =
+            |query, id| StreamSettings::read(query, id, Stars::default()).map(|settings| settings.start);
         let after = || Start::After("0:42,1:17".parse().unwrap());
         assert_eq!(start("", None), Ok(Start::Latest));
         assert_eq!(start("from=earliest", Some("")), Ok(Start::Earliest));
@@ -200,7 +222,10 @@ mod tests {
     #[test]
     fn ticket_is_part_of_the_query() {
         let query = "from=earliest&ticket=1.ab";
-        assert_eq!(StreamSettings::read(query, None).map(|settings| settings.start), Ok(Start::Earliest));
+        assert_eq!(
+            StreamSettings::read(query, None, Stars::default()).map(|settings| settings.start),
+            Ok(Start::Earliest)
+        );
         assert_eq!(ticket(query).as_deref(), Some("1.ab"));
         assert_eq!(ticket("from=earliest"), None);
     }
@@ -217,7 +242,7 @@ mod tests {
             "from=0:-1",
         ] {
             assert_eq!(
-                StreamSettings::read(query, None).map_err(|error| error.status()),
+                StreamSettings::read(query, None, Stars::default()).map_err(|error| error.status()),
                 Err(400),
                 "{query}"
             );
@@ -226,7 +251,7 @@ mod tests {
 
     #[test]
     fn key_is_compared_as_text() {
-        let filter = StreamSettings::read("key=7", None).unwrap().key.unwrap();
+        let filter = StreamSettings::read("key=7", None, Stars::default()).unwrap().key.unwrap();
         assert!(filter.allows(Some(b"7"), "7"));
         assert!(filter.allows(Some(b"\0\0\0\0\x01\x027"), "\"7\""));
         assert!(!filter.allows(Some(b"77"), "77"));
@@ -236,9 +261,12 @@ mod tests {
     #[test]
     fn start_by_age() {
         for (age, ms) in [("90s", 90_000), ("1h", 3_600_000), ("1h30m", 5_400_000), ("7d", 604_800_000)] {
-            assert_eq!(StreamSettings::read(&format!("from={age}"), None).unwrap().start, Start::Ago { ms });
+            assert_eq!(
+                StreamSettings::read(&format!("from={age}"), None, Stars::default()).unwrap().start,
+                Start::Ago { ms }
+            );
         }
-        let resumed = StreamSettings::read("from=1h", Some("0:4")).unwrap();
+        let resumed = StreamSettings::read("from=1h", Some("0:4"), Stars::default()).unwrap();
         assert_eq!(resumed.start, Start::After("0:4".parse().unwrap()));
     }
 
@@ -258,18 +286,19 @@ mod tests {
         ] {
             let shown = serde_json::Value::from(key).to_string();
             assert_eq!(
-                KeyFilter::new(pattern).allows(Some(key.as_bytes()), &shown),
+                KeyFilter::new(pattern, Stars::Wildcard).allows(Some(key.as_bytes()), &shown),
                 expected,
                 "{pattern} {key}"
             );
         }
-        assert!(KeyFilter::new("4*").allows(Some(&42_i32.to_be_bytes()), "42"));
-        assert!(!KeyFilter::new("*").allows(None, "null"));
+        assert!(KeyFilter::new("4*", Stars::Wildcard).allows(Some(&42_i32.to_be_bytes()), "42"));
+        assert!(!KeyFilter::new("*", Stars::Wildcard).allows(None, "null"));
     }
 
     #[test]
     fn star_does_not_match_base64() {
-        let allows = |pattern| KeyFilter::new(pattern).allows(Some(b"truck"), "\"dHJ1Y2s=\"");
+        let allows =
+            |pattern| KeyFilter::new(pattern, Stars::Wildcard).allows(Some(b"truck"), "\"dHJ1Y2s=\"");
         assert_eq!(["tr*", "dHJ1Y2s=", "d*", "*2*"].map(allows), [true, true, false, false]);
     }
 
@@ -278,5 +307,24 @@ mod tests {
         let positions = "0:1,1:0".parse().unwrap();
         assert_eq!(event_text(&positions, "{\n\"a\":1}"), "id: 0:1,1:0\ndata: {\ndata: \"a\":1}\n\n");
         assert_eq!(position_text(&positions), "id: 0:1,1:0\n\n");
+    }
+
+    #[test]
+    fn star_in_a_word_is_a_star_unless_the_node_says_otherwise() {
+        for (pattern, key, expected) in [
+            ("a*b", "a*b", [true, true, true]),
+            ("a*b", "a-b", [false, true, false]),
+            ("a**b", "a-b", [true, true, false]),
+            ("*tea*", "green tea", [true, true, false]),
+            ("hall/*/heat", "hall/2/heat", [true, true, false]),
+            (r"a\*", r"a\*", [false, false, true]),
+        ] {
+            let allows = |stars| KeyFilter::new(pattern, stars).allows(Some(key.as_bytes()), "null");
+            assert_eq!(
+                [Stars::OutsideWords, Stars::Wildcard, Stars::Literal].map(allows),
+                expected,
+                "{pattern} {key}"
+            );
+        }
     }
 }

@@ -13,6 +13,8 @@ use crate::properties::is_statement_property;
 pub struct ServerConfig {
     /// `HOST:PORT` to listen on: the first of `listeners`.
     pub listener: String,
+    /// `ottla.legacy=sql-server-name`: whether the server's name lacks its address.
+    pub is_named_by_machine: bool,
     /// `ksql.service.id`: servers with the same id share statements and queries.
     pub service_id: String,
     /// `ksql.internal.topic.replicas`; `None` for the cluster default.
@@ -70,6 +72,7 @@ impl ServerConfig {
     pub fn new(listener: impl Into<String>) -> Self {
         Self {
             listener: listener.into(),
+            is_named_by_machine: false,
             service_id: "default_".to_owned(),
             internal_replicas: None,
             topic_prefix: String::new(),
@@ -113,6 +116,8 @@ impl ServerConfig {
                 let replicas = value.parse().map_err(|_| "use a whole number")?;
                 self.internal_replicas = Some(replicas).filter(|replicas| *replicas > 0);
             }
+            "ottla.legacy" if value.trim() == "sql-server-name" => self.is_named_by_machine = true,
+            "ottla.legacy" => return Err("an SQL server knows only sql-server-name"),
             "state.dir" => self.state_dir = value.into(),
             "num.stream.threads" => {
                 let threads = value.parse().ok().filter(|threads| (1..=QUERY_THREADS_MAX).contains(threads));
@@ -129,6 +134,11 @@ impl ServerConfig {
             _ => warn_ignored(key),
         }
         Ok(())
+    }
+
+    /// The address that is part of the server's name; empty if none is.
+    pub(super) fn named_listener(&self) -> &str {
+        if self.is_named_by_machine { "" } else { &self.listener }
     }
 
     /// The topic with the statements of all servers of the service.
@@ -229,5 +239,16 @@ mod tests {
         let connects = |name: &str| ottla_service::KafkaLogin::is_connection_key(name);
         assert!(!crate::properties::names().any(connects));
         assert!(!is_statement_property("ksql.streams.bootstrap.servers"));
+    }
+
+    #[test]
+    fn legacy_name_has_no_address() {
+        let named = |entries| {
+            ServerConfig::from_properties("10.0.0.1:8088".to_owned(), entries)
+                .unwrap()
+                .named_listener()
+                .to_owned()
+        };
+        assert_eq!([vec![], vec![("ottla.legacy", "sql-server-name")]].map(named), ["10.0.0.1:8088", ""]);
     }
 }

@@ -92,7 +92,7 @@ impl Engine {
     /// For a server that listens on this port.
     pub(super) fn new(config: ServerConfig, clients: Clients, port: u16) -> Result<Self, ConfigError> {
         let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
-        let process = process_name(&machine, &config.listener, port);
+        let process = process_name(&machine, config.named_listener(), port);
         let directory = config.state_dir.join(format!("{machine}-{port}"));
         let address = clients.context().advertised_host.as_ref().map(|host| format!("{host}:{port}"));
         let own = clients.context().cluster.own();

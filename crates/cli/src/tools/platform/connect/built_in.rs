@@ -16,7 +16,7 @@ use ottla_connect::settings::Settings;
 use ottla_connectors::RETAINED_LOGS;
 use ottla_http::server::ALLOW_HOSTS;
 
-use super::PLUGINS;
+use super::plugins_with;
 use super::worker::{client_properties, java_setup, port, say_ready, warn_of_open_port};
 use crate::tools::node::server::{LogOptions, OVERRIDE};
 
@@ -55,8 +55,9 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>, home: 
     listener.allow_hosts(settings.value(ALLOW_HOSTS).unwrap_or_default());
     let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let instance = format!("{machine}-{}", listener.address().port());
+    let plugins = plugins_with(settings.value(ottla_config::Legacy::KEY).unwrap_or_default());
     let mut worker =
-        WorkerConfig::new(settings.into_entries(), PLUGINS, instance).map_err(anyhow::Error::from)?;
+        WorkerConfig::new(settings.into_entries(), plugins, instance).map_err(anyhow::Error::from)?;
     worker.java = Some(java_setup(arguments, console, home)?);
     worker.retained_logs = RETAINED_LOGS;
     let mut signals = StopSignals::listen().context("cannot listen to signals")?;

@@ -6,14 +6,17 @@ mod scripts;
 mod worker;
 
 use std::path::{Path, absolute};
+use std::sync::LazyLock;
 
 use anyhow::{Context, anyhow};
+use ottla_config::Legacy;
 use ottla_connect::connector_config::BuiltInCheck;
 use ottla_connect::java::command::Program;
 use ottla_connect::java::home::Home;
 use ottla_connect::java::install::Source;
 use ottla_connect::java::jvm::{self, JavaError};
 use ottla_connect::java::setup::JavaSetup;
+use ottla_connect_core::BuiltIn;
 use ottla_connect_core::Plugins;
 use ottla_connect_core::transforms::{PREDICATE_NAMES, TRANSFORM_NAMES};
 use ottla_connect_formats::REGISTRY_CONVERTERS;
@@ -37,6 +40,43 @@ pub(crate) const PLUGINS: Plugins = Plugins {
 
 pub(crate) const IS_BUILT_IN: BuiltInCheck =
     |settings| PLUGINS.runtime(settings) == ottla_connect_core::Runtime::Ottla;
+
+/// The beginnings of the classes that run without Java in spite of [`Legacy::JavaConnectors`].
+const FIRST_BUILT_IN: [&str; 13] = [
+    "com.redis.",
+    "io.aiven.",
+    "io.confluent.connect.azure.blob.",
+    "io.confluent.connect.elasticsearch.",
+    "io.confluent.connect.gcs.",
+    "io.confluent.connect.jdbc.",
+    "io.confluent.connect.s3.",
+    "io.debezium.connector.jdbc.",
+    "io.debezium.connector.mariadb.",
+    "io.debezium.connector.mysql.",
+    "io.debezium.connector.postgresql.",
+    "io.ottla.",
+    "org.apache.kafka.",
+];
+
+static FIRST_CONNECTORS: LazyLock<Vec<BuiltIn>> = LazyLock::new(|| {
+    let is_first =
+        |connector: &&BuiltIn| FIRST_BUILT_IN.iter().any(|start| connector.class.class.starts_with(start));
+    CONNECTORS.iter().filter(is_first).copied().collect()
+});
+
+/// What runs without Java in a worker with this value of `ottla.legacy`.
+pub(crate) fn plugins_with(legacy: &str) -> Plugins {
+    if Legacy::JavaConnectors.is_in(legacy) {
+        Plugins { connectors: &FIRST_CONNECTORS, ..PLUGINS }
+    } else {
+        PLUGINS
+    }
+}
+
+/// [`IS_BUILT_IN`] with [`Legacy::JavaConnectors`].
+pub(crate) const WAS_BUILT_IN: BuiltInCheck = |settings| {
+    plugins_with(Legacy::JavaConnectors.name()).runtime(settings) == ottla_connect_core::Runtime::Ottla
+};
 
 pub(crate) const TOOL: Tool = Tool {
     name: "connect",
@@ -136,4 +176,23 @@ fn home(arguments: &Arguments, console: &Console<'_>) -> anyhow::Result<Home> {
 
 fn source(arguments: &Arguments) -> Result<Source<'_>, Stop> {
     Ok(arguments.value(&FROM)?.map_or(Source::Maven, |folder| Source::Folder(Path::new(folder))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn legacy_key_leaves_later_classes_to_java() {
+        for (class, was_built_in) in
+            [("MongoSink", false), ("MongoDb", false), ("S3Sink", true), ("Postgres", true)]
+        {
+            let has = |legacy| plugins_with(legacy).connector(class).is_some();
+            assert_eq!(
+                [has("literal-stars"), has("literal-stars, java-connectors")],
+                [true, was_built_in],
+                "{class}"
+            );
+        }
+    }
 }

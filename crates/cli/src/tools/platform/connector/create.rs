@@ -1,24 +1,29 @@
 //! `connector create` and `validate`.
 
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::anyhow;
 use ottla_cli_frame::{Arguments, BOOTSTRAP_SERVER, Console, Stop};
 use ottla_client::admin::DescribeClusterOptions;
+use ottla_config::Legacy;
 use ottla_connect::cause::refusal;
 use ottla_connect::connector_config::{ALL_PLUGINS, ConfigError, ConnectorConfig, reads_any_format};
 use ottla_connect::rest::{RestError, escape};
+use ottla_connect::runtime::LEGACY;
 use ottla_connect::worker_variables::{KnownVariables, PROBE};
 use serde_json::{Value, json};
 
 use super::advice::{first_problem, has_failed, misspelt, unreadable_decimals};
 use super::file::read;
 use super::{WITH_SCHEMAS, Worker, failed, show};
-use crate::tools::platform::connect::{IS_BUILT_IN, similar_connector};
+use crate::tools::platform::connect::{IS_BUILT_IN, WAS_BUILT_IN, similar_connector};
 
 /// Part of the worker's error if a connector has checked only some of its settings, in place of the actual errors.
 /// Debezium's connectors for MySQL and `MariaDB` do this.
 const HIDDEN_ERRORS: &str = "ConfigValueInfo.errors()";
+
+const LEGACY_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) async fn create(
     worker: &Worker,
@@ -26,15 +31,24 @@ pub(super) async fn create(
     console: &mut Console<'_>,
     words: &[&str],
 ) -> Result<(), Stop> {
-    let config = complete(worker, arguments, configuration(words, arguments.has(&WITH_SCHEMAS))?).await?;
+    let legacy = legacy(worker).await?;
+    let config =
+        complete(worker, arguments, configuration(words, arguments.has(&WITH_SCHEMAS))?, &legacy).await?;
     // If this request fails, the next one says why.
     let found = checked(worker, &config).await.unwrap_or_default();
     let name = &config.name;
-    if let Some(mistakes) = variable_mistakes(&config, &found) {
-        return Err(Stop::Message(format!("{name} was not created:\n{mistakes}")));
-    }
-    if let Some(cause) = found["refusal"].as_str() {
-        return Err(Stop::Message(format!("{name} was not created: {cause}")));
+    let refuses = !Legacy::ConnectorCreate.is_in(&legacy);
+    let mistakes = variable_mistakes(&config, &found);
+    match (mistakes, found["refusal"].as_str()) {
+        (Some(mistakes), _) if refuses || config.check_variables().is_err() => {
+            return Err(Stop::Message(format!("{name} was not created:\n{mistakes}")));
+        }
+        (None, Some(cause)) if refuses => {
+            return Err(Stop::Message(format!("{name} was not created: {cause}")));
+        }
+        (Some(mistakes), _) => tracing::warn!("{name}: {mistakes}"),
+        (None, Some(cause)) => tracing::warn!("{name}: {cause}"),
+        (None, None) => {}
     }
     let body = json!({ "name": name, "config": config.settings });
     match worker.rest.request("POST", "/connectors", Some(&body), worker.wait).await {
@@ -57,7 +71,7 @@ pub(super) async fn create(
         tracing::warn!("{name}: {warning}");
     }
     match problem {
-        Some(cause) if has_failed(&status) => {
+        Some(cause) if refuses && has_failed(&status) => {
             return Err(Stop::Message(format!("{name} has failed: {cause}")));
         }
         Some(advice) => tracing::warn!("{name}: {advice}"),
@@ -73,7 +87,9 @@ pub(super) async fn validate(
     console: &mut Console<'_>,
     words: &[&str],
 ) -> Result<(), Stop> {
-    let config = complete(worker, arguments, configuration(words, arguments.has(&WITH_SCHEMAS))?).await?;
+    let legacy = legacy(worker).await?;
+    let config =
+        complete(worker, arguments, configuration(words, arguments.has(&WITH_SCHEMAS))?, &legacy).await?;
     let found = checked(worker, &config).await.map_err(|error| with_similar_class(error, &config))?;
     if let Some(mistakes) = variable_mistakes(&config, &found) {
         writeln!(console.out(), "{mistakes}")?;
@@ -132,16 +148,35 @@ fn with_similar_class(error: Stop, config: &ConnectorConfig) -> Stop {
     }
 }
 
+/// The worker's `ottla.legacy`; empty for a worker that has no such key.
+async fn legacy(worker: &Worker) -> Result<String, Stop> {
+    // The first request waits for the worker's start, during which any path is unknown.
+    worker.ask("GET", "/", None).await?;
+    match worker.rest.exchange("GET", LEGACY, None, LEGACY_TIMEOUT).await {
+        Ok(legacy) => Ok(legacy.as_str().unwrap_or_default().to_owned()),
+        Err(RestError::Refused { .. }) => Ok(String::new()),
+        Err(error) => Err(failed(&worker.rest, &error)),
+    }
+}
+
 /// Adds the default settings of the connector, as far as the worker supports them.
 async fn complete(
     worker: &Worker,
     arguments: &Arguments,
     mut config: ConnectorConfig,
+    legacy: &str,
 ) -> Result<ConnectorConfig, Stop> {
+    if Legacy::ConnectorCreate.is_in(legacy) {
+        config.keep_first_defaults();
+    }
     let is_ours = worker.ask("GET", "/", None).await?["commit"] == "ottla";
     if is_ours {
         if reads_any_format(&worker.ask("GET", ALL_PLUGINS, None).await?) {
-            config.add_sink_defaults(IS_BUILT_IN);
+            config.add_sink_defaults(if Legacy::JavaConnectors.is_in(legacy) {
+                WAS_BUILT_IN
+            } else {
+                IS_BUILT_IN
+            });
         }
         config.complete(KnownVariables { servers: true, decimal_format: true }, "");
         add_dead_letters(&mut config);

@@ -40,6 +40,8 @@ pub struct RestConfig {
     /// Origins of web pages that may call the proxy, separated by commas. With [`LOCAL_PAGES`](crate::rest::LOCAL_PAGES) among them,
     /// all pages of this machine may read streams.
     pub allowed_origins: String,
+    /// Which stars in the key of a stream are wildcards.
+    pub stars: crate::rest::Stars,
 }
 
 impl Service for RestConfig {
@@ -64,7 +66,8 @@ impl Service for RestConfig {
     fn run(self, listener: Listener, mut stopped: watch::Receiver<bool>) -> Running {
         Box::pin(async move {
             let clients = Clients::new(&self.context.cluster, "rest-proxy");
-            let proxy = Arc::new(Proxy::new(self.context, clients, Pages::new(&self.allowed_origins)));
+            let proxy =
+                Arc::new(Proxy::new(self.context, clients, Pages::new(&self.allowed_origins), self.stars));
             add_metrics(&proxy.context.metrics, &proxy.instances, Instances::samples);
             let routes = Router::new().fallback(answer::answer).with_state(Arc::clone(&proxy));
             if let Err(error) = listener.answer(proxy.context.counted(routes), stopped.clone()).await {

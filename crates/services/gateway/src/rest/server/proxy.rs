@@ -15,7 +15,7 @@ use super::peers::Peers;
 use super::reader::HeldBytes;
 use super::topics::KnownTopics;
 use crate::rest::pages::Pages;
-use crate::rest::{RestError, Tickets};
+use crate::rest::{RestError, Stars, Tickets};
 use crate::shared::bodies::Budget;
 use crate::shared::clients::Clients;
 use crate::shared::node_id;
@@ -30,6 +30,7 @@ pub(super) struct Proxy {
     pub(super) context: ServiceContext,
     pub(super) clients: Clients,
     pub(super) pages: Pages,
+    pub(super) stars: Stars,
     pub(super) codecs: Codecs,
     pub(super) bodies: Budget,
     pub(super) topics: KnownTopics,
@@ -42,11 +43,12 @@ pub(super) struct Proxy {
 }
 
 impl Proxy {
-    pub(super) fn new(context: ServiceContext, clients: Clients, pages: Pages) -> Self {
+    pub(super) fn new(context: ServiceContext, clients: Clients, pages: Pages, stars: Stars) -> Self {
         Self {
             codecs: Codecs::new(context.registry.clone()),
             clients,
             pages,
+            stars,
             bodies: Budget::default(),
             topics: KnownTopics::default(),
             instances: Arc::default(),

@@ -82,7 +82,8 @@ pub(super) async fn open(
     let proxy = incoming.proxy;
     proxy.check(&caller, AclOperation::Read, &topic)?;
     let last_event_id = incoming.text(&LAST_EVENT_ID);
-    let settings = StreamSettings::read(incoming.head.uri.query().unwrap_or_default(), last_event_id)?;
+    let settings =
+        StreamSettings::read(incoming.head.uri.query().unwrap_or_default(), last_event_id, proxy.stars)?;
     let place = Arc::clone(&proxy.streams).try_acquire_owned();
     let place = place.map_err(|_| RestError::new(503, "This node has no room for more streams"))?;
     let begun = match proxy.partition_count(&topic).await {

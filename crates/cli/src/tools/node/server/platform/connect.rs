@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use ottla_config::{Origin, ServerConfig, Written};
+use ottla_config::{Legacy, Origin, ServerConfig, Written};
 use ottla_connect::runtime::{ALLOW_PRIVATE, WorkerConfig};
 use ottla_connect::settings::Settings;
 use ottla_connectors::RETAINED_LOGS;
@@ -10,7 +10,7 @@ use ottla_http::server::{Listener, Standby};
 use ottla_service::{Caller, ServiceContext};
 
 use super::{Need, Site};
-use crate::tools::platform::connect::PLUGINS;
+use crate::tools::platform::connect::plugins_with;
 
 pub(super) fn open(
     site: &Site<'_>,
@@ -28,6 +28,10 @@ pub(super) fn open(
     };
     settings.set("listeners", &format!("{}://{worker_id}", context.scheme()));
     settings.set("ottla.connect.memory", &keys.connect_memory.to_string());
+    let legacy = keys.legacy.join(",");
+    if !legacy.is_empty() {
+        settings.set(Legacy::KEY, &legacy);
+    }
     if let Some(registry) = &context.registry {
         settings.set_registry(&registry.url);
     }
@@ -36,8 +40,8 @@ pub(super) fn open(
     settings.set(ALLOW_PRIVATE, &(is_local || keys.webhook_allow_private).to_string());
     let need = Need::Topic(settings.value("config.storage.topic").unwrap_or_default().to_owned());
     let instance = format!("node-{}", site.config.node_id);
-    let mut worker =
-        WorkerConfig::new(settings.into_entries(), PLUGINS, instance).map_err(|error| error.to_string())?;
+    let mut worker = WorkerConfig::new(settings.into_entries(), plugins_with(&legacy), instance)
+        .map_err(|error| error.to_string())?;
     worker.protected = site.protected.clone();
     worker.java.clone_from(&site.java);
     worker.sql.clone_from(&site.sql);

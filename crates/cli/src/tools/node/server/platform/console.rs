@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ottla_broker::{LocalLogs, Monitor};
 use ottla_cli_frame::{ClientProperties, Service};
 use ottla_client::TopicPartition;
-use ottla_config::{Endpoint, SecurityProtocol, ServerConfig};
+use ottla_config::{Endpoint, Legacy, SecurityProtocol, ServerConfig};
 use ottla_console::server::{
     AclDefaults, ClusterConfig, HostNode, Listener, MapTiles, Masks, NodeService, OtherCluster, Roles,
     ServerConfig as ConsoleConfig, ServicePort, ServicePorts, SignIn, Standby,
@@ -15,6 +15,7 @@ use ottla_service::{LoginRules, ServiceClient, ServiceContext};
 
 use super::host_node::address_of;
 use super::{Need, Site};
+use crate::tools::platform::connect::{IS_BUILT_IN, WAS_BUILT_IN};
 use crate::tools::platform::console_clusters::{port, read_clusters};
 
 /// Mechanisms with a user name and a password, the strongest first.
@@ -76,7 +77,7 @@ pub(super) fn open(
     };
     let bootstrap_servers = endpoint.and_then(|endpoint| address_of(config, site.node.listeners(), endpoint));
     let bootstrap_servers = bootstrap_servers.unwrap_or_else(|| context.cluster.own().servers().to_owned());
-    let console = ConsoleConfig {
+    let mut console = ConsoleConfig {
         cluster: ClusterConfig { bootstrap_servers, settings: Vec::new() },
         sign_in,
         ports: ServicePorts {
@@ -88,7 +89,7 @@ pub(super) fn open(
         roles,
         masks,
         map_tiles,
-        is_built_in: crate::tools::platform::connect::IS_BUILT_IN,
+        is_built_in: if config.keeps(Legacy::JavaConnectors) { WAS_BUILT_IN } else { IS_BUILT_IN },
         allows_mcp_changes: keys.mcp_allow_changes,
         node: Some(Arc::new(node)),
         context: Some(context),
@@ -106,7 +107,40 @@ pub(super) fn open(
         questions: site.questions.get().cloned(),
         others: others(keys.console_clusters.as_deref()),
     };
+    if config.keeps(Legacy::ConsoleLogin) {
+        log_in_as_users(&mut console, site, endpoint)?;
+    }
     Ok((listener.stand_by(console), Need::Records))
+}
+
+/// Has the console call Kafka and the services with each user's password, as `ottla console` does. Older brokers cannot let a node act
+/// for a user.
+fn log_in_as_users(
+    console: &mut ConsoleConfig,
+    site: &Site<'_>,
+    endpoint: Option<&Endpoint>,
+) -> Result<(), String> {
+    let endpoint = endpoint.ok_or("ottla.legacy=console-login needs a SASL listener with passwords")?;
+    let trust: ClientProperties = trust_keys(site).collect();
+    let protocol = ("security.protocol".to_owned(), endpoint.security_protocol.name().to_owned());
+    console.cluster.settings = trust_keys(site).chain([protocol]).collect();
+    let ServicePorts { registry, sql, connect } = &mut console.ports;
+    for (service, own) in [(Service::REGISTRY, registry), (Service::SQL, sql), (Service::CONNECT, connect)] {
+        if let Some(ServicePort::Own(peer)) = own {
+            *own = port(service, Some(&peer.url), &trust).map_err(|error| format!("{error:#}"))?;
+        }
+    }
+    // Queries over topics run only for a user for which the node acts.
+    (console.context, console.questions) = (None, None);
+    Ok(())
+}
+
+/// The node's trust store. With its key store, every user would be the node at the other server.
+fn trust_keys(site: &Site<'_>) -> impl Iterator<Item = (String, String)> {
+    let is_trust =
+        |key: &str| key.starts_with("ssl.truststore.") || key == "ssl.endpoint.identification.algorithm";
+    let trust = site.written.iter().filter(move |(key, _)| is_trust(key));
+    trust.map(|(key, value)| (key.to_owned(), value.text.clone()))
 }
 
 /// A service with this listener in the configuration, which the node itself calls at `url`.
@@ -129,11 +163,7 @@ fn worker(site: &Site<'_>) -> Result<Option<ServicePort>, String> {
     if let Some(own) = own.filter(|own| names_worker(address, listener, own.host())) {
         return Ok(Some(ServicePort::Own(own)));
     }
-    // With the node's key store, every user would be the node at that worker.
-    let is_trust =
-        |key: &str| key.starts_with("ssl.truststore.") || key == "ssl.endpoint.identification.algorithm";
-    let trust = site.written.iter().filter(|(key, _)| is_trust(key));
-    let trust: ClientProperties = trust.map(|(key, value)| (key.to_owned(), value.text.clone())).collect();
+    let trust: ClientProperties = trust_keys(site).collect();
     port(Service::CONNECT, Some(address).filter(|address| !address.is_empty()), &trust)
         .map_err(|error| format!("ottla.console.connect: {error:#}"))
 }

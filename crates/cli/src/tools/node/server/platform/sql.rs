@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 
-use ottla_config::{ServerConfig, Written};
-use ottla_connect::connector_config::ConnectorConfig;
+use ottla_config::{Legacy, ServerConfig, Written};
+use ottla_connect::connector_config::{BuiltInCheck, ConnectorConfig};
 use ottla_connect::worker_variables::KnownVariables;
 use ottla_http::server::{Listener, Standby};
 use ottla_service::ServiceContext;
@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 
 use super::{Need, Site};
 use crate::tools::node::start::sql_state_of;
-use crate::tools::platform::connect::IS_BUILT_IN;
+use crate::tools::platform::connect::{IS_BUILT_IN, WAS_BUILT_IN};
 
 pub(super) fn open(
     site: &Site<'_>,
@@ -27,6 +27,7 @@ pub(super) fn open(
         sql.state_dir = directory;
     }
     sql.memory = site.config.keys.platform.sql_memory.unsigned_abs();
+    sql.is_named_by_machine = site.config.keeps(Legacy::SqlServerName);
     let need = Need::Topic(sql.command_topic());
     // Without ACLs, only its address keeps other machines away from Connect.
     let would_expose_connect = site.local_peers.contains(&"connect")
@@ -36,17 +37,24 @@ pub(super) fn open(
     if would_expose_connect {
         server = server.with_closed_connect();
     } else if let Some(connect) = site.peer("connect") {
-        server = server.with_connect(connect, complete_connector);
+        server = match site.config.keeps(Legacy::JavaConnectors) {
+            true => server.with_connect(connect, |name, all| complete_connector(name, all, WAS_BUILT_IN)),
+            false => server.with_connect(connect, |name, all| complete_connector(name, all, IS_BUILT_IN)),
+        };
     }
     Ok((listener.stand_by(server), need))
 }
 
 /// Gives a connector with a short name such as `debezium-postgres` its class and default settings.
-fn complete_connector(name: &str, mut settings: Map<String, Value>) -> Result<Map<String, Value>, String> {
+fn complete_connector(
+    name: &str,
+    mut settings: Map<String, Value>,
+    is_built_in: BuiltInCheck,
+) -> Result<Map<String, Value>, String> {
     let Some(Value::String(kind)) = settings.remove("connector.class") else { return Ok(settings) };
     let mut config = ConnectorConfig::of_kind(name, &kind);
     config.settings.extend(settings);
-    config.add_sink_defaults(IS_BUILT_IN);
+    config.add_sink_defaults(is_built_in);
     config.complete(KnownVariables { servers: true, decimal_format: true }, "");
     config.check().map_err(|error| error.to_string())?;
     Ok(config.settings)
