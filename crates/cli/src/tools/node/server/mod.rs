@@ -31,8 +31,9 @@ pub(crate) const OVERRIDE: OptionSpec =
 
 const CHECK: OptionSpec = OptionSpec::flag(
     "check",
-    "Only say what would stop the node from starting, and what will be different from Apache Kafka's node on the same file and \
-     directories, which may still run. Changes nothing. Ends with status 1 if the node would not start.",
+    "Only say what would stop the node from starting, and what will be different from Apache Kafka's node, or an earlier \
+     release's, on the same file and directories, which may still run. Changes nothing. Ends with status 1 if the node \
+     would not start.",
 );
 
 fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {

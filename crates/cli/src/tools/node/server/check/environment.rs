@@ -9,6 +9,10 @@ use super::running::RunningNode;
 
 const KAFKA_OPTS: &str = "KAFKA_OPTS";
 
+const PROXIES: [&str; 6] =
+    ["HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy", "ALL_PROXY", "all_proxy"];
+const NO_PROXY: [&str; 2] = ["NO_PROXY", "no_proxy"];
+
 const NO_JVM: &str = "there is no JVM; leave it for Apache Kafka";
 const NO_JMX: &str = "there is no JMX; set ottla.metrics.listener=HOST:PORT, where Prometheus finds the same metrics at /metrics";
 
@@ -36,7 +40,7 @@ impl Environment {
     pub(super) fn new(variable: &dyn Fn(&str) -> Option<String>, running: Option<&RunningNode>) -> Self {
         let inherited = running.map(RunningNode::environment).unwrap_or_default();
         let value = |name: &str| inherited.get(name).cloned().or_else(|| variable(name));
-        let names = IGNORED.iter().map(|(name, _)| *name).chain([KAFKA_OPTS]);
+        let names = IGNORED.iter().map(|(name, _)| *name).chain([KAFKA_OPTS]).chain(PROXIES).chain(NO_PROXY);
         let set =
             names.filter_map(|name| Some((name, value(name).filter(|value| !value.trim().is_empty())?)));
         Self(set.collect())
@@ -45,6 +49,13 @@ impl Environment {
     /// The system properties in `KAFKA_OPTS`.
     pub(super) fn java_options(&self) -> JavaOptions {
         JavaOptions::parse(self.0.get(KAFKA_OPTS).map_or("", String::as_str))
+    }
+
+    /// Whether requests to other servers go through a proxy.
+    pub(super) fn has_proxy(&self) -> bool {
+        let is_off =
+            NO_PROXY.iter().find_map(|name| self.0.get(name)).is_some_and(|hosts| hosts.trim() == "*");
+        !is_off && PROXIES.iter().any(|name| self.0.contains_key(name))
     }
 
     /// Adds the variables that are ignored, without their values, which may be passwords.

@@ -32,7 +32,7 @@ impl Findings {
         self.stops().is_empty() && self.connection_stops.is_empty()
     }
 
-    /// Adds something that will be different from Apache Kafka.
+    /// Adds something that will be different from Apache Kafka, or from an earlier release.
     pub(super) fn differ(&mut self, line: String) {
         add(&mut self.differences, line);
     }

@@ -1,5 +1,5 @@
 //! `server --check`: names what would stop a node from starting, and what will be different, before it takes the place of
-//! Apache Kafka's node on the same file and directories.
+//! Apache Kafka's node, or of an earlier release's, on the same file and directories.
 //!
 //! It changes nothing, and Apache Kafka's node may still run. Each file looks at one thing; [`StartCheck`] runs the steps
 //! that a start begins with.
@@ -11,6 +11,7 @@ mod file;
 mod findings;
 mod metadata;
 mod ports;
+mod releases;
 mod running;
 #[cfg(test)]
 mod tests;
@@ -67,6 +68,7 @@ fn check<'a>(
     check.configuration().iter().for_each(|error| findings.stop(error.to_string()));
     certificates::check(&config, findings);
     file::compare(&written, &config, findings);
+    releases::check(&written, &config, environment.has_proxy(), findings);
     if directories::check(&config, running.as_ref(), findings) {
         metadata::check(&check, &written, &config, findings);
     }
