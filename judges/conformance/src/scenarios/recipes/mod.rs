@@ -1,4 +1,5 @@
-//! Runs the pages of `docs/recipes` as they are written, each in an empty folder and on the default ports.
+//! Runs the pages of `docs/recipes` as they are written, and the documented commands of earlier releases, each in an empty folder and on
+//! the default ports.
 
 mod page;
 mod servers;
@@ -26,7 +27,7 @@ use crate::test_bed::TestBed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     name: "recipes",
-    about: "the commands of docs/recipes give the results that the pages show",
+    about: "the commands of docs/recipes give the results that the pages show, and those of earlier releases work",
     is_of_our_tools: true,
     run,
 };
@@ -45,6 +46,9 @@ const RECIPES: &[(&str, Setup, Duration)] = &[
     ("mails", servers::model_hub, Duration::from_secs(600)),
 ];
 
+/// The name for the commands of earlier releases, which run after the recipes.
+const RELEASED: &str = "released-commands";
+
 const PATIENCE: Duration = Duration::from_secs(120);
 
 /// The ports that the commands of the pages use.
@@ -57,8 +61,11 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         ensure!(is_free, "port {port} is in use; with --jobs 1 the scenario has a network of its own");
     }
     let path = path_with_ottla(bed, &bed.work().join("bin"))?;
-    for &(name, setup, patience) in
-        RECIPES.iter().filter(|(name, ..)| bed.only.as_ref().is_none_or(|only| name.contains(only)))
+    let released: (&str, Setup, Duration) = (RELEASED, servers::none, PATIENCE);
+    for &(name, setup, patience) in RECIPES
+        .iter()
+        .chain([&released])
+        .filter(|(name, ..)| bed.only.as_ref().is_none_or(|only| name.contains(only)))
     {
         report.check(name, || {
             let steps = steps_of(name)?;
@@ -77,6 +84,9 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
 }
 
 fn steps_of(name: &str) -> anyhow::Result<Vec<Step>> {
+    if name == RELEASED {
+        return page::blocks(include_str!("released.md"));
+    }
     page::steps(&fs::read_to_string(format!("{PAGES}/{name}.md"))?)
 }
 
@@ -91,7 +101,7 @@ impl Terminal {
     fn shell(&self, command: &str) -> Command {
         let mut shell = Command::new("bash");
         shell
-            .args(["-c", command])
+            .args(["-e", "-c", command])
             .current_dir(&self.dir)
             .env_clear()
             .env("PATH", &self.path)

@@ -21,25 +21,31 @@ pub(super) struct Step {
     pub(super) result: Option<String>,
 }
 
-/// The first step starts the node, and the last one has a result.
+/// The steps of a recipe, which are few and single commands.
 pub(super) fn steps(page: &str) -> anyhow::Result<Vec<Step>> {
     let quoted = Regex::new(r#"(?s)<<'END'\n.*?\nEND|'[^']*'|"[^"]*"|\\\n"#)?;
+    let steps = blocks(page)?;
+    for Step { command, .. } in steps.iter().filter(|step| matches!(step.place, Place::Shell)) {
+        let is_one = !quoted.replace_all(command, "").trim_end().contains(['\n', ';', '&', '|']);
+        ensure!(is_one, "a block has several commands: {command}");
+    }
+    ensure!(steps.len() <= COMMANDS_MAX, "it has {} commands", steps.len());
+    Ok(steps)
+}
+
+/// The blocks of any page as steps. The first starts the node, and the last one has a result.
+pub(super) fn blocks(page: &str) -> anyhow::Result<Vec<Step>> {
     let mut steps: Vec<Step> = Vec::new();
     for block in page.split("```").skip(1).step_by(2) {
         let (language, text) = block.split_once('\n').unwrap_or_default();
         let step = |place| Step { place, command: text.to_owned(), result: None };
         match (language, steps.last_mut()) {
-            ("sh", _) => {
-                let is_one = !quoted.replace_all(text, "").trim_end().contains(['\n', ';', '&', '|']);
-                ensure!(is_one, "a block has several commands: {text}");
-                steps.push(step(Place::Shell));
-            }
+            ("sh", _) => steps.push(step(Place::Shell)),
             ("sql", _) => steps.push(step(Place::Console)),
             ("text", Some(Step { result: result @ None, .. })) => *result = Some(text.to_owned()),
             _ => bail!("a block is neither a command nor its result: {block}"),
         }
     }
-    ensure!(steps.len() <= COMMANDS_MAX, "it has {} commands", steps.len());
     ensure!(
         steps.first().is_some_and(|step| step.command == "ottla\n"),
         "it starts no node with the defaults"
