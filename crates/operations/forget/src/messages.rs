@@ -82,9 +82,9 @@ pub struct ErasureRequest {
 pub struct OrderData {
     /// Its id.
     pub id: Uuid,
-    /// Who gave it. The server fills it in.
+    /// Who gave it. The server fills it in, unless a restore holds its topics.
     pub principal: KafkaString,
-    /// When it was stored. The server fills it in.
+    /// When it was stored. The server fills it in likewise.
     pub time_ms: i64,
     /// Its records.
     pub partitions: Vec<PartitionData>,
@@ -120,7 +120,7 @@ pub struct ErasureResponse {
     pub error_code: i16,
     /// Its cause and remedy.
     pub error_message: KafkaString,
-    /// The orders that were asked for, as far as this broker knows them and the caller may describe all their topics.
+    /// The orders that were asked for, as far as this broker knows them. A list has the parts that the caller may describe; one order is whole or absent.
     pub orders: Vec<OrderData>,
     /// For each of these orders, the replicas of this broker.
     pub replicas: Vec<ReplicaReport>,

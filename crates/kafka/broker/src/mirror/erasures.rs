@@ -93,8 +93,8 @@ fn missing_orders(image: &MetadataImage, link: &Link, of_source: Vec<Order>) -> 
                 let id = PartitionId { topic_id: topic.id, partition };
                 // A deleted topic may have had records of its own, in epochs that the copy does not reach.
                 let runs =
-                    offsets.runs().iter().filter(|run| !is_own || run.leader_epoch <= here.leader_epoch);
-                let offsets: Offsets = runs.copied().collect();
+                    offsets.stored_runs().filter(|run| !is_own || run.leader_epoch <= here.leader_epoch);
+                let offsets: Offsets = runs.collect();
                 if !offsets.is_empty() && !known.of_partition(id).is_some_and(|known| known.covers(&offsets))
                 {
                     partitions.insert(id, offsets);
@@ -133,7 +133,9 @@ mod tests {
     fn order_given_here_counts_once_for_a_new_copy() {
         let source_id = Uuid::from_halves(7, 7);
         let id = id_of_copy(source_id, Uuid::from_halves(8, 8));
-        let offsets = Offsets::from_iter([Run::of_record(Offset(3), LeaderEpoch(0))]);
+        let purge = Offsets::purging(Offset(2));
+        let offsets =
+            Offsets::from_iter(purge.stored_runs().chain([Run::of_record(Offset(3), LeaderEpoch(0))]));
         let part = |topic_id| BTreeMap::from([(PartitionId { topic_id, partition: 0 }, offsets.clone())]);
         let order =
             Order { id, principal: "User:ann".to_owned(), time: Timestamp(1), partitions: part(source_id) };

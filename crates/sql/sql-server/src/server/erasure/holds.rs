@@ -7,12 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client::{CallOptions, Target};
 use ottla_io::now_ms;
 use ottla_sql::plan::QueryNames;
 use ottla_sql::state::StateDirectory;
-use ottla_wire::api::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
-use ottla_wire::{ErrorCode, Uuid, Versions};
+use ottla_wire::Uuid;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
@@ -21,7 +19,7 @@ use super::texts;
 use crate::server::commands::Writer;
 use crate::server::engine::Engine;
 use crate::server::error::ApiError;
-use crate::tasks::Runners;
+use crate::tasks::{Runners, leave_group};
 
 /// How long a record holds its queries.
 pub(super) const HOLD: Duration = Duration::from_secs(120);
@@ -225,7 +223,9 @@ impl Holds {
         for job in jobs {
             job.status.clear_texts();
             job.recent.clear();
-            leave(engine, &job.group).await;
+            // Static members stay in their group when they stop.
+            leave_group(engine.admin(), &job.group, &engine.members()).await;
+            engine.peers.forget(&job.group);
         }
         true
     }
@@ -248,18 +248,6 @@ fn start(engine: &Engine, id: &str, threads: usize) {
         Ok(runners) => query.runners = runners,
         Err(error) => query.status.set_error(0, format!("cannot start the threads of the query: {error}")),
     }
-}
-
-/// Static members stay in their group when they stop. If this fails, their sessions end a little later.
-async fn leave(engine: &Engine, group: &str) {
-    let member =
-        |name: String| MemberIdentity { group_instance_id: Some(name.into()), ..MemberIdentity::default() };
-    let members = engine.members().into_iter().map(member).collect();
-    let request = LeaveGroupRequest { group_id: group.into(), members, ..LeaveGroupRequest::default() };
-    let options = CallOptions { versions: Versions::new(3, i16::MAX), ..CallOptions::default() };
-    let code = |response: &LeaveGroupResponse| ErrorCode::from(response.error_code);
-    let _ = engine.admin().client().call(&Target::group(group), options, |_| request.clone(), code).await;
-    engine.peers.forget(group);
 }
 
 #[cfg(test)]
