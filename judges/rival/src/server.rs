@@ -12,8 +12,8 @@ use anyhow::{Context, bail};
 use crate::files::see;
 use crate::{run, usage};
 
-/// How long a server may take to open its port, and to stop.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// How long a server may take to open its port, and to stop. OpenSearch has needed over two minutes beside other scenarios.
+const PATIENCE: Duration = Duration::from_secs(400);
 
 /// How often a starting or stopping server is checked.
 const LOOK: Duration = Duration::from_millis(1);
