@@ -317,7 +317,7 @@ def disaster(work, name, url):
     yield f"{name}: up to a time, the same records at the same offsets; groups, schemas, the query and the connector go on"
     target = ottla(work, f"{name}-until").connect()
     said = target.tool("restore", url, "--until", moment, "--yes")
-    # The query deletes its repartition records every 30 s.
+    # The query deletes its repartition records.
     compare(target, original, before_rivals if "queries had records under way" in said else before_moment, after_moment)
     services_go_on(target, file, ["first"])
     target.destroy()

@@ -24,7 +24,8 @@ use super::error::ApiError;
 use super::{history, residency};
 use crate::rights::Needs;
 use crate::tasks::{
-    Job, KEPT_MS, PARTITIONED_LIKE, Pace, Runners, Status, Stores, create_positions_topic, repartition_sizes,
+    COMPACTION_LAG, Job, KEPT_MS, PARTITIONED_LIKE, Pace, Runners, Status, Stores, create_positions_topic,
+    repartition_sizes,
 };
 
 const DAY_MS: i64 = 86_400_000;
@@ -34,8 +35,6 @@ const REPARTITION_SEGMENT_BYTES: u32 = 50 << 20;
 
 /// A runner may have to read the whole positions topic, and compaction leaves the last segment alone.
 const POSITIONS_SEGMENT_BYTES: u32 = 8 << 20;
-
-const COMPACTION_LAG: &str = "min.compaction.lag.ms";
 
 /// A persistent query that does not run yet.
 pub(super) struct PlannedQuery {
@@ -477,6 +476,7 @@ fn job(
         positions,
         result_topics,
         command_topic: config.command_topic(),
+        statements_have_run: engine.commands.readiness(),
         admin: engine.admin().clone(),
         processing_log: config.processing_log(),
         new_processing_log: new_topic(&config.processing_log(), 1, replicas, "delete", &Region::ANYWHERE),

@@ -49,7 +49,7 @@ pub(crate) use self::pace::Pace;
 pub(crate) use self::partitions::repartition_sizes;
 pub(crate) use self::pull::{PullError, Pulled, pull};
 pub(crate) use self::push::{Push, PushItem};
-pub(crate) use self::query_topics::{PARTITIONED_LIKE, create_positions_topic};
+pub(crate) use self::query_topics::{COMPACTION_LAG, PARTITIONED_LIKE, create_positions_topic};
 pub(crate) use self::recovery::KEPT_MS;
 pub(crate) use self::runner::{Job, RunError, Runners, address_of, leave_group, member_name, process_of};
 pub(crate) use self::scan::Scan;

@@ -106,7 +106,13 @@ impl Positions {
             Some(_) if !has_all => return Ok(None),
             Some(_) => {
                 limits = input_limits(&job, &topics, client, &commits).await?;
-                let found = Recovery::find(&job, &topics, &commits, &limits).await?;
+                let last = positions(&commits);
+                of_group.retain(|partition, position| {
+                    is_beside_journal(position, last.get(&self.place(partition)).copied())
+                });
+                let is_whole = of_group.values().all(|position| position.metadata.is_empty());
+                let found =
+                    if is_whole { Recovery::find(&job, &topics, &commits, &limits).await? } else { None };
                 starts.problems.extend(found.is_none().then(|| Problem::new(NO_COMMON_MOMENT.to_owned())));
                 let (recovery, count) = found.unwrap_or_else(|| (Recovery::default(), commits.len()));
                 tracing::info!(
@@ -115,7 +121,6 @@ impl Positions {
                     "the query recovers, and goes back"
                 );
                 commits.truncate(count);
-                of_group.clear();
                 starts.recovery = Some(recovery);
                 self.era = Era { home: 0, began: ottla_io::now_ms() };
             }
@@ -276,6 +281,12 @@ fn choose<'a>(
         .or(of_group)
 }
 
+/// Whether only the group has this position: from the statement, or from a server of an earlier release, which writes no journal.
+fn is_beside_journal(of_group: &Position, of_journal: Option<&Position>) -> bool {
+    Stamp::read(&of_group.metadata).is_none()
+        && of_journal.is_none_or(|other| !of_group.metadata.is_empty() && of_group.offset > other.offset)
+}
+
 pub(super) fn lost_at_end(partition: &TopicPartition, end: i64, position: i64) -> Problem {
     Problem::new(format!(
         "{partition} no longer has the offsets {end} to {} that the query has read. Its results keep their rows, and it goes on at {end}",
@@ -309,5 +320,20 @@ mod tests {
             let chosen = choose(of_group.as_ref(), of_journal.as_ref(), Uuid([1; 16]));
             assert_eq!(chosen.map(|position| position.offset), expected, "{of_group:?} {of_journal:?}");
         }
+    }
+
+    #[test]
+    fn offset_of_an_earlier_release_outlasts_a_recovery() {
+        let at = |offset, metadata: &str| Position { offset, metadata: metadata.to_owned() };
+        let stamped = at(9, "1:,p=1/0/1/0/AQEBAQEBAQEBAQEBAQEBAQ");
+        let cases = [at(9, "1:"), at(4, "1:"), at(9, ""), stamped];
+        assert_eq!(
+            cases.each_ref().map(|of_group| is_beside_journal(of_group, None)),
+            [true, true, true, false]
+        );
+        assert_eq!(
+            cases.map(|of_group| is_beside_journal(&of_group, Some(&at(5, "")))),
+            [true, false, false, false]
+        );
     }
 }

@@ -1,15 +1,20 @@
 //! Deletes the records of repartition topics that a query has committed. These topics have no retention, which would
 //! delete records that a paused query still needs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use ottla_client::{Admin, TopicPartition};
 use ottla_record::Offset;
 use tokio::task::JoinSet;
 
+use super::recovery::KEPT_MS;
+
 /// As `repartition.purge.interval.ms` in Kafka Streams.
 const INTERVAL: Duration = Duration::from_secs(30);
+
+/// A recovery may go back for so many rounds, and read the records again.
+const KEPT_ROUNDS: usize = KEPT_MS as usize / INTERVAL.as_millis() as usize;
 
 /// The deletions of a runner. They run beside it, so that a slow broker does not hold up the query.
 #[derive(Debug)]
@@ -17,8 +22,8 @@ pub(super) struct Purge {
     next: Instant,
     /// The start offsets that brokers have confirmed.
     starts: BTreeMap<TopicPartition, Offset>,
-    /// The committed offsets of the last round. A copy of the query's topics may have to go back, and read later records again.
-    previous: BTreeMap<TopicPartition, i64>,
+    /// The committed offsets of the last rounds, oldest first.
+    rounds: VecDeque<BTreeMap<TopicPartition, i64>>,
     requests: JoinSet<BTreeMap<TopicPartition, Offset>>,
 }
 
@@ -27,7 +32,7 @@ impl Purge {
         Self {
             next: now + INTERVAL,
             starts: BTreeMap::new(),
-            previous: BTreeMap::new(),
+            rounds: VecDeque::new(),
             requests: JoinSet::new(),
         }
     }
@@ -58,9 +63,11 @@ impl Purge {
             return BTreeMap::new();
         }
         self.next = now + INTERVAL;
-        let committed = committed.map(|(partition, offset)| (partition.clone(), *offset)).collect();
-        std::mem::replace(&mut self.previous, committed)
+        self.rounds.push_back(committed.map(|(partition, offset)| (partition.clone(), *offset)).collect());
+        let oldest = if self.rounds.len() > KEPT_ROUNDS { self.rounds.pop_front() } else { None };
+        oldest
             .into_iter()
+            .flatten()
             .filter(|(partition, offset)| *offset > self.starts.get(partition).map_or(0, |start| start.0))
             .map(|(partition, offset)| (partition, Offset(offset)))
             .collect()
@@ -93,8 +100,14 @@ mod tests {
         let committed = BTreeMap::from([(partition(0), 0), (partition(1), 7), (partition(2), 9)]);
         assert_eq!(purge.due(committed.iter(), start), BTreeMap::new());
         let both = BTreeMap::from([(partition(1), Offset(7)), (partition(2), Offset(9))]);
-        assert_eq!(purge.due(committed.iter(), start + INTERVAL), BTreeMap::new(), "they wait for one round");
-        let start = start + INTERVAL;
+        for round in 1..=KEPT_ROUNDS as u32 {
+            assert_eq!(
+                purge.due(committed.iter(), start + round * INTERVAL),
+                BTreeMap::new(),
+                "a recovery may need them"
+            );
+        }
+        let start = start + KEPT_ROUNDS as u32 * INTERVAL;
         assert_eq!(purge.due(committed.iter(), start + INTERVAL), both);
         assert_eq!(purge.due(committed.iter(), start + INTERVAL), BTreeMap::new());
         purge.starts.insert(partition(1), Offset(7));

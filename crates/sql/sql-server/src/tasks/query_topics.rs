@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use ottla_client::admin::{DescribeTopicsOptions, NewTopic, TopicSelector};
+use ottla_client::admin::{
+    AlterConfigsOptions, AlterOperation, ConfigChange, ConfigResource, ConfigResourceType,
+    DescribeTopicsOptions, NewTopic, TopicLayout, TopicSelector,
+};
 use ottla_client::consumer::Consumer;
 use ottla_client::{Admin, CallOptions, ClientError, Target, TopicPartition};
 use ottla_mirror::messages::{Action, CARRIER_VERSION, MirrorRequest, MirrorResponse};
@@ -17,6 +20,8 @@ use super::runner::{Job, RunError};
 
 /// The controller refuses more partitions for the topics that a positions topic names in this key.
 pub(crate) const PARTITIONED_LIKE: &str = "ottla.partitioned.like";
+
+pub(crate) const COMPACTION_LAG: &str = "min.compaction.lag.ms";
 
 /// How often a runner looks whether its topics are the same.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
@@ -46,10 +51,17 @@ impl QueryTopics {
             if identity.is_none() {
                 let is_own = name != job.processing_log;
                 let topic = if is_own { in_region(job, topic).await } else { topic.clone() };
+                if is_own {
+                    copy_key(job, COMPACTION_LAG, &job.changelogs).await;
+                }
                 create_positions_topic(&job.admin, topic).await?;
                 identity = topic_identity(&job.admin, name).await?;
             }
             identities.insert(name.to_owned(), identity.ok_or(RunError::Changed)?);
+        }
+        if job.status.home() == 0 {
+            // A controller of an earlier release may have refused the key when the topic was created.
+            copy_key(job, PARTITIONED_LIKE, &[job.positions.name.to_string()]).await;
         }
         let client = job.admin.client();
         let cluster = client.metadata().known(client.deadline()).await?;
@@ -142,6 +154,18 @@ pub(crate) async fn create_positions_topic(admin: &Admin, mut topic: NewTopic) -
     }
 }
 
+/// Gives topics the value that a new positions topic has for a key. The query also runs if the cluster refuses that.
+async fn copy_key(job: &Job, key: &'static str, topics: &[String]) {
+    let Some(value) = job.positions.configs.get(key).filter(|_| !topics.is_empty()) else { return };
+    let change =
+        ConfigChange { name: key.into(), operation: AlterOperation::Set, value: Some(value.clone()) };
+    let of_topic = |topic: &String| {
+        (ConfigResource::new(ConfigResourceType::Topic, topic.as_str()), vec![change.clone()])
+    };
+    let changes = topics.iter().map(of_topic).collect();
+    job.admin.incremental_alter_configs(&changes, AlterConfigsOptions::default()).await;
+}
+
 async fn in_region(job: &Job, topic: &NewTopic) -> NewTopic {
     let region = job.regions.shared_by(&job.plan.input_topics()).await.unwrap_or_default();
     let mut topic = topic.clone();
@@ -155,7 +179,7 @@ async fn missing(job: &Job, topic: &str) -> String {
     if let Some(new) = job.result_topics.iter().find(|new| new.name == topic) {
         let NewTopic { layout, configs, .. } = in_region(job, new).await;
         let mut command = format!("ottla topics --create --topic {topic}");
-        if let ottla_client::admin::TopicLayout::Counts { partitions, replication_factor } = layout {
+        if let TopicLayout::Counts { partitions, replication_factor } = layout {
             command.extend(partitions.map(|count| format!(" --partitions {count}")));
             command.extend(replication_factor.map(|count| format!(" --replication-factor {count}")));
         }

@@ -21,12 +21,12 @@ use ottla_wire::api::offset_for_leader_epoch::{
 use super::journal::{Commit, Cut, Place, Stable, Stamp, Tails, base, positions};
 use super::query_topics::QueryTopics;
 use super::runner::{Job, RunError};
-use super::tail::{Tail, read_records};
+use super::tail::{Outcome, Tail, read_records};
 
 /// For so long, changelogs and the positions topic are not compacted. So a query can go back this far.
 pub(crate) const KEPT_MS: i64 = 600_000;
 
-/// How long to wait for rows that have not come again, after the inputs are read. Another query may still have to write them.
+/// How long to wait for rows that have not come again, after the inputs are read. They may be in repartition topics, or in open windows.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// What a changelog has after the commit.
@@ -90,22 +90,23 @@ impl Recovery {
         let cut = Cut::new(commits, count);
         for (&(output, number), tail) in &tails.outputs {
             let partition = TopicPartition::new(job.outputs[output].as_str(), number);
-            read_records(
-                &job.admin,
-                &partition,
-                &cut.later((output, number), tail),
-                &mut |of, batch, record| {
-                    if output < job.changelogs.len() {
-                        let new = || Rollback { from: of.offsets.start, keys: Vec::new() };
-                        let rollback = recovery.rollbacks.entry((output, number)).or_insert_with(new);
-                        rollback.keys.extend(record.key.map(<[u8]>::to_vec));
-                    } else {
-                        let time = batch.log_append_time().is_none().then_some(record.timestamp.0);
-                        recovery
-                            .add(fingerprint(output, record.key, record.value, time), cut.knows(of.producer));
-                    }
-                },
-            )
+            let later = cut.later((output, number), tail);
+            // `ottla forget` writes a row without a transaction, and erases its earlier values.
+            let is_rewritten =
+                later.iter().any(|batch| batch.outcome == Outcome::Committed(batch.offsets.start));
+            if output < job.changelogs.len() && is_rewritten {
+                return Ok(None);
+            }
+            read_records(&job.admin, &partition, &later, &mut |of, batch, record| {
+                if output < job.changelogs.len() {
+                    let new = || Rollback { from: of.offsets.start, keys: Vec::new() };
+                    let rollback = recovery.rollbacks.entry((output, number)).or_insert_with(new);
+                    rollback.keys.extend(record.key.map(<[u8]>::to_vec));
+                } else {
+                    let time = batch.log_append_time().is_none().then_some(record.timestamp.0);
+                    recovery.add(fingerprint(output, record.key, record.value, time), cut.knows(of.producer));
+                }
+            })
             .await?;
         }
         Ok(Some((recovery, count)))

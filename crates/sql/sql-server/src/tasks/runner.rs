@@ -103,6 +103,8 @@ pub(crate) struct Job {
     /// The topics of the result and of its dead letters, as the statement would create them.
     pub(crate) result_topics: Vec<NewTopic>,
     pub(crate) command_topic: String,
+    /// Whether the server has run the statements that the command topic had at its start.
+    pub(crate) statements_have_run: watch::Receiver<bool>,
     /// Has the rights of the service, since the owner need not be allowed to read the result or the configuration of a source.
     pub(crate) admin: Admin,
     pub(crate) processing_log: String,
@@ -314,6 +316,15 @@ async fn run(job: &Arc<Job>, number: usize, mut orders: watch::Receiver<Order>) 
     let mut waits_for = None;
     // The other runners must wait until this one has its partitions.
     job.pace.publish(number, i64::MIN, false, std::time::Instant::now());
+    // A later stored statement may end or pause the query. One that has ended has no positions, and would write all its rows again.
+    let mut statements = job.statements_have_run.clone();
+    tokio::select! {
+        _ = statements.wait_for(|have_run| *have_run) => {}
+        _ = orders.wait_for(|order| *order == Order::Stop) => {}
+    }
+    if *orders.borrow() == Order::Stop {
+        return job.pace.remove(number);
+    }
     loop {
         let started = Instant::now();
         let ended = tokio::select! {
@@ -335,6 +346,10 @@ async fn run(job: &Arc<Job>, number: usize, mut orders: watch::Receiver<Order>) 
             job.status.set_error(number, message.clone());
         }
         waits_for = matches!(error, RunError::Waiting(_)).then_some(message);
+        if waits_for.is_some() {
+            // The cluster may be a mirror again, and then needs another recovery in the same home.
+            member.claim = Claim::None;
+        }
         member.has_left = matches!(error, RunError::Changed) || member.has_left && waits_for.is_some();
         failures = if started.elapsed() > BACKOFF_MAX { 1 } else { failures + 1 };
         let pause = async {
@@ -385,6 +400,7 @@ async fn attempt(
     job.check_rights()?;
     job.load_predictors().await?;
     let topics = Arc::new(QueryTopics::describe(job).await?);
+    job.status.set_home(topics.home);
     job.stores.set_count(topics.of(&job.topics[job.plan.materialized_input()]).partitions);
     if member.claim != Claim::All(topics.home) && member.claim != Claim::Recovered(topics.home) {
         member.claim = Claim::None;
@@ -516,7 +532,8 @@ async fn process_until_stopped(
             tasks.skip_markers(consumer).await?;
             tasks.renew_stable().await;
             tasks.commit(consumer.group_metadata()?).await?;
-            tasks.end_recovery(consumer, order == Order::Pause).await?;
+            let has_read_all = order == Order::Run && tasks.has_read_all(consumer);
+            tasks.end_recovery(consumer.group_metadata()?, has_read_all).await?;
             tasks.purge(std::time::Instant::now());
             timer.handle_commit(now, Instant::now(), outputs);
         }

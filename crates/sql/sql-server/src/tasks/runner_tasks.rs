@@ -18,6 +18,7 @@ use ottla_sql::size::ROW_BYTES_MAX;
 use ottla_sql::state::KeyValues;
 use ottla_sql::topics::list_offsets;
 use ottla_wire::ErrorCode;
+use tokio::task::JoinSet;
 
 use super::budget::Share;
 use super::journal::{Era, Place};
@@ -28,7 +29,7 @@ use super::pull::each_row;
 use super::purge::Purge;
 use super::query_topics::QueryTopics;
 use super::quiet::QuietChecks;
-use super::recovery::{Recovery, Rollback, offsets_of};
+use super::recovery::{KEPT_MS, Recovery, Rollback, offsets_of};
 use super::restore::restore;
 use super::revoked::Revoked;
 use super::runner::{Job, Member, RunError};
@@ -86,6 +87,8 @@ pub(super) struct RunnerTasks {
     pub(super) topics: Arc<QueryTopics>,
     positions: Positions,
     recovery: Option<Recovery>,
+    /// During a recovery, ends when the queries that fill the sources have written their rows again.
+    upstream: JoinSet<()>,
     /// The rows of the open transaction, each with the number of its output.
     deliveries: Vec<(usize, Delivery)>,
     share: Arc<Share>,
@@ -133,6 +136,7 @@ impl RunnerTasks {
             member,
             topics,
             recovery: None,
+            upstream: JoinSet::new(),
             deliveries: Vec::new(),
             share,
             admin,
@@ -233,6 +237,16 @@ impl RunnerTasks {
         if self.recovery.as_ref().is_some_and(|recovery| recovery.has_new_result) {
             self.fill_result(&group).await?;
         }
+        if self.recovery.is_some() {
+            let job = Arc::clone(&job);
+            self.upstream = JoinSet::new();
+            self.upstream.spawn(async move {
+                let recovered = job.upstream.until_recovered(&job.query_id, &job.plan);
+                let _ = tokio::time::timeout(Duration::from_millis(KEPT_MS as u64), recovered).await;
+            });
+            // Without rows to wait for, it ends before it reads: it could not tell new rows in a new result from earlier ones.
+            self.end_recovery(group, false).await?;
+        }
         let is_outdated = starts.has_other_inputs && !self.member.has_left && !has_all;
         if is_outdated { Err(RunError::Changed) } else { Ok(()) }
     }
@@ -269,12 +283,13 @@ impl RunnerTasks {
     /// Ends a recovery whose rows have all come again, or will not. The runner then shares the partitions with the others.
     pub(super) async fn end_recovery(
         &mut self,
-        consumer: &Consumer,
-        is_paused: bool,
+        group: ConsumerGroupMetadata,
+        has_read_all: bool,
     ) -> Result<(), RunError> {
         let Some(mut recovery) = self.recovery.take() else { return Ok(()) };
+        self.upstream.try_join_next();
         let has_read_all =
-            !is_paused && self.has_read_all(consumer) && !self.tasks.values().any(Task::has_records);
+            has_read_all && self.upstream.is_empty() && !self.tasks.values().any(Task::has_records);
         let Some(left) = recovery.end(has_read_all, Instant::now()) else {
             self.recovery = Some(recovery);
             return Ok(());
@@ -289,7 +304,7 @@ impl RunnerTasks {
         self.positions.era.home = self.topics.home;
         self.positions.renew_stable().await?;
         self.has_changes = true;
-        self.commit(consumer.group_metadata()?).await?;
+        self.commit(group).await?;
         self.member.claim = Claim::Recovered(self.topics.home);
         Err(RunError::Changed)
     }

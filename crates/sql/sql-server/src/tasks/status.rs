@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 
 use ottla_sql::operators::Problem;
 use ottla_sql::state::Committed;
@@ -40,9 +40,19 @@ impl Health {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Status {
     health: Arc<Mutex<Health>>,
+    home: Arc<AtomicU32>,
 }
 
 impl Status {
+    /// The [home](super::journal::Era::home) that the runners have found last; 0 before that.
+    pub(super) fn home(&self) -> u32 {
+        self.home.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_home(&self, home: u32) {
+        self.home.store(home, Ordering::Relaxed);
+    }
+
     pub(crate) fn health(&self) -> Health {
         self.health.lock().clone()
     }

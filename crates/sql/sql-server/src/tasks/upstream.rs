@@ -4,14 +4,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use ottla_client::{Admin, ClientError};
 use ottla_sql::plan::Plan;
 use parking_lot::Mutex;
 
+use super::journal::Stamp;
 use super::quiet::{Watched, until_written};
 use super::runner::Job;
 use super::status::Status;
+
+/// How often to look whether a query has recovered.
+const RECOVERY_CHECK: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
 struct Writer {
@@ -66,6 +71,30 @@ impl Upstream {
         if let Some(writer) = self.writers.lock().get(query) {
             writer.is_paused.store(is_paused, Ordering::Relaxed);
         }
+    }
+
+    /// Waits until the queries that fill the sources of a query have recovered, and have written again what a copy has lost.
+    pub(super) async fn until_recovered(&self, query: &str, plan: &Plan) -> Result<(), ClientError> {
+        let writers = self.writers.lock().clone();
+        let (mut seen, mut order) = (reached_from(&writers, query), Vec::new());
+        for topic in plan.input_topics() {
+            add_writers(&writers, topic, &mut seen, &mut order);
+        }
+        for id in order {
+            let Writer { plan, group, topics, status, .. } = &*writers[id];
+            let has_ended = &|| !self.writers.lock().contains_key(id);
+            while !has_ended() {
+                let offsets = self.admin.list_group_offsets(&group.as_str().into(), None, false).await?;
+                let mut stamps =
+                    offsets.into_values().filter_map(|offset| Stamp::read(&offset.ok()??.metadata));
+                if status.home() != 0 && stamps.any(|stamp| stamp.era.home == status.home()) {
+                    break;
+                }
+                tokio::time::sleep(RECOVERY_CHECK).await;
+            }
+            until_written(&Watched { plan, group, topics, has_ended }, &self.admin).await?;
+        }
+        Ok(())
     }
 
     /// Waits until the tables that a query joins as of a time have the results of all records that were written before. Meanwhile,
