@@ -1,7 +1,7 @@
 //! The orders of `ottla forget` in a restore.
 //!
 //! An order for a topic counts for all topics of its [`lineage`]: they have the same records at the same offsets and leader epochs.
-//! What each copy has got later has epochs of its own.
+//! What each copy has got later has epochs of its own. A copy under another name has other users, and so a lineage of its own.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +22,32 @@ struct Part<'a> {
     offsets: &'a Offsets,
 }
 
+/// The origin of a copy under another name. It depends on the name alone, so a copy that gets the first name back has the first origin.
+pub(super) fn renamed(id: Uuid, name: &str, new_name: &str) -> Uuid {
+    // FNV-1a, which is the same in all releases.
+    let hash = |name: &str| {
+        let step = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
+        name.bytes().fold(0xcbf2_9ce4_8422_2325, step)
+    };
+    // The first byte stays, since the text of an id must not begin with a dash.
+    let change = (hash(name) ^ hash(new_name)) & (u64::MAX >> 8);
+    Uuid((u128::from_be_bytes(id.0) ^ (u128::from(change) << 64)).to_be_bytes())
+}
+
+/// What the origin of a [`renamed`] copy shares with the id of the first topic, and with no copy's id.
+fn second_half(id: Uuid) -> u64 {
+    u128::from_be_bytes(id.0) as u64
+}
+
+/// The id of the SQL query that has this changelog, such as `CTAS_SUMS_3`.
+fn query_of(topic: &str) -> Option<&str> {
+    let (_, rest) =
+        topic.strip_prefix("_confluent-ksql-")?.strip_suffix("-changelog")?.split_once("query_")?;
+    // The names of the table and of the store may have dashes, too.
+    let mut starts = rest.match_indices('-').map(|(end, _)| &rest[..end]);
+    Some(starts.find(|id| id.ends_with(|last: char| last.is_ascii_digit())).unwrap_or(rest))
+}
+
 impl Plan {
     /// Leaves out the records of these orders, too. A cluster may have some that no run has stored yet.
     pub fn add_orders(&mut self, orders: Vec<Order>) {
@@ -37,9 +63,13 @@ impl Plan {
 
     fn parts(&self) -> Vec<(&Order, Vec<Part<'_>>)> {
         let mut by_lineage: BTreeMap<u64, Vec<&PlannedTopic>> = BTreeMap::new();
+        let mut copies: BTreeMap<u64, Vec<&PlannedTopic>> = BTreeMap::new();
         for topic in &self.topics {
-            // The two differ if a controller of an earlier release has made the copy.
-            let ids = topic.origin().into_iter().flat_map(|origin| [origin.id, topic.id]);
+            if topic.first_id() != topic.id {
+                copies.entry(second_half(topic.first_id())).or_default().push(topic);
+            }
+            // The last two differ if a controller of an earlier release has made the copy.
+            let ids = topic.origin().into_iter().flat_map(|origin| [origin.id, topic.first_id(), topic.id]);
             for first in ids.map(lineage).collect::<BTreeSet<_>>() {
                 by_lineage.entry(first).or_default().push(topic);
             }
@@ -48,7 +78,8 @@ impl Plan {
         for order in &self.orders {
             let mut parts = Vec::new();
             for (&PartitionId { topic_id, partition }, offsets) in &order.partitions {
-                for &topic in by_lineage.get(&lineage(topic_id)).into_iter().flatten() {
+                let topics = [by_lineage.get(&lineage(topic_id)), copies.get(&second_half(topic_id))];
+                for &topic in topics.into_iter().flatten().flatten() {
                     let span = usize::try_from(partition).ok().and_then(|index| topic.partitions.get(index));
                     parts.extend(span.map(|&span| Part { topic, partition, span, offsets }));
                 }
@@ -69,6 +100,23 @@ impl Plan {
         let names = listed(self.topics.iter().filter(is_concerned).map(|topic| &topic.new_name));
         (!names.is_empty()).then(|| format!(
             "records that ottla forget has erased are left out. Those that had left the cluster before it searched, as by retention or compaction, may come back, so run it again for: {names}"
+        ))
+    }
+
+    /// Names the queries that lose rows of their state. `ottla forget` has appended cleaned copies of the rows that people share, but
+    /// after the restored moment.
+    pub fn state_warning(&self) -> Option<String> {
+        let later = self.parts().into_iter().filter(|(order, _)| order.time.0 > self.time_ms);
+        let loses_rows = |Part { topic, span, offsets, .. }: &Part<'_>| {
+            let is_restored =
+                |run: &Run| run.first.0 < span.cut_offset && run.leader_epoch.0 <= topic.leader_epoch;
+            offsets.runs().iter().any(is_restored)
+        };
+        let parts = later.flat_map(|(_, parts)| parts).filter(loses_rows);
+        let queries: BTreeSet<&str> = parts.filter_map(|part| query_of(&part.topic.new_name)).collect();
+        (!queries.is_empty()).then(|| format!(
+            "ottla forget has erased rows in the state of queries after this moment. The cleaned rows that replaced them are not restored, so sums of other people may be lost. Restore a run from after the erasure, or TERMINATE each query, DROP its result and create it again with auto.offset.reset=earliest: {}",
+            Vec::from_iter(queries).join(", ")
         ))
     }
 

@@ -115,9 +115,16 @@ impl PlannedTopic {
 
     /// What tells its readers that it has the old records, and up to where. `None` for a topic that had no id.
     pub fn origin(&self) -> Option<Origin> {
-        let id = self.config(ORIGIN).and_then(Origin::parse).map_or(self.id, |earlier| earlier.id);
-        (!id.is_zero())
-            .then(|| Origin { id, ends: self.partitions.iter().map(|span| span.cut_offset).collect() })
+        let first = self.first_id();
+        (!first.is_zero()).then(|| Origin {
+            id: erased::renamed(first, &self.name, &self.new_name),
+            ends: self.partitions.iter().map(|span| span.cut_offset).collect(),
+        })
+    }
+
+    /// The id of its origin in the backup, or its own.
+    fn first_id(&self) -> Uuid {
+        self.config(ORIGIN).and_then(Origin::parse).map_or(self.id, |earlier| earlier.id)
     }
 }
 

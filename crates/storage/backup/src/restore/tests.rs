@@ -414,6 +414,44 @@ async fn order_for_a_restored_topic_counts_for_the_first_one() {
 }
 
 #[tokio::test]
+async fn orders_pass_to_a_renamed_copy_and_not_back() {
+    let recorder = three_records().await;
+    let mut plan = plan_of_run(&recorder, 1, "a").await;
+    plan.topics[0].new_name = "a-test".into();
+    let origin = plan.topics[0].origin().unwrap();
+    let id = id_of_copy(origin.id, Uuid::from_halves(2, 2));
+    recorder.backup.add_orders(&[order_in(id, &[(1, 2)])]).await.unwrap();
+    check(&recorder, Moment::Latest, "a: 0 1 2").await;
+
+    // The copy as a later run has it.
+    let copy = &mut plan.topics[0];
+    (copy.name, copy.id) = ("a-test".into(), id);
+    copy.set(ORIGIN, &origin.value());
+    plan.add_orders(vec![order_in(FIRST_ID, &[(0, 2)]), order_in(id, &[(1, 2)])]);
+    assert_eq!(plan.erased.values().map(Offsets::count).sum::<u64>(), 2);
+    plan.topics[0].new_name = "a".into();
+    assert_eq!(plan.topics[0].origin().unwrap().id, FIRST_ID);
+}
+
+#[tokio::test]
+async fn later_order_for_a_changelog_names_its_query() {
+    let recorder = three_records().await;
+    let changelog = "_confluent-ksql-default_query_CTAS_BY-CITY_3-Aggregate-Materialize-changelog";
+    for (name, time, offset, expected) in [
+        (changelog, 15, 1, Some("CTAS_BY-CITY_3")),
+        (changelog, 5, 1, None),
+        (changelog, 15, 3, None),
+        ("a", 15, 1, None),
+    ] {
+        let mut plan = plan_of_run(&recorder, 1, "a").await;
+        (plan.topics[0].name, plan.topics[0].new_name) = (name.into(), name.into());
+        plan.add_orders(vec![Order { time: Timestamp(time), ..order_in(FIRST_ID, &[(offset, 2)]) }]);
+        let warning = plan.state_warning();
+        assert_eq!(warning.as_deref().and_then(|text| text.rsplit(": ").next()), expected);
+    }
+}
+
+#[tokio::test]
 async fn later_order_for_another_topic_gets_a_warning() {
     let mut plan = plan_of_run(&three_records().await, 1, "a").await;
     let other = order_in(Uuid::from_halves(3, 1), &[(0, 2)]);

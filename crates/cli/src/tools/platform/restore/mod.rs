@@ -160,6 +160,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         Box::pin(rules::compare_schemas(&backup, &target, &mut plan)).await?;
     }
     plan.warnings.extend(plan.erasure_warning());
+    plan.warnings.extend(plan.state_warning());
     if !parts.offsets {
         plan.groups.clear();
     }
