@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ottla_config::{Change as ConfigChange, Operation};
 use ottla_mirror::messages::{Pair, SourceTopic};
-use ottla_mirror::origin::{ORIGIN, Origin, id_of_copy};
+use ottla_mirror::origin::{ORIGIN, Origin, id_of_copy, lineage};
 use ottla_mirror::topics::{Relation, is_local_key, raised_epoch, relation};
 use ottla_mirror::{Entry, MirroredTopic, Phase};
 use ottla_record::LeaderEpoch;
@@ -161,13 +161,26 @@ impl Controller {
             i16::try_from(wanted.min(self.brokers_in(region).count()).max(1)).unwrap_or(i16::MAX);
         let layout =
             CreatableTopic { num_partitions: missing, replication_factor, ..CreatableTopic::default() };
+        // A restore draws its epochs at random, and two restores must not get the same ones here.
+        let erased = if change.link.is_restore() { None } else { self.last_erased_epoch(id) };
+        let used =
+            SourceTopic { leader_epoch: source.leader_epoch.max(erased.unwrap_or(0)), ..source.clone() };
         for (partition, registration) in (first..).zip(self.placed(change.version, &layout, region)?) {
             let leader_epoch =
-                raised_epoch(registration.leader_epoch, source).unwrap_or(registration.leader_epoch);
+                raised_epoch(registration.leader_epoch, &used).unwrap_or(registration.leader_epoch);
             let registration = PartitionRegistration { leader_epoch, ..registration };
             change.records.push(self.partition_record(change.version, id, partition, &registration));
         }
         Ok(())
+    }
+
+    /// The highest leader epoch in the orders for a topic's lineage. An earlier copy may have had records of its own, as after a drill.
+    /// If a new copy used their epoch again, the order would erase other records at their offsets.
+    fn last_erased_epoch(&self, id: Uuid) -> Option<i32> {
+        let all = self.image.erasures().partitions();
+        let related = all.filter(|(partition, _)| lineage(partition.topic_id) == lineage(id));
+        let epochs = related.flat_map(|(_, offsets)| offsets.runs()).map(|run| run.leader_epoch.0);
+        epochs.filter(|epoch| *epoch <= LEADER_EPOCH_MAX).max()
     }
 
     /// Replaces a topic's configuration. A value that this release refuses gets a warning, and the others still apply.

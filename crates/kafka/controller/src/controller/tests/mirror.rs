@@ -1,8 +1,10 @@
+use ottla_forget::messages::{ErasureRequest, ErasureResponse, OrderData, PartitionData, RunData};
 use ottla_mirror::messages::{Action, MirrorRequest, MirrorResponse, Pair, SourceTopic};
 use ottla_mirror::origin::{ORIGIN, lineage};
 use ottla_mirror::{FEATURE, Phase, Settings};
 use ottla_security::{AccessRule, AclOperation, PatternType, Permission, ResourceType};
 use ottla_wire::api::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
+use ottla_wire::api::delete_topics::DeleteTopicsRequest;
 use ottla_wire::api::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
@@ -135,6 +137,28 @@ fn new_copy_has_another_id() {
 }
 
 #[test]
+fn copy_after_a_drill_begins_above_the_epochs_of_orders() {
+    let mut cluster = following();
+    for action in [Action::Stop, Action::EndTransactions, Action::Open] {
+        cluster.with_topics(action, &[orders()]);
+    }
+    let leader_epoch = cluster.partition("orders", 0).leader_epoch.0;
+    let runs = vec![RunData { leader_epoch, first: 102, last: 102 }];
+    let partitions = vec![PartitionData { topic_id: ID, partition: 0, runs }];
+    let order = OrderData { id: ID, principal: "User:ann".into(), time_ms: 7, partitions };
+    let carrier = ErasureRequest { action: ErasureRequest::STORE, order }.wrap().unwrap();
+    let outcome = cluster.controller.handle_incremental_alter_configs(cluster.now, &carrier, Via::Broker);
+    assert_eq!(ErasureResponse::within(&cluster.apply(outcome)).unwrap().error_message, "");
+    let request = DeleteTopicsRequest { topic_names: vec!["orders".into()], ..Default::default() };
+    let outcome = cluster.controller.handle_delete_topics(cluster.now, &request, 5);
+    cluster.apply(outcome);
+    cluster.start_mirror("source");
+    cluster.with_topics(Action::SyncTopics, &[orders()]);
+    assert_eq!(cluster.image().topics().topic_id("orders"), Some(ID));
+    assert!(cluster.partition("orders", 0).leader_epoch.0 > leader_epoch);
+}
+
+#[test]
 fn copy_with_another_id_names_its_origin() {
     let first = Uuid::from_halves(5, 5);
     let restored = || Some(vec![Pair { key: ORIGIN.into(), value: format!("{first}:3/4").into() }]);
@@ -213,7 +237,6 @@ fn rule_for_a_prefix_is_copied_and_never_lifted() {
 
 #[test]
 fn order_for_a_restore_keeps_its_time() {
-    use ottla_forget::messages::{ErasureRequest, ErasureResponse, OrderData, PartitionData, RunData};
     let mut cluster = Cluster::with_elr(2);
     let settings = Settings { backup: Some("folder".to_owned()), ..Settings::default() };
     cluster.mirror(&MirrorRequest::with_settings(Action::Start, "old", &settings));
