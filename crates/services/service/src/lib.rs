@@ -36,7 +36,7 @@ pub use ottla_security::{AclOperation, Caller, Principal, QuotaKind, ResourceTyp
 pub use peer::Peer;
 pub use regions::{Regions, ResidencyError, nodes_with_sql};
 pub use service_client::ServiceClient;
-pub use topic_identity::topic_identity;
+pub use topic_identity::{copied_end, first_own_offset, topic_identity};
 
 /// So many random bytes as hexadecimal digits.
 pub fn random_text<const N: usize>() -> String {

@@ -9,14 +9,10 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::{Duration, Instant};
 
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
-use ottla_client::{Admin, CallOptions, Client, ClientError, Target, TopicPartition};
+use ottla_client::{Admin, Client, ClientError, TopicPartition};
 use ottla_mirror::EPOCH_LEAD;
-use ottla_service::Resume;
+use ottla_service::{Resume, first_own_offset};
 use ottla_sql::topics::list_offsets_with;
-use ottla_wire::ErrorCode;
-use ottla_wire::api::offset_for_leader_epoch::{
-    OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetForLeaderPartition, OffsetForLeaderTopic,
-};
 
 use super::journal::{Commit, Cut, Place, Stable, Stamp, Tails, base, positions};
 use super::query_topics::QueryTopics;
@@ -228,39 +224,6 @@ pub(super) async fn input_limits(
         limits.insert((input, number), own.unwrap_or(end).min(end));
     }
     Ok(limits)
-}
-
-/// The offset at which the leader epochs above this one begin, if there are any.
-async fn first_own_offset(
-    client: &Client,
-    partition: &TopicPartition,
-    epoch: i32,
-) -> Result<Option<i64>, RunError> {
-    let topic = client.metadata().topic(&partition.topic, client.deadline()).await?;
-    let Some(known) = topic.partition(partition.partition).filter(|known| known.leader_epoch.0 > epoch)
-    else {
-        return Ok(None);
-    };
-    let leader =
-        Target::Broker(known.leader.ok_or_else(|| ClientError::from(ErrorCode::LeaderNotAvailable))?);
-    let asked = OffsetForLeaderPartition {
-        partition: partition.partition,
-        leader_epoch: epoch,
-        ..Default::default()
-    };
-    let topics = vec![OffsetForLeaderTopic {
-        topic: partition.topic.clone(),
-        partitions: vec![asked],
-        ..Default::default()
-    }];
-    let request = OffsetForLeaderEpochRequest { replica_id: -1, topics, ..Default::default() };
-    let code = |_: &OffsetForLeaderEpochResponse| ErrorCode::None;
-    let response = client.call(&leader, CallOptions::default(), |_| request.clone(), code).await?;
-    let Some(answer) = response.topics.iter().flat_map(|topic| &topic.partitions).next() else {
-        return Ok(None);
-    };
-    ErrorCode::from(answer.error_code).into_result().map_err(ClientError::from)?;
-    Ok(Some(answer.end_offset).filter(|offset| *offset >= 0))
 }
 
 #[cfg(test)]

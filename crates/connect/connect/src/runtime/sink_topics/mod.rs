@@ -19,7 +19,7 @@ use ottla_client::{Admin, Client, ClientError, OffsetAndMetadata, TopicPartition
 use ottla_connect_core::{OffsetUse, TaskContext, TaskError, Warnings};
 use ottla_connect_data::topics::{Shifts, SinkPosition, StatusRecord};
 use ottla_record::Offset;
-use ottla_service::{TopicIdentity, TopicMark, topic_identity};
+use ottla_service::{TopicIdentity, TopicMark, copied_end, topic_identity};
 use ottla_wire::{ErrorCode, KafkaString};
 use tokio::time::Instant;
 
@@ -143,7 +143,12 @@ impl SinkTopics {
         for partition in partitions {
             let topic = &topics[&partition.topic];
             let committed = committed.remove(partition).transpose().map_err(failed)?.flatten();
-            let start = self.start(partition, topic, committed.as_ref(), offset_use);
+            let copied_end =
+                match self.stored(partition).is_some_and(|stored| stored.cluster != self.cluster()) {
+                    true => copied_end(&self.client, partition).await.map_err(failed)?,
+                    false => None,
+                };
+            let start = self.start(partition, topic, committed.as_ref(), offset_use, copied_end);
             if let Some(end) = start.restored_end {
                 await_restore(&admin, partition, end).await?;
             }
@@ -191,12 +196,17 @@ impl SinkTopics {
         Ok(Some(topics))
     }
 
+    fn cluster(&self) -> String {
+        self.client.metadata().cluster().cluster_id.as_deref().unwrap_or_default().to_owned()
+    }
+
     fn start(
         &self,
         TopicPartition { topic: name, partition }: &TopicPartition,
         topic: &TopicIdentity,
         committed: Option<&OffsetAndMetadata>,
         offset_use: OffsetUse,
+        copied_end: Option<i64>,
     ) -> Start {
         let (known, mark) = (self.worker.state.read(), topic.mark().to_string());
         let positions = known.statuses.find(&self.connector).map(|known| &known.positions);
@@ -205,19 +215,20 @@ impl SinkTopics {
             positions.into_iter().flat_map(|all| all.range(of_topic.clone())).map(|(_, position)| position);
         let stored = positions.and_then(|all| all.get(&(name.to_string(), *partition)));
         Known {
-            cluster: self.client.metadata().cluster().cluster_id.as_deref().unwrap_or_default(),
+            cluster: &self.cluster(),
             topic,
             partition: *partition,
             committed: committed.map(|committed| (committed.offset.0, committed.metadata.as_str())),
             stored,
             sibling: stored.or_else(|| siblings.max_by_key(|sibling| sibling.mark == mark)),
             offset_use,
+            copied_end,
         }
         .start()
     }
 
     fn report_shift(&self, topic: &KafkaString, start: &Start) {
-        let Some(added) = start.added else { return };
+        let Some(added) = start.added.filter(|_| !start.is_whole_mirror) else { return };
         let cause = match start.is_new {
             true => "was deleted and created again, and the target keeps the records of the old topic",
             false => {

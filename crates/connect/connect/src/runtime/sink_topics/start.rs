@@ -32,6 +32,8 @@ pub(super) struct Known<'a> {
     /// That of another partition of the topic.
     pub(super) sibling: Option<&'a SinkPosition>,
     pub(super) offset_use: OffsetUse,
+    /// Where the copied records end, if the sink last ran in another cluster.
+    pub(super) copied_end: Option<i64>,
 }
 
 /// Where the task goes on.
@@ -53,6 +55,8 @@ pub(in crate::runtime) struct Start {
     pub(super) is_new: bool,
     /// What is added to offsets from now on, if that has changed.
     pub(super) added: Option<i64>,
+    /// Whether the topic is a mirror that has all records which the sink is known to have delivered.
+    pub(super) is_whole_mirror: bool,
 }
 
 impl Known<'_> {
@@ -94,9 +98,21 @@ impl Known<'_> {
             Some((_, Resume::Copy(offset))) => Some(offset),
             Some((_, Resume::New)) => own.or(Some(0)),
         };
+        // A mirror keeps the id of its source. After a promotion, it may have other records at offsets that the sink has delivered.
+        let mirror_end = self.copied_end.filter(|_| changes[0] == Resume::Same);
+        let lacks_records = mirror_end.is_some_and(|end| position.offset.max(offset.unwrap_or(0)) > end);
+        // An offset without a mark is a user's choice.
+        let offset = match mirror_end.filter(|_| group_mark.is_some()) {
+            Some(end) => offset.min(Some(end)),
+            None => offset,
+        };
         // The offset from which the topic may have other records than the target knows.
         let first_unknown = match (changes[0], restored_end) {
-            (Resume::Same, _) => None,
+            (Resume::Same, _) if self.offset_use == OffsetUse::Files => {
+                mirror_end.map(|end| end.min(offset.unwrap_or(end)))
+            }
+            // Also if nothing seems to be missing: the sink may have come further than the copies of its offsets say.
+            (Resume::Same, _) => mirror_end,
             (Resume::New, _) => Some(0),
             (Resume::Copy(_), Some(end)) if self.offset_use == OffsetUse::Files => offset.min(Some(end)),
             (Resume::Copy(_), end) => end.or(offset),
@@ -111,7 +127,7 @@ impl Known<'_> {
         (position.cluster, position.mark) = (self.cluster.to_owned(), self.topic.mark().to_string());
         position.offset = offset.unwrap_or(0);
         // A note is about the records behind its offset, which the topic may lack now.
-        let note = if is_new || restored_end.is_some() { "" } else { note };
+        let note = if is_new || restored_end.is_some() || lacks_records { "" } else { note };
         let is_moved = changes != [Resume::Same; 2] || offset != self.committed.map(|(offset, _)| offset);
         Start {
             offset,
@@ -122,6 +138,7 @@ impl Known<'_> {
             restored_end,
             is_new,
             added,
+            is_whole_mirror: mirror_end.is_some() && !lacks_records,
         }
     }
 }

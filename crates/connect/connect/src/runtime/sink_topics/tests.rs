@@ -75,8 +75,16 @@ fn start_in_partition_0_of_topic_2() {
     ] {
         let (topic, stored) = (&topic(origin), stored.as_ref());
         let offset_use = OffsetUse::Records;
-        let known =
-            Known { cluster: "here", topic, partition: 0, committed, stored, sibling: None, offset_use };
+        let known = Known {
+            cluster: "here",
+            topic,
+            partition: 0,
+            committed,
+            stored,
+            sibling: None,
+            offset_use,
+            copied_end: None,
+        };
         assert_eq!(started(known), (expected.0, expected.1.to_owned(), expected.2), "{case}");
     }
 }
@@ -93,10 +101,36 @@ fn files_are_shifted_from_the_first_record_that_is_read_again() {
             stored,
             sibling: None,
             offset_use,
+            copied_end: None,
         })
         .2
     });
     assert_eq!(first, [Some(20), None]);
+}
+
+#[test]
+fn mirror_with_the_same_id_is_shifted_where_its_own_records_begin() {
+    let (topic, stored, metadata) = (&topic(None), Some(&position("elsewhere", 2)), marked("note", mark(2)));
+    for (case, offset, offset_use, expected, is_whole) in [
+        ("records are missing", 100, OffsetUse::Records, (80, "", Some(80)), false),
+        ("the same for a target without offsets", 100, OffsetUse::None, (80, "", None), false),
+        ("planned failover", 70, OffsetUse::Records, (70, "note", Some(80)), true),
+        ("the same for files", 70, OffsetUse::Files, (70, "note", Some(70)), true),
+    ] {
+        let (committed, copied_end) = (Some((offset, &*metadata)), Some(80));
+        let known = Known {
+            cluster: "here",
+            topic,
+            partition: 0,
+            committed,
+            stored,
+            sibling: None,
+            offset_use,
+            copied_end,
+        };
+        assert_eq!(started(known), (Some(expected.0), expected.1.to_owned(), expected.2), "{case}");
+        assert_eq!(known.start().is_whole_mirror, is_whole, "{case}");
+    }
 }
 
 #[test]
@@ -111,6 +145,7 @@ fn only_added_partitions_overrule_auto_offset_reset() {
             stored: None,
             sibling,
             offset_use,
+            copied_end: None,
         })
         .0
     });
