@@ -255,6 +255,10 @@ impl Rights {
         self.cluster.allows(&self.caller, operation, ResourceType::Topic, topic)
     }
 
+    pub(crate) fn may_describe(&self, topic: &str) -> bool {
+        self.allows(Describe, topic)
+    }
+
     pub(crate) fn may_read(&self, topic: &str) -> bool {
         self.allows(Read, topic)
     }
@@ -295,6 +299,11 @@ impl Rights {
     pub(crate) fn sees_query(&self, query: &PersistentQuery) -> bool {
         self.manages(&query.origin.owner.principal)
             || self.allows(Describe, &query.sink_topic) && self.sees_statement(&query.origin)
+    }
+
+    /// Whether the caller may see the whole report of this user's erasure. It names what that user may see.
+    pub(crate) fn sees_erasure(&self, principal: &str) -> bool {
+        self.caller.principal.to_string() == principal || self.cluster.is_administrator(&self.caller)
     }
 
     /// Whether the caller may see why a query has skipped a row. The text may have values of that row.

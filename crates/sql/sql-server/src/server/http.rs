@@ -102,7 +102,7 @@ async fn respond(engine: &Arc<Engine>, request: axum::extract::Request) -> Resul
             let answer = match path.as_str() {
                 "/erasures/topics" => erasure::topics(engine, rights, &body).await,
                 "/erasures/preview" => Box::pin(erasure::preview(engine, rights, &body)).await,
-                "/erasures/status" => Box::pin(erasure::status(engine, &body)).await,
+                "/erasures/status" => Box::pin(erasure::status(engine, rights, &body)).await,
                 _ => erasure::erase(engine, rights, &body).await,
             };
             answer.map(|answer| reply(&answer))

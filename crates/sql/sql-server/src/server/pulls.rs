@@ -30,6 +30,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The stores of a table, and the query that fills them.
 struct Materialized {
+    query_id: String,
     plan: Arc<Plan>,
     stores: Stores,
     partitions: usize,
@@ -71,6 +72,8 @@ pub(super) async fn run(
             load_all(predictors).await.map_err(|why| ApiError::new(40001, why).about(&request.text))?;
         }
         let warnings = [planned.bound_warning(), skipped_warning(engine, rights, &planned)];
+        let hold =
+            table.as_ref().and_then(|table| engine.holds.obstacle(&table.query_id, ottla_io::now_ms()));
         let answer = match table {
             Some(table) if is_forwarded => answer_other_server(engine, planned, table).await,
             None if is_forwarded => Err(PullError::NotMaterialized.into()),
@@ -87,7 +90,10 @@ pub(super) async fn run(
         };
         let is_moving = answer.as_ref().is_err_and(|error| error.code == forward::MISDIRECTED);
         if !is_moving || is_forwarded || Instant::now() >= deadline {
-            let mut answer = answer.map_err(|error| error.about(&request.text))?;
+            let mut answer = answer.map_err(|error| {
+                let message = hold.filter(|_| is_moving).unwrap_or(error.message);
+                ApiError { message, ..error }.about(&request.text)
+            })?;
             for warning in warnings.into_iter().flatten() {
                 // Other servers may have said the same.
                 if !answer.warnings.contains(&warning) {
@@ -125,9 +131,10 @@ fn materialized(engine: &Engine, query: &Pull) -> Result<Option<Materialized>, A
         return Ok(None);
     }
     let running = engine.running.lock();
-    let maker =
-        running.values().find(|running| running.sink == query.source && running.plan.materialized.is_some());
-    let Some(maker) = maker else { return Ok(None) };
+    let maker = running
+        .iter()
+        .find(|(_, running)| running.sink == query.source && running.plan.materialized.is_some());
+    let Some((id, maker)) = maker else { return Ok(None) };
     if !maker.owner.meets(&maker.needs) {
         let message = format!(
             "the query that fills {} has stopped, since its owner has lost a right; SHOW QUERIES tells the owner which",
@@ -136,7 +143,13 @@ fn materialized(engine: &Engine, query: &Pull) -> Result<Option<Materialized>, A
         return Err(ApiError::new(50300, message));
     }
     let (plan, stores) = (Arc::clone(&maker.plan), maker.stores.clone());
-    Ok(Some(Materialized { plan, stores, partitions: maker.stores.count(), group: maker.group.clone() }))
+    Ok(Some(Materialized {
+        query_id: id.clone(),
+        plan,
+        stores,
+        partitions: maker.stores.count(),
+        group: maker.group.clone(),
+    }))
 }
 
 /// Whether a summary would lack records of a `SOURCE TABLE` that its stores do not get soon, as after its `CREATE`.

@@ -35,6 +35,8 @@ const WRITE_ATTEMPTS: usize = 5;
 pub(in crate::server) struct Erasure {
     /// The order of the tool.
     pub(super) id: Uuid,
+    /// The user who has asked for it.
+    pub(super) principal: String,
     pub(super) queries: Vec<String>,
     /// The end of the hold, in milliseconds since 1970.
     pub(super) until: i64,
@@ -68,7 +70,7 @@ impl Erasure {
         let report = self.report.as_ref().map(
             |Report { records, notes, error }| json!({ "records": records, "notes": notes, "error": error }),
         );
-        let erasure = json!({ "order": self.id.to_string(), "queries": self.queries, "until": self.until, "report": report });
+        let erasure = json!({ "order": self.id.to_string(), "principal": self.principal, "queries": self.queries, "until": self.until, "report": report });
         json!({ "version": 1, "statement": "DROP TYPE IF EXISTS `ottla forget`;", "properties": {}, "erasure": erasure }).to_string().into()
     }
 
@@ -82,7 +84,8 @@ impl Erasure {
             error: report["error"].as_str().map(str::to_owned),
         });
         let (id, until) = (erasure["order"].as_str()?.parse().ok()?, erasure["until"].as_i64()?);
-        Some(Self { id, queries: texts(&erasure["queries"]), until, report })
+        let principal = erasure["principal"].as_str().unwrap_or_default().to_owned();
+        Some(Self { id, principal, queries: texts(&erasure["queries"]), until, report })
     }
 
     /// Begins or renews the hold.
@@ -137,6 +140,15 @@ impl Holds {
     /// Whether this server has read an erasure's hold, and all earlier holds have ended.
     pub(super) fn has_turn(&self, id: Uuid, now: i64) -> bool {
         self.erasures.lock().iter().find(|erasure| erasure.is_held(now)).is_some_and(|first| first.id == id)
+    }
+
+    /// Why the stores of a query give no rows, if an erasure holds it.
+    pub(in crate::server) fn obstacle(&self, query: &str, now: i64) -> Option<String> {
+        let holds = |erasure: &&Erasure| erasure.is_held(now) && erasure.queries.iter().any(|id| id == query);
+        let order = self.erasures.lock().iter().rfind(holds)?.id;
+        Some(format!(
+            "an erasure has stopped the query that fills the table; try again after ottla forget status {order} --wait"
+        ))
     }
 
     /// Whether the last erasure has failed. Its state may then have records that no topic has any more.
@@ -257,6 +269,7 @@ mod tests {
     fn erasure(number: u64, query: &str) -> Erasure {
         Erasure {
             id: Uuid::from_halves(1, number),
+            principal: "User:ann".to_owned(),
             queries: vec![query.to_owned()],
             until: 1000,
             report: None,
@@ -284,6 +297,14 @@ mod tests {
         assert!(holds.has_unfinished());
         holds.add(Erasure { report: Some(Report::default()), ..erasure(1, "A") });
         assert!(holds.held(400).0.is_empty() && !holds.has_unfinished());
+    }
+
+    #[test]
+    fn pull_query_learns_of_the_erasure_that_holds_its_table() {
+        let (holds, erasure) = (Holds::default(), erasure(1, "A"));
+        holds.add(erasure.clone());
+        assert!(holds.obstacle("A", 400).unwrap().contains(&format!("ottla forget status {}", erasure.id)));
+        assert_eq!([holds.obstacle("B", 400), holds.obstacle("A", 1000)], [None, None]);
     }
 
     #[test]

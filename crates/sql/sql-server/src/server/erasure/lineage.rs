@@ -27,6 +27,8 @@ pub(super) struct Query {
     /// What the receipt says if the caller may not erase in it.
     refusal: Option<String>,
     pub(super) traced: PlanTrace,
+    /// The notes about keys that may be the person, but are not followed.
+    key_notes: Vec<String>,
 }
 
 /// What an erasure concerns.
@@ -37,6 +39,8 @@ pub(super) struct Lineage {
     pub(super) results: BTreeMap<String, Trace>,
     /// The named topics in which the tool would erase the sums of other people.
     pub(super) claimed: BTreeSet<String>,
+    /// The topics that the queries read and the caller may erase in.
+    erasable_inputs: BTreeSet<String>,
     pub(super) notes: Vec<String>,
 }
 
@@ -64,26 +68,21 @@ impl Lineage {
                 internal_topics: query.internal_topics.clone(),
                 refusal,
                 traced: PlanTrace::default(),
+                key_notes: Vec::new(),
             });
         }
         drop((running, catalogue));
-        let erasable = request.topics.iter().filter(|topic| rights.may_erase(topic)).cloned().collect();
-        Self::new(queries, &request.topics, &erasable, &request.search)
+        Self::new(queries, request, |topic| rights.may_erase(topic))
     }
 
-    /// `erasable` are those of the `named` topics that the caller may search and erase.
-    fn new(
-        mut queries: Vec<Query>,
-        named: &BTreeSet<String>,
-        erasable: &BTreeSet<String>,
-        search: &Search,
-    ) -> Self {
+    fn new(mut queries: Vec<Query>, request: &Request, may_erase: impl Fn(&str) -> bool) -> Self {
+        let erasable: BTreeSet<_> = request.topics.iter().filter(|topic| may_erase(topic)).cloned().collect();
         let mut results: BTreeMap<String, (Arc<Source>, Trace)> = BTreeMap::new();
         // Each round passes at least one more query of a chain. `INSERT INTO` can make circles.
         for _ in 0..=queries.len() {
             let before = results.clone();
             for query in &mut queries {
-                query.follow(&mut results, erasable, search);
+                query.follow(&mut results, &erasable, request);
             }
             if results == before {
                 break;
@@ -92,8 +91,10 @@ impl Lineage {
         let results = results.into_iter().map(|(topic, (_, trace))| (topic, trace)).collect();
         let mut lineage = Self { results, ..Self::default() };
         for query in queries {
-            lineage.add(query, named);
+            lineage.add(query, &request.topics);
         }
+        let inputs = lineage.queries.iter().flat_map(|query| query.plan.input_topics());
+        lineage.erasable_inputs = inputs.filter(|topic| may_erase(topic)).map(str::to_owned).collect();
         lineage.notes.sort();
         lineage.notes.dedup();
         lineage
@@ -102,6 +103,7 @@ impl Lineage {
     fn add(&mut self, query: Query, named: &BTreeSet<String>) {
         let own_topics = query.own_topics().filter(|topic| named.contains(*topic));
         let own_topics: Vec<String> = own_topics.cloned().collect();
+        self.notes.extend(query.key_notes.iter().cloned());
         let (id, result) = (&query.id, &query.traced.result);
         match &query.refusal {
             Some(refusal) if result.is_reached || !own_topics.is_empty() => self.notes.push(refusal.clone()),
@@ -118,6 +120,13 @@ impl Lineage {
             Some(_) | None => {}
         }
         self.claimed.extend(own_topics);
+    }
+
+    /// Whether the erasure may search a call of a model, which a query has made for a record of a topic. Other teams may read the same
+    /// topic, so READ on it gives no right to their calls.
+    pub(super) fn reaches_call(&self, query: Option<&str>, topic: Option<&str>) -> bool {
+        self.queries.iter().any(|own| Some(&*own.id) == query)
+            || topic.is_some_and(|topic| self.erasable_inputs.contains(topic))
     }
 
     pub(super) fn ids(&self) -> Vec<String> {
@@ -138,16 +147,17 @@ impl Query {
         &mut self,
         results: &mut BTreeMap<String, (Arc<Source>, Trace)>,
         erasable: &BTreeSet<String>,
-        search: &Search,
+        request: &Request,
     ) {
+        self.key_notes.clear();
         let is_named = self.own_topics().any(|topic| erasable.contains(topic));
         // A text needs no path, so it can be searched in the state even if no source is named.
-        let is_all_searched = is_named && matches!(search, Search::Text(_));
-        let of_source = |source: &Source| {
+        let is_all_searched = is_named && matches!(request.search, Search::Text(_));
+        let mut of_source = |source: &Source| {
             let written = results.get(&source.topic).map(|(writer, trace)| trace.read_as(writer, source));
             let trace = written.unwrap_or_else(|| Trace::blank(source));
             if is_all_searched || erasable.contains(&source.topic) {
-                trace.or(&Trace::searched(source, search))
+                with_searched(&trace, source, request, &mut self.key_notes)
             } else {
                 trace
             }
@@ -160,7 +170,7 @@ impl Query {
             return;
         }
         if erasable.contains(&self.sink.topic) && self.own_topics().any(|topic| *topic == self.sink.topic) {
-            self.traced.result = self.traced.result.or(&Trace::searched(&self.sink, search));
+            self.traced.result = with_searched(&self.traced.result, &self.sink, request, &mut self.key_notes);
         }
         let written = match self.refusal {
             Some(_) => Trace { is_shared: self.traced.result.is_shared, ..Trace::blank(&self.sink) },
@@ -173,8 +183,24 @@ impl Query {
     }
 }
 
+/// Adds the marks of a named source to the known ones.
+///
+/// `--where` tests only values. A key column with the name of the path counts only if the tool has found records in that topic, whose
+/// values then repeat their keys. Otherwise the source would keep a record, and the queries would lose it.
+fn with_searched(known: &Trace, source: &Source, request: &Request, notes: &mut Vec<String>) -> Trace {
+    let (mut searched, topic) = (Trace::searched(source, &request.search), &source.topic);
+    if matches!(request.search, Search::Field(..)) && !request.found.keys().any(|(found, _)| found == topic) {
+        let has_mark = |key| Trace { key, ..Trace::default() }.has_mark();
+        if has_mark(std::mem::take(&mut searched.key)) && !has_mark(known.key.clone()) {
+            notes.push(format!("the keys of {topic} and what queries derive from them (--where tests only values; if the key is the person, use --key)"));
+        }
+    }
+    known.or(&searched)
+}
+
 #[cfg(test)]
 mod tests {
+    use ottla_forget::Offsets;
     use ottla_forget_client::{PathStep, Wanted};
     use ottla_sql::parser::ast::Statement;
     use ottla_sql::plan::{Settings, plan_create_as};
@@ -183,15 +209,19 @@ mod tests {
 
     const STATEMENTS: [&str; 6] = [
         "CREATE STREAM orders (id INT, city VARCHAR) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON');",
-        "CREATE STREAM clicks (id INT) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');",
+        "CREATE STREAM clicks (id INT KEY, page VARCHAR) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');",
         "CREATE STREAM big AS SELECT id AS who, city FROM orders;",
         "CREATE TABLE visits AS SELECT who, COUNT(*) FROM big GROUP BY who;",
         "CREATE STREAM places AS SELECT city FROM orders;",
-        "CREATE STREAM other AS SELECT id FROM clicks;",
+        "CREATE STREAM other AS SELECT id, page FROM clicks;",
     ];
 
-    /// The queries come in the reverse order of their chain.
     fn lineage(named: &[&str], refused: &str) -> Lineage {
+        lineage_with_found(named, refused, "orders")
+    }
+
+    /// The queries come in the reverse order of their chain. The caller may erase in the named topics.
+    fn lineage_with_found(named: &[&str], refused: &str, found: &str) -> Lineage {
         let query = |index: usize| {
             let text = STATEMENTS[index];
             let Some(Statement::CreateAs(create)) = ottla_sql::parser::parse(text).unwrap().pop() else {
@@ -209,12 +239,42 @@ mod tests {
                 internal_topics: vec![format!("{id}-changelog")],
                 refusal: (id == refused).then(|| "refused".to_owned()),
                 traced: PlanTrace::default(),
+                key_notes: Vec::new(),
                 id,
             }
         };
-        let named = named.iter().map(|topic| (*topic).to_owned()).collect();
+        let topics = named.iter().map(|topic| (*topic).to_owned()).collect();
         let search = Search::Field(vec![PathStep::Name("id".to_owned())], Wanted::new("42"));
-        Lineage::new((2..STATEMENTS.len()).rev().map(query).collect(), &named, &named, &search)
+        let request = Request { search, topics, found: [((found.to_owned(), 0), Offsets::default())].into() };
+        Lineage::new((2..STATEMENTS.len()).rev().map(query).collect(), &request, |topic| {
+            named.contains(&topic)
+        })
+    }
+
+    #[test]
+    fn call_of_another_query_needs_the_right_to_erase_in_its_topic() {
+        let lineage = lineage(&["orders"], "");
+        let calls = [("VISITS", "BIG"), ("FOREIGN", "orders"), ("FOREIGN", "BIG")];
+        assert_eq!(
+            calls.map(|(query, topic)| lineage.reaches_call(Some(query), Some(topic))),
+            [true, true, false]
+        );
+    }
+
+    #[test]
+    fn condition_follows_a_key_only_if_the_source_loses_records() {
+        for (found, is_followed) in [("clicks", true), ("orders", false)] {
+            let lineage = lineage_with_found(&["clicks"], "", found);
+            let is_noted = lineage.notes.iter().any(|note| note.starts_with("the keys of clicks"));
+            assert_eq!((lineage.results["OTHER"].has_mark(), is_noted), (is_followed, !is_followed));
+        }
+    }
+
+    #[test]
+    fn key_that_a_query_takes_from_a_value_is_followed() {
+        let lineage = lineage(&["orders", "BIG", "VISITS"], "");
+        assert!(lineage.results["VISITS"].has_mark());
+        assert!(!lineage.notes.iter().any(|note| note.starts_with("the keys")));
     }
 
     #[test]

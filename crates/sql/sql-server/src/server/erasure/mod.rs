@@ -22,6 +22,7 @@ use ottla_forget::{Offsets, Order, Run};
 use ottla_forget_client::{ForgetError, Search, State, Survey, derived_order_id, store_order};
 use ottla_io::now_ms;
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
+use ottla_sql::plan::Catalogue;
 use ottla_wire::{ErrorCode, KafkaString, Uuid};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
@@ -45,6 +46,9 @@ const REPLICAS_TIMEOUT: Duration = Duration::from_secs(600);
 const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
 
 const POLL: Duration = Duration::from_millis(200);
+
+/// Stands in a receipt for a name or a text that the caller may not see.
+const HIDDEN: &str = "(hidden from you)";
 
 impl From<ForgetError> for ApiError {
     fn from(error: ForgetError) -> Self {
@@ -134,21 +138,27 @@ pub(super) async fn erase(engine: &Arc<Engine>, rights: &Rights, body: &Value) -
         sleep(POLL).await;
     }
     let (engine, lineage) = (Arc::clone(engine), Lineage::of(engine, rights, &request));
+    let principal = rights.caller().principal.to_string();
+    let erasure = Erasure { id, principal, queries: lineage.ids(), until: 0, report: None };
     // A connection that closes must not end it half way.
-    let task = tokio::spawn(async move { Box::pin(run(&engine, id, &lineage, &request)).await });
+    let task = tokio::spawn(async move { Box::pin(run(&engine, erasure, &lineage, &request)).await });
     task.await.map_err(|_| ApiError::failed("the erasure has failed"))?.map(|()| json!({}))
 }
 
-async fn run(engine: &Engine, id: Uuid, lineage: &Lineage, request: &Request) -> Result<(), ApiError> {
+async fn run(
+    engine: &Engine,
+    mut erasure: Erasure,
+    lineage: &Lineage,
+    request: &Request,
+) -> Result<(), ApiError> {
     let groups: Vec<KafkaString> = lineage.queries.iter().map(|query| query.group.as_str().into()).collect();
     let servers = servers_in(engine, &groups).await?;
-    let mut erasure = Erasure { id, queries: lineage.ids(), until: 0, report: None };
     let mut report = Report { notes: lineage.notes.clone(), ..Report::default() };
     if !groups.is_empty() {
         erasure.hold(engine).await?;
         let mut until = erasure.until;
         let result = tokio::select! {
-            result = erase_held(engine, id, lineage, request, &groups, &mut report) => result,
+            result = erase_held(engine, erasure.id, lineage, request, &groups, &mut report) => result,
             error = renew(engine, erasure.clone(), &mut until) => Err(error),
         };
         let result = result.and_then(|()| check_held(until));
@@ -281,7 +291,7 @@ async fn until_erased(engine: &Engine, id: Uuid) -> Result<(), ApiError> {
 }
 
 /// `/erasures/status`: how far the erasures for these orders are. The caller may not see the query's own topics at the brokers.
-pub(super) async fn status(engine: &Engine, body: &Value) -> Result<Value, ApiError> {
+pub(super) async fn status(engine: &Engine, rights: &Rights, body: &Value) -> Result<Value, ApiError> {
     engine.refresh().await;
     let ids = texts(&body["orders"]).into_iter().filter_map(|id| id.parse().ok());
     let erasures: Vec<Erasure> = ids.filter_map(|id| engine.holds.erasure(id)).collect();
@@ -290,20 +300,69 @@ pub(super) async fn status(engine: &Engine, body: &Value) -> Result<Value, ApiEr
         [one] => Survey::take(engine.admin(), Some(derived_order_id(one.id))).await?.overviews(),
         _ => Survey::take(engine.admin(), None).await?.overviews(),
     };
+    let catalogue = engine.catalogue.lock();
     let answer = |erasure: &Erasure| {
         let of_order = overviews.iter().filter(|overview| overview.order.id == derived_order_id(erasure.id));
-        let replicas =
-            of_order.flat_map(|overview| &overview.replicas).map(|(partition, broker, state)| match state {
-                State::Done => json!([partition, broker]),
-                State::Waiting(cause) => json!([partition, broker, cause, false]),
-                State::Failed(cause) => json!([partition, broker, cause, true]),
-            });
-        let Report { records, notes, error } = erasure.outcome(now_ms()).unwrap_or_default();
-        let answer = json!({
-            "isRunning": erasure.is_held(now_ms()), "queries": erasure.queries, "records": records, "notes": notes, "error": error,
-            "replicas": replicas.collect::<Vec<_>>(),
-        });
-        (erasure.id.to_string(), answer)
+        let replicas = of_order.flat_map(|overview| &overview.replicas);
+        (erasure.id.to_string(), status_of(erasure, replicas, rights, &catalogue))
     };
     Ok(Value::Object(erasures.iter().map(answer).collect()))
+}
+
+/// What the caller may not see loses only its text, so that no receipt looks better than it is.
+fn status_of<'a>(
+    erasure: &Erasure,
+    replicas: impl Iterator<Item = &'a (String, i32, State)>,
+    rights: &Rights,
+    catalogue: &Catalogue,
+) -> Value {
+    let sees_all = rights.sees_erasure(&erasure.principal);
+    let shown = |text: &str, is_seen: bool| if sees_all || is_seen { text } else { HIDDEN }.to_owned();
+    let replicas = replicas.map(|(partition, broker, state)| {
+        let is_seen = partition.rsplit_once('-').is_some_and(|(topic, _)| rights.may_describe(topic));
+        let partition = shown(partition, is_seen);
+        match state {
+            State::Done => json!([partition, broker]),
+            State::Waiting(cause) => json!([partition, broker, shown(cause, is_seen), false]),
+            State::Failed(cause) => json!([partition, broker, shown(cause, is_seen), true]),
+        }
+    });
+    let sees_query = |id: &String| catalogue.queries.get(id).is_some_and(|query| rights.sees_query(query));
+    let queries: Vec<String> = erasure.queries.iter().map(|id| shown(id, sees_query(id))).collect();
+    let Report { records, notes, error } = erasure.outcome(now_ms()).unwrap_or_default();
+    let notes: Vec<String> = notes.iter().map(|note| shown(note, false)).collect();
+    json!({
+        "isRunning": erasure.is_held(now_ms()), "queries": queries, "records": records, "notes": notes,
+        "error": error.map(|error| shown(&error, false)), "replicas": replicas.collect::<Vec<_>>(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rights::tests::{rights, shop};
+
+    #[test]
+    fn status_names_only_what_the_caller_may_see() {
+        let report =
+            Report { records: 1, notes: vec!["a note".to_owned()], error: Some("an error".to_owned()) };
+        let erasure = Erasure {
+            id: Uuid::from_halves(1, 1),
+            principal: "User:joe".to_owned(),
+            queries: vec!["CTAS_SUMS_3".to_owned()],
+            until: 0,
+            report: Some(report),
+        };
+        let replicas = [("t-sums-0".to_owned(), 1, State::Failed("a cause".to_owned()))];
+        let status = |user, acls: &[&str]| status_of(&erasure, replicas.iter(), &rights(user, acls), &shop());
+        let seen = |user, acls: &[&str]| {
+            let text = status(user, acls).to_string();
+            ["CTAS_SUMS_3", "t-sums-0", "a cause", "a note", "an error"].map(|part| text.contains(part))
+        };
+        assert_eq!(seen("joe", &[]), [true; 5]);
+        assert_eq!(seen("bob", &["bob ALTER CLUSTER kafka-cluster"]), [true; 5]);
+        assert_eq!(seen("bob", &["bob DESCRIBE TOPIC t-*"]), [true, true, true, false, false]);
+        assert_eq!(seen("bob", &[]), [false; 5]);
+        assert_eq!(status("bob", &[])["replicas"], json!([[HIDDEN, 1, HIDDEN, true]]));
+    }
 }

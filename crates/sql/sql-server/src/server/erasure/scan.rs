@@ -446,10 +446,7 @@ impl Content<'_> {
 /// A call is the person's if the record that caused it is, or if its texts name the person.
 fn judge_call(search: &Search, lineage: &Lineage, sources: &SourceOffsets, call: &Value) -> Verdict {
     let topic = call["topic"].as_str();
-    let is_reached = |query: &Query| {
-        call["query"] == *query.id || topic.is_some_and(|topic| query.plan.input_topics().contains(&topic))
-    };
-    if !lineage.queries.iter().any(is_reached) {
+    if !lineage.reaches_call(call["query"].as_str(), topic) {
         return Verdict::Other;
     }
     let offsets = topic
