@@ -34,8 +34,10 @@ pub(super) struct Origins {
 pub(super) enum Scope {
     /// Those whose header names one of the origins.
     Marked,
-    /// Also those without such a header: a sink of one of the origins writes to the topic.
+    /// Also those without such a header: a sink of one of the named topics writes to the topic.
     Unmarked,
+    /// The same, but they may be from the result of a query.
+    UnmarkedResults,
     /// The user has named the topic.
     All,
 }
@@ -65,10 +67,11 @@ impl Origins {
         let reached = self.named.union(&self.results).map(String::as_str).collect();
         for connector in connectors.as_object().into_iter().flat_map(|connectors| connectors.values()) {
             let letters = connector["info"]["config"][ottla_connect::letters::TOPIC].as_str().map(str::trim);
-            if let Some(letters) = letters
-                .filter(|letters| topics.contains(*letters) && !topics_read(connector, &reached).is_empty())
-            {
-                copies.insert(letters.to_owned(), Scope::Unmarked);
+            let Some(letters) = letters.filter(|letters| topics.contains(*letters)) else { continue };
+            for topic in topics_read(connector, &reached) {
+                let scope = if self.named.contains(topic) { Scope::Unmarked } else { Scope::UnmarkedResults };
+                let known = copies.entry(letters.to_owned()).or_insert(scope);
+                *known = scope.max(*known);
             }
         }
         copies
@@ -84,20 +87,22 @@ impl Origins {
         verdict: Verdict,
     ) -> Option<Verdict> {
         let origin = ORIGIN_HEADERS.iter().find_map(|name| record.header(name)).map(String::from_utf8_lossy);
-        let is_named = origin.as_ref().is_some_and(|origin| self.named.contains(&**origin));
-        let may_be_result = match &origin {
-            Some(origin) => self.results.contains(&**origin),
-            None => scope == Scope::Unmarked && !self.results.is_empty(),
+        let may_be_result = match origin.as_deref() {
+            _ if scope == Scope::All => false,
+            Some(origin) if self.named.contains(origin) => false,
+            Some(origin) if self.results.contains(origin) => true,
+            None if scope != Scope::Marked => scope == Scope::UnmarkedResults,
+            _ => return None,
         };
-        if !(is_named || may_be_result || scope == Scope::All || origin.is_none() && scope == Scope::Unmarked)
-        {
-            return None;
-        }
         // A dead letter is often malformed, and no path applies to it.
-        if verdict == Verdict::Found || verdict != Verdict::Undecoded && (is_named || !may_be_result) {
+        if verdict != Verdict::Undecoded && !may_be_result {
             return Some(verdict);
         }
         let search = filter.search();
+        // A result has its own keys and fields, so its 42 may be a product.
+        if verdict == Verdict::Found {
+            return Some(if search.is_distinctive() { verdict } else { Verdict::Undecoded });
+        }
         let mut texts = parts.iter().flat_map(|part| [part.bytes, part.decoded.map(str::as_bytes)]).flatten();
         Some(match texts.any(|text| search.is_mentioned(text)) {
             true if search.is_distinctive() => Verdict::Found,
@@ -194,6 +199,13 @@ mod tests {
             ["orders", "items"].map(|origin| judge("id=42", origin, r#"{"id":42}"#)),
             [Some(Verdict::Found), None]
         );
+    }
+
+    #[test]
+    fn match_in_a_letter_of_a_result_is_erased_for_an_address_and_doubted_for_an_id() {
+        let verdicts =
+            ["mail=a@b.c", "id=42"].map(|condition| judge(condition, "BIG", r#"{"id":42,"mail":"a@b.c"}"#));
+        assert_eq!(verdicts, [Some(Verdict::Found), Some(Verdict::Undecoded)]);
     }
 
     #[test]

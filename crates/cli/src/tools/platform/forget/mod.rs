@@ -148,6 +148,13 @@ async fn forget(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), 
         Err(note) => Err(note.clone()),
     };
     let derived = preview.as_ref().map_or(Ok(0), |preview| show_derived(preview, console))?;
+    let compacted = listed(searcher.compacted());
+    if !compacted.is_empty() && (services.has_other_sql || lineage.is_err() && services.sql.may_exist) {
+        writeln!(
+            console.err()?,
+            "WARNING: these compacted topics lose whole rows: {compacted}. If one is the table of a query whose SQL server was not asked, the sums of other people go, too; leave it out of --topics, or see --sql-server."
+        )?;
+    }
     let mut order = Order {
         id: random_uuid(),
         principal: String::new(),
@@ -230,14 +237,8 @@ async fn search_all(
         {
             continue;
         }
-        if lineage.is_err()
-            && name.starts_with("_confluent-ksql-")
-            && name.ends_with("-changelog")
-            && name != pattern
-        {
-            searcher.notes.push(format!(
-                "the topic {name} (without its SQL server, the sums of other people would go, too)"
-            ));
+        if let Some(note) = note_of_unclaimed(name, pattern) {
+            searcher.notes.push(note);
             continue;
         }
         let scope = match origins.named.contains(name) {
@@ -247,6 +248,13 @@ async fn search_all(
         searcher.search(topic, scope, console).await?;
     }
     Ok(topics)
+}
+
+/// Why a topic that no SQL server has claimed is left out. Its exact name erases in it, since its query may be gone.
+fn note_of_unclaimed(name: &str, pattern: &str) -> Option<String> {
+    (name.starts_with("_confluent-ksql-") && name != pattern).then(|| {
+        format!("the topic {name} (without its SQL server, the sums of other people would go, too; see --sql-server, or name only this topic)")
+    })
 }
 
 /// Prints what the SQL server has found. Returns the number of records.
@@ -292,4 +300,19 @@ async fn erase_derived(
         console.note_failure();
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn topic_of_an_unknown_query_is_searched_only_by_its_exact_name() {
+        for kind in ["changelog", "repartition"] {
+            let name = format!("_confluent-ksql-other_query_CTAS_SUMS_1-Aggregate-{kind}");
+            assert!(note_of_unclaimed(&name, ".*").unwrap().contains(&name));
+            assert_eq!(note_of_unclaimed(&name, &name), None);
+        }
+        assert_eq!(note_of_unclaimed("orders", ".*"), None);
+    }
 }

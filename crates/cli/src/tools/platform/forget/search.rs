@@ -56,6 +56,7 @@ struct FoundInTopic {
     id: Uuid,
     /// `None` unless the topic has copies of other topics' records.
     scope: Option<Scope>,
+    is_compacted: bool,
     searched: u64,
     matching: u64,
     /// The records to erase, by partition.
@@ -141,6 +142,7 @@ impl<'a> Searcher<'a> {
         }
         let mut found = FoundInTopic { name: name.clone(), id: topic.id, scope, ..FoundInTopic::default() };
         let ((is_compacted, is_tiered), mut keys) = (policies(self.admin, name).await?, HashSet::new());
+        found.is_compacted = is_compacted;
         let reader = Reader::open(self.admin, topic).await?;
         let mut pass = reader.leaders();
         while let Some(ReadBatch { partition, records, .. }) = self.next(&mut pass, console).await? {
@@ -348,6 +350,13 @@ impl Searcher<'_> {
         found
     }
 
+    /// The named topics that lose whole keys.
+    pub(super) fn compacted(&self) -> Vec<&str> {
+        let loses_keys =
+            |topic: &&FoundInTopic| topic.is_compacted && topic.scope.is_none() && !topic.runs.is_empty();
+        self.topics.iter().filter(loses_keys).map(|topic| topic.name.as_str()).collect()
+    }
+
     /// The found offsets for the SQL server, which looks for the calls of models that they have caused.
     pub(super) fn found_json(&self) -> Value {
         let of_topic = |topic: &FoundInTopic| -> Vec<Value> {
@@ -387,7 +396,9 @@ impl Searcher<'_> {
             let FoundInTopic { name, undecoded, other_case, .. } = topic;
             if *undecoded > 0 {
                 let (records, first) = (count(*undecoded, "record"), topic.undecoded_samples.join(", "));
-                self.notes.push(format!("{records} of {name} could not be decoded, and may match but will stay. The first, as partition@offset: {first}"));
+                let or_derived =
+                    if topic.scope.is_some() { " or are from the result of a query" } else { "" };
+                self.notes.push(format!("{records} of {name} could not be decoded{or_derived}, and may match but will stay. The first, as partition@offset: {first}"));
                 if topic.scope.is_none() {
                     console.note_failure();
                 }

@@ -35,6 +35,8 @@ pub(super) struct Peer {
     client: Result<ServiceClient, String>,
     /// Whether the cluster has its topic, or the user has named it.
     pub(super) is_expected: bool,
+    /// Also true if the user may not see its topic.
+    pub(super) may_exist: bool,
 }
 
 #[derive(Debug)]
@@ -43,6 +45,8 @@ pub(super) struct Services {
     pub(super) connect: Peer,
     /// All topics that the user may describe.
     pub(super) topics: BTreeSet<String>,
+    /// Whether the cluster has more than one SQL service.
+    pub(super) has_other_sql: bool,
     /// What they cannot tell.
     pub(super) notes: Vec<String>,
 }
@@ -64,10 +68,14 @@ impl Services {
                 let is_expected = is_named || topics.iter().any(|topic| topic.ends_with(own_topic));
                 // An SQL server that was never used would start.
                 if !is_expected && sees_all {
-                    return Peer { client: Err("the cluster shows no sign of one".to_owned()), is_expected };
+                    return Peer {
+                        client: Err("the cluster shows no sign of one".to_owned()),
+                        is_expected,
+                        may_exist: false,
+                    };
                 }
                 let client = service.client(given, &properties).map_err(|error| format!("{error:#}"));
-                let mut peer = Peer { client, is_expected };
+                let mut peer = Peer { client, is_expected, may_exist: true };
                 // The usual port may be that of another cluster's service.
                 match peer.call(target, None, TIMEOUT).await {
                     Ok(info)
@@ -81,13 +89,14 @@ impl Services {
         let sql = find(Service::SQL, sql, "_command_topic", "/info", "/KsqlServerInfo/kafkaClusterId").await;
         let connect = find(Service::CONNECT, worker, "connect-configs", "/", "/kafka_cluster_id").await;
         let mut notes = Vec::from_iter((!sees_all).then(|| HIDDEN.to_owned()));
-        if topics.iter().filter(|topic| topic.ends_with("_command_topic")).count() > 1 {
+        let has_other_sql = topics.iter().filter(|topic| topic.ends_with("_command_topic")).count() > 1;
+        if has_other_sql {
             notes.push(
                 "the queries of other SQL services (run the command with the --sql-server of each)"
                     .to_owned(),
             );
         }
-        Ok(Self { sql, connect, topics, notes })
+        Ok(Self { sql, connect, topics, has_other_sql, notes })
     }
 
     /// Calls the SQL server. An error is a line for the receipt.
