@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::connection_task::{InFlight, Outgoing, Shared, run};
+use crate::connection_task::{InFlight, Outgoing, Shared, TaskGuard, run};
 use crate::direct::DirectConnection;
 use crate::error::{CallError, ConnectionError};
 use crate::frame::RequestFrame;
@@ -70,7 +70,7 @@ impl Connection {
         let in_flight_max = settings.in_flight_max.clamp(1, Semaphore::MAX_PERMITS);
         let (outgoing, inbox) = mpsc::channel(in_flight_max.min(1024));
         let client_id = settings.client_id.clone();
-        tokio::spawn(run(stream, inbox, Arc::clone(&shared), settings));
+        tokio::spawn(run(stream, inbox, TaskGuard(Arc::clone(&shared)), settings));
         let inner = Inner {
             shared,
             outgoing,

@@ -116,13 +116,24 @@ impl Shared {
     }
 }
 
+/// Ends the connection if its task is dropped with its runtime. Callers on other runtimes would otherwise take it for open.
+pub(crate) struct TaskGuard(pub(crate) Arc<Shared>);
+
+impl Drop for TaskGuard {
+    fn drop(&mut self) {
+        self.0.close(ConnectionError::ClosedByClient);
+        self.0.in_flight.lock().clear();
+    }
+}
+
 /// Reads and writes until the connection ends, then fails the requests in flight.
 pub(crate) async fn run(
     stream: Box<dyn Transport>,
     mut inbox: mpsc::Receiver<Outgoing>,
-    shared: Arc<Shared>,
+    guard: TaskGuard,
     settings: ConnectionSettings,
 ) {
+    let shared = Arc::clone(&guard.0);
     let (mut read, mut write) = tokio::io::split(stream);
     let error = tokio::select! {
         error = read_answers(&mut read, &shared, settings.response_bytes_max) => error,
@@ -244,5 +255,27 @@ async fn wait_until_idle(shared: &Shared, idle: Option<Duration>) {
         if unused {
             shared.touch();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connection_ends_with_its_runtime() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let (near, _far) = tokio::io::duplex(64);
+        let settings = ConnectionSettings {
+            client_id: "test".into(),
+            in_flight_max: 1,
+            response_bytes_max: 64,
+            idle: None,
+            lost: Arc::default(),
+        };
+        let connection = runtime.block_on(async { crate::Connection::start(Box::new(near), settings) });
+        assert!(connection.is_open());
+        drop(runtime);
+        assert!(!connection.is_open());
     }
 }

@@ -477,7 +477,7 @@ fn job(
         result_topics,
         command_topic: config.command_topic(),
         statements_have_run: engine.commands.readiness(),
-        admin: engine.admin().clone(),
+        service_login: engine.cluster().own().clone(),
         processing_log: config.processing_log(),
         new_processing_log: new_topic(&config.processing_log(), 1, replicas, "delete", &Region::ANYWHERE),
         regions: Regions::new(engine.admin().clone()),

@@ -83,7 +83,7 @@ impl Positions {
         }
         let mut of_group = BTreeMap::new();
         for (partition, found) in
-            job.admin.list_group_offsets(&job.group.as_str().into(), Some(partitions), true).await?
+            topics.admin.list_group_offsets(&job.group.as_str().into(), Some(partitions), true).await?
         {
             let position = |found: OffsetAndMetadata| Position {
                 offset: found.offset.0,
@@ -174,18 +174,20 @@ impl Positions {
     }
 
     async fn first_offset(&self, partition: &TopicPartition, spec: OffsetSpec) -> Result<i64, RunError> {
-        let listed = list_offsets(&self.job.admin, std::slice::from_ref(partition), spec).await?;
+        let listed = list_offsets(&self.topics.admin, std::slice::from_ref(partition), spec).await?;
         Ok(listed.get(partition).map_or(0, |offset| offset.0))
     }
 
     async fn has_offsets(&self) -> Result<bool, RunError> {
-        let offsets = self.job.admin.list_group_offsets(&self.job.group.as_str().into(), None, false).await?;
+        let offsets =
+            self.topics.admin.list_group_offsets(&self.job.group.as_str().into(), None, false).await?;
         Ok(offsets.values().any(|offset| matches!(offset, Ok(Some(_)))))
     }
 
     /// The committed transactions, in the order of their first records.
     async fn read_journal(&self) -> Result<Vec<Commit>, RunError> {
-        let (admin, partition) = (&self.job.admin, TopicPartition::new(self.job.positions.name.clone(), 0));
+        let (admin, partition) =
+            (&self.topics.admin, TopicPartition::new(self.job.positions.name.clone(), 0));
         let offsets = offsets_of(admin, vec![partition.clone()]).await?.into_values().next().unwrap_or(0..0);
         let tail = Tail::read(admin, &partition, offsets).await?;
         let committed: Vec<_> =
@@ -229,7 +231,7 @@ impl Positions {
         self.next_stable = Instant::now() + STABLE_INTERVAL;
         let (outputs, topics) = (&self.job.outputs, &self.topics);
         let partitions: Vec<_> = outputs.iter().flat_map(|topic| topics.partitions_of(topic)).collect();
-        let listed = list_offsets(&self.job.admin, &partitions, OffsetSpec::Latest).await?;
+        let listed = list_offsets(&self.topics.admin, &partitions, OffsetSpec::Latest).await?;
         let end = |partition| listed.get(&partition).map_or(0, |offset| offset.0);
         let stable = Stable {
             origins: outputs.iter().map(|topic| topics.of(topic).mark().origin.to_string()).collect(),

@@ -28,6 +28,8 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) struct QueryTopics {
+    /// The runner's client with the [service's login](Job::service_login).
+    pub(super) admin: Admin,
     identities: BTreeMap<String, TopicIdentity>,
     /// See [`Era::home`](super::journal::Era::home).
     pub(super) home: u32,
@@ -35,11 +37,11 @@ pub(super) struct QueryTopics {
 
 impl QueryTopics {
     /// Fails with [`RunError::Waiting`] while a topic is missing or read-only. Creates only topics that hold no rows.
-    pub(super) async fn describe(job: &Job) -> Result<Self, RunError> {
-        check_writable(job).await?;
+    pub(super) async fn describe(job: &Job, admin: &Admin) -> Result<Self, RunError> {
+        check_writable(job, admin).await?;
         let mut needed: BTreeSet<&str> = job.topics.iter().chain(&job.outputs).map(String::as_str).collect();
         needed.extend((!job.plan.models.is_empty()).then_some(job.dead_letters.as_str()));
-        let found = try_join_all(needed.iter().map(|topic| topic_identity(&job.admin, topic))).await?;
+        let found = try_join_all(needed.iter().map(|topic| topic_identity(admin, topic))).await?;
         let mut identities = BTreeMap::new();
         for (topic, identity) in needed.into_iter().zip(found) {
             let Some(identity) = identity else { return Err(RunError::Waiting(missing(job, topic).await)) };
@@ -47,28 +49,28 @@ impl QueryTopics {
         }
         for topic in [&job.positions, &job.new_processing_log] {
             let name = topic.name.as_str();
-            let mut identity = topic_identity(&job.admin, name).await?;
+            let mut identity = topic_identity(admin, name).await?;
             if identity.is_none() {
                 let is_own = name != job.processing_log;
                 let topic = if is_own { in_region(job, topic).await } else { topic.clone() };
                 if is_own {
-                    copy_key(job, COMPACTION_LAG, &job.changelogs).await;
+                    copy_key(job, admin, COMPACTION_LAG, &job.changelogs).await;
                 }
-                create_positions_topic(&job.admin, topic).await?;
-                identity = topic_identity(&job.admin, name).await?;
+                create_positions_topic(admin, topic).await?;
+                identity = topic_identity(admin, name).await?;
             }
             identities.insert(name.to_owned(), identity.ok_or(RunError::Changed)?);
         }
         if job.status.home() == 0 {
             // A controller of an earlier release may have refused the key when the topic was created.
-            copy_key(job, PARTITIONED_LIKE, &[job.positions.name.to_string()]).await;
+            copy_key(job, admin, PARTITIONED_LIKE, &[job.positions.name.to_string()]).await;
         }
-        let client = job.admin.client();
+        let client = admin.client();
         let cluster = client.metadata().known(client.deadline()).await?;
         let mut ids = cluster.cluster_id.clone().unwrap_or_default().into_bytes();
         let own = job.outputs.iter().map(String::as_str).chain([job.positions.name.as_str()]);
         ids.extend(own.flat_map(|topic| identities[topic].id.0));
-        let topics = Self { identities, home: ottla_record::crc32c(&ids) | 1 };
+        let topics = Self { admin: admin.clone(), identities, home: ottla_record::crc32c(&ids) | 1 };
         let tasks = job.changelogs.iter().map(|topic| topics.of(topic).partitions).min();
         for topic in &job.keyed_topics {
             topics.check_partitions(
@@ -104,7 +106,7 @@ impl QueryTopics {
     pub(super) async fn check(&self, job: &Job) -> Result<(), RunError> {
         let selector = |topic: &String| TopicSelector::Name(topic.as_str().into());
         let selectors: Vec<_> = self.identities.keys().map(selector).collect();
-        let mut described = job.admin.describe_topics(&selectors, DescribeTopicsOptions::default()).await?;
+        let mut described = self.admin.describe_topics(&selectors, DescribeTopicsOptions::default()).await?;
         for (topic, identity) in &self.identities {
             let is_same = match described.remove(&selector(topic)) {
                 Some(Ok(now)) => {
@@ -155,7 +157,7 @@ pub(crate) async fn create_positions_topic(admin: &Admin, mut topic: NewTopic) -
 }
 
 /// Gives topics the value that a new positions topic has for a key. The query also runs if the cluster refuses that.
-async fn copy_key(job: &Job, key: &'static str, topics: &[String]) {
+async fn copy_key(job: &Job, admin: &Admin, key: &'static str, topics: &[String]) {
     let Some(value) = job.positions.configs.get(key).filter(|_| !topics.is_empty()) else { return };
     let change =
         ConfigChange { name: key.into(), operation: AlterOperation::Set, value: Some(value.clone()) };
@@ -163,7 +165,7 @@ async fn copy_key(job: &Job, key: &'static str, topics: &[String]) {
         (ConfigResource::new(ConfigResourceType::Topic, topic.as_str()), vec![change.clone()])
     };
     let changes = topics.iter().map(of_topic).collect();
-    job.admin.incremental_alter_configs(&changes, AlterConfigsOptions::default()).await;
+    admin.incremental_alter_configs(&changes, AlterConfigsOptions::default()).await;
 }
 
 async fn in_region(job: &Job, topic: &NewTopic) -> NewTopic {
@@ -199,19 +201,15 @@ async fn missing(job: &Job, topic: &str) -> String {
 }
 
 /// A member of the query's group would keep a mirror from copying its offsets, and cannot write anyway.
-async fn check_writable(job: &Job) -> Result<(), RunError> {
+async fn check_writable(job: &Job, admin: &Admin) -> Result<(), RunError> {
     let Ok(carrier) = MirrorRequest::new(Action::Status, "").wrap() else { return Ok(()) };
     let options =
         CallOptions { versions: Versions::new(CARRIER_VERSION, CARRIER_VERSION), ..CallOptions::default() };
-    let response = match job
-        .admin
-        .client()
-        .call(&Target::Any, options, |_| carrier.clone(), |_| ErrorCode::None)
-        .await
-    {
-        Err(error) if error.code() == ErrorCode::UnsupportedVersion => return Ok(()),
-        response => response?,
-    };
+    let response =
+        match admin.client().call(&Target::Any, options, |_| carrier.clone(), |_| ErrorCode::None).await {
+            Err(error) if error.code() == ErrorCode::UnsupportedVersion => return Ok(()),
+            response => response?,
+        };
     // Apache Kafka answers without a status.
     for link in MirrorResponse::within(&response).into_iter().flat_map(|status| status.links) {
         let is_restore = link.name.starts_with("restore-");

@@ -93,7 +93,7 @@ impl Recovery {
             if output < job.changelogs.len() && is_rewritten {
                 return Ok(None);
             }
-            read_records(&job.admin, &partition, &later, &mut |of, batch, record| {
+            read_records(&topics.admin, &partition, &later, &mut |of, batch, record| {
                 if output < job.changelogs.len() {
                     let new = || Rollback { from: of.offsets.start, keys: Vec::new() };
                     let rollback = recovery.rollbacks.entry((output, number)).or_insert_with(new);
@@ -161,23 +161,23 @@ async fn read_tails(
     for (output, topic) in
         job.outputs.iter().enumerate().filter(|(output, _)| is_same(job, topics, floor, *output))
     {
-        for (partition, offsets) in offsets_of(&job.admin, topics.partitions_of(topic).collect()).await? {
+        for (partition, offsets) in offsets_of(&topics.admin, topics.partitions_of(topic).collect()).await? {
             let place = (output, partition.partition);
             let offsets = floor.end(place).max(offsets.start)..offsets.end;
-            tails.outputs.insert(place, Tail::read(&job.admin, &partition, offsets).await?);
+            tails.outputs.insert(place, Tail::read(&topics.admin, &partition, offsets).await?);
         }
     }
     let (before, after) = (positions(&commits[..=first]), positions(commits));
     for (input, topic) in
         job.plan.input_topics().into_iter().enumerate().filter(|(_, topic)| job.upstream.writes(topic))
     {
-        for (partition, offsets) in offsets_of(&job.admin, topics.partitions_of(topic).collect()).await? {
+        for (partition, offsets) in offsets_of(&topics.admin, topics.partitions_of(topic).collect()).await? {
             let place = (input, partition.partition);
             let Some((limit, last)) = limits.get(&place).zip(after.get(&place)) else { continue };
             let from = before.get(&place).map_or(0, |position| position.offset - 1).max(offsets.start);
             tails
                 .inputs
-                .insert(place, Tail::read(&job.admin, &partition, from..last.offset.min(*limit)).await?);
+                .insert(place, Tail::read(&topics.admin, &partition, from..last.offset.min(*limit)).await?);
         }
     }
     Ok(tails)
@@ -207,7 +207,7 @@ pub(super) async fn input_limits(
     commits: &[Commit],
 ) -> Result<BTreeMap<Place, i64>, RunError> {
     let partitions = job.topics.iter().flat_map(|topic| topics.partitions_of(topic)).collect();
-    let offsets = offsets_of(&job.admin, partitions).await?;
+    let offsets = offsets_of(&topics.admin, partitions).await?;
     let mut limits = BTreeMap::new();
     for ((input, number), position) in positions(commits) {
         let Some((topic, stamp)) = job.topics.get(input).zip(Stamp::read(&position.metadata)) else {

@@ -106,7 +106,7 @@ pub(crate) struct Job {
     /// Whether the server has run the statements that the command topic had at its start.
     pub(crate) statements_have_run: watch::Receiver<bool>,
     /// Has the rights of the service, since the owner need not be allowed to read the result or the configuration of a source.
-    pub(crate) admin: Admin,
+    pub(crate) service_login: KafkaLogin,
     pub(crate) processing_log: String,
     pub(crate) new_processing_log: NewTopic,
     pub(crate) regions: ottla_service::Regions,
@@ -325,10 +325,15 @@ async fn run(job: &Arc<Job>, number: usize, mut orders: watch::Receiver<Order>) 
     if *orders.borrow() == Order::Stop {
         return job.pace.remove(number);
     }
+    // Connections belong to the thread that opens them, so the server's own client would lose them with this runner.
+    let admin = match job.service_login.admin(&[("client.id", "ottla-sql")]) {
+        Ok(admin) => admin,
+        Err(error) => return job.status.set_error(number, error.to_string()),
+    };
     loop {
         let started = Instant::now();
         let ended = tokio::select! {
-            ended = Box::pin(attempt(job, &mut member, &share, orders.clone())) => ended,
+            ended = Box::pin(attempt(job, &admin, &mut member, &share, orders.clone())) => ended,
             () = stop_deadline(orders.clone()) => Ok(()),
         };
         job.stores.clear(number);
@@ -358,7 +363,7 @@ async fn run(job: &Arc<Job>, number: usize, mut orders: watch::Receiver<Order>) 
                 RunError::Forbidden(_) => until_allowed(job).await,
                 RunError::Waiting(_) => tokio::time::sleep(TOPIC_CHECK_INTERVAL).await,
                 RunError::Changed => {
-                    leave_group(&job.admin, &job.group, &[member_name(&job.process, number)]).await;
+                    leave_group(&admin, &job.group, &[member_name(&job.process, number)]).await;
                     tokio::time::sleep(BACKOFF.after(1)).await;
                 }
                 _ => tokio::time::sleep(BACKOFF.after(failures)).await,
@@ -393,13 +398,14 @@ async fn stop_deadline(mut orders: watch::Receiver<Order>) {
 /// Runs until the query is stopped or an error occurs. After a transaction timeout, the next one is longer.
 async fn attempt(
     job: &Arc<Job>,
+    service_admin: &Admin,
     member: &mut Member,
     share: &Arc<Share>,
     orders: watch::Receiver<Order>,
 ) -> Result<(), RunError> {
     job.check_rights()?;
     job.load_predictors().await?;
-    let topics = Arc::new(QueryTopics::describe(job).await?);
+    let topics = Arc::new(QueryTopics::describe(job, service_admin).await?);
     job.status.set_home(topics.home);
     job.stores.set_count(topics.of(&job.topics[job.plan.materialized_input()]).partitions);
     if member.claim != Claim::All(topics.home) && member.claim != Claim::Recovered(topics.home) {
