@@ -12,7 +12,7 @@ use anyhow::{Context, ensure};
 use clap::Args;
 
 use crate::programs::{self, For};
-use crate::{chaos, conformance, differential, oracle, package, shell, sim, site, tidy};
+use crate::{chaos, company, conformance, differential, oracle, package, shell, sim, site, tidy};
 use changes::Changes;
 
 #[derive(Debug, Args)]
@@ -73,6 +73,7 @@ const GATE: &[Step] = &[
     downloading("clients", |_| conformance::judge(For::Ci, &["--quick", "--gate", "--prepare"])),
     downloading("differential", |_| differential::compare(For::Ci, &["--quick"])),
     downloading("conformance", |_| conformance::judge(For::Ci, &["--quick", "--gate", JOBS])),
+    local("company", |_| company::judge(For::Ci, &["--quick"])),
     downloading("wings", changed_wings),
 ];
 
