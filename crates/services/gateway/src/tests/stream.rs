@@ -15,7 +15,11 @@ struct Browser {
 
 impl Browser {
     async fn open(node: &Node, from: &str) -> Self {
-        let config = RestConfig { context: node.context(), allowed_origins: String::new() };
+        let config = RestConfig {
+            context: node.context(),
+            allowed_origins: String::new(),
+            stars: crate::rest::Stars::default(),
+        };
         let server = Listener::bind("127.0.0.1:0").unwrap().serve(config).unwrap();
         let mut stream = TcpStream::connect(server.address()).await.unwrap();
         let request = format!("GET /stream/{TOPIC}?from={from} HTTP/1.1\r\nHost: localhost\r\n\r\n");
