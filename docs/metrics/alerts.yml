@@ -202,6 +202,14 @@ groups:
         annotations:
           summary: "The query {{ $labels.query }} on {{ $labels.instance }} has skipped records."
           description: "SHOW QUERIES has the last cause."
+      - alert: OttlaMqttSkipsRecords
+        expr: "((ottla_mqtt_skipped_records_total unless ottla_mqtt_skipped_records_total offset 15m) or increase(ottla_mqtt_skipped_records_total[15m])) > 0"
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: "MQTT subscribers of {{ $labels.instance }} have missed records."
+          description: "The node's log names client and topic. Raise the topic's retention, or ottla.mqtt.offline.bytes."
       - alert: OttlaMirrorLags
         expr: "ottla_mirror_lag_seconds > 60"
         for: 5m
