@@ -71,8 +71,28 @@ impl Lineage {
                 key_notes: Vec::new(),
             });
         }
+        let is_filled = |source: &Source| running.values().any(|query| query.sink.topic == source.topic);
+        let ended = catalogue.sources.values().filter(|source| rights.sees(source) && !is_filled(source));
+        let ended = ended.filter_map(|source| {
+            Some((source.topic.clone(), catalogue.origins.get(&source.name)?.inputs.clone()))
+        });
+        let ended: Vec<_> = ended.collect();
         drop((running, catalogue));
-        Self::new(queries, request, |topic| rights.may_erase(topic))
+        let mut lineage = Self::new(queries, request, |topic| rights.may_erase(topic));
+        lineage.note_ended(&ended, &request.topics);
+        lineage
+    }
+
+    /// Names the results of terminated queries, which have no plan to follow. `ended` has the topic of each, and those that it was made from.
+    fn note_ended(&mut self, ended: &[(String, Vec<String>)], named: &BTreeSet<String>) {
+        let reached = self.results.iter().filter(|(_, trace)| trace.is_reached).map(|(topic, _)| topic);
+        let mut reached: BTreeSet<&String> = reached.chain(named).collect();
+        while let Some((topic, _)) = ended.iter().find(|(topic, inputs)| {
+            !reached.contains(topic) && inputs.iter().any(|input| reached.contains(input))
+        }) {
+            self.notes.push(format!("the topic {topic} (its query was terminated; name it in --topics)"));
+            reached.insert(topic);
+        }
     }
 
     fn new(mut queries: Vec<Query>, request: &Request, may_erase: impl Fn(&str) -> bool) -> Self {
@@ -108,8 +128,9 @@ impl Lineage {
         match &query.refusal {
             Some(refusal) if result.is_reached || !own_topics.is_empty() => self.notes.push(refusal.clone()),
             None if result.is_reached => {
-                // The rows of an aggregation without the value are sums, which stay.
-                if !result.has_mark() && !result.is_shared {
+                if !result.has_mark() && result.is_shared {
+                    self.notes.push(format!("the groups of {id} (they lack the searched value, and keep the person's share; if one has another name of the person, search that with --text)"));
+                } else if !result.has_mark() {
                     self.notes.push(format!("the rows of {id} (none of its columns has the searched value, so they cannot be told apart)"));
                 }
                 self.queries.push(query);
@@ -207,13 +228,14 @@ mod tests {
 
     use super::*;
 
-    const STATEMENTS: [&str; 6] = [
+    const STATEMENTS: [&str; 7] = [
         "CREATE STREAM orders (id INT, city VARCHAR) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON');",
         "CREATE STREAM clicks (id INT KEY, page VARCHAR) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');",
         "CREATE STREAM big AS SELECT id AS who, city FROM orders;",
         "CREATE TABLE visits AS SELECT who, COUNT(*) FROM big GROUP BY who;",
         "CREATE STREAM places AS SELECT city FROM orders;",
         "CREATE STREAM other AS SELECT id, page FROM clicks;",
+        "CREATE TABLE total AS SELECT COUNT(*) FROM clicks;",
     ];
 
     fn lineage(named: &[&str], refused: &str) -> Lineage {
@@ -295,5 +317,28 @@ mod tests {
     fn query_without_the_rights_ends_the_chain() {
         let lineage = lineage(&["orders"], "BIG");
         assert!(lineage.ids() == ["PLACES"] && lineage.notes.contains(&"refused".to_owned()));
+    }
+
+    #[test]
+    fn groups_without_the_value_are_noted() {
+        let lineage = lineage_with_found(&["clicks"], "", "clicks");
+        assert!(
+            lineage.notes.iter().any(|note| note.starts_with("the groups of TOTAL")),
+            "{:?}",
+            lineage.notes
+        );
+    }
+
+    #[test]
+    fn results_of_terminated_queries_are_noted() {
+        let mut lineage = lineage(&["orders"], "");
+        lineage.notes.clear();
+        let ended = [("B", "A"), ("A", "BIG"), ("C", "OTHER"), ("NAMED", "orders")];
+        let ended = ended.map(|(topic, input)| (topic.to_owned(), vec![input.to_owned()]));
+        lineage.note_ended(&ended, &["orders", "NAMED"].map(str::to_owned).into());
+        assert_eq!(
+            Vec::from_iter(lineage.notes.iter().map(|note| &note[..11])),
+            ["the topic A", "the topic B"]
+        );
     }
 }
