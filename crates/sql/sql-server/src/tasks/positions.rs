@@ -11,6 +11,7 @@ use ottla_client::admin::OffsetSpec;
 use ottla_client::{Client, OffsetAndMetadata, TopicPartition};
 use ottla_service::Resume;
 use ottla_sql::operators::Problem;
+use ottla_sql::parser::ast::SourceKind;
 use ottla_sql::topics::list_offsets;
 
 use super::journal::{Commit, Era, Place, Position, Stable, Stamp, positions};
@@ -149,6 +150,14 @@ impl Positions {
                     Resume::Same => position.offset,
                     Resume::Copy(offset) => offset,
                     Resume::New => {
+                        let is_table = job
+                            .plan
+                            .inputs
+                            .get(place.0)
+                            .is_some_and(|input| input.source.kind == SourceKind::Table);
+                        starts
+                            .problems
+                            .extend((is_table && position.offset > 0).then(|| keeps_old_rows(partition)));
                         position.offset = self.first_offset(partition, OffsetSpec::Earliest).await?;
                         position.offset
                     }
@@ -287,6 +296,13 @@ fn choose<'a>(
 fn is_beside_journal(of_group: &Position, of_journal: Option<&Position>) -> bool {
     Stamp::read(&of_group.metadata).is_none()
         && of_journal.is_none_or(|other| !of_group.metadata.is_empty() && of_group.offset > other.offset)
+}
+
+fn keeps_old_rows(partition: &TopicPartition) -> Problem {
+    Problem::new(format!(
+        "{partition} of a table was created anew, and the query keeps the old rows until new records replace them. To lose them, TERMINATE \
+         the query, DROP its result, and create it again"
+    ))
 }
 
 pub(super) fn lost_at_end(partition: &TopicPartition, end: i64, position: i64) -> Problem {

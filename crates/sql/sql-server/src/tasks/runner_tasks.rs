@@ -22,7 +22,7 @@ use tokio::task::JoinSet;
 
 use super::budget::Share;
 use super::journal::{Era, Place};
-use super::pace::schedule;
+use super::pace::{grace_periods, schedule};
 use super::partitions::Claim;
 use super::positions::{Positions, lost_at_end};
 use super::pull::each_row;
@@ -111,6 +111,8 @@ pub(super) struct RunnerTasks {
     steps: u64,
     /// All rows before this time have arrived in their topics.
     arrived: i64,
+    /// The time of the rows at the last look at the partitions of the sources.
+    checked_at: i64,
     purge: Purge,
     quiet_checks: QuietChecks,
     /// Whether records wait for other partitions that have earlier ones.
@@ -150,6 +152,7 @@ impl RunnerTasks {
             uncommitted_outputs: 0,
             steps: 0,
             arrived: i64::MIN,
+            checked_at: i64::MIN,
             purge: Purge::new(Instant::now()),
             quiet_checks: QuietChecks::default(),
             is_waiting: false,
@@ -401,6 +404,7 @@ impl RunnerTasks {
         consumer: &Consumer,
         records: &ConsumerRecords,
     ) -> Result<(), RunError> {
+        self.check_partitions_before(records).await?;
         for part in records.partitions() {
             let (topic, number) = (&*part.partition().topic, part.partition().partition);
             let (Some(input), Some(task)) = (self.job.input_of(topic), self.tasks.get_mut(&number)) else {
@@ -427,6 +431,24 @@ impl RunnerTasks {
         let numbers: Vec<i32> = self.tasks.keys().copied().collect();
         for number in numbers {
             self.run_task(consumer, number, i64::MAX).await?;
+        }
+        Ok(())
+    }
+
+    /// A window after a repartition must know of a source's new partitions before it closes, or their rows would be late. So the runner
+    /// asks for them whenever the time of these rows has moved by the grace period.
+    async fn check_partitions_before(&mut self, records: &ConsumerRecords) -> Result<(), RunError> {
+        let Some(grace) = grace_periods(&self.job.plan).into_iter().flatten().min() else { return Ok(()) };
+        let repartitions = &self.job.topics[self.job.plan.inputs.len()..];
+        let parts = records
+            .partitions()
+            .iter()
+            .filter(|part| repartitions.iter().any(|topic| *topic == *part.partition().topic));
+        let latest = parts.flat_map(|part| part.iter()).map(|record| record.timestamp().0).max();
+        if let Some(latest) = latest.filter(|latest| latest.abs_diff(self.checked_at) > grace.unsigned_abs())
+        {
+            self.topics.check(&self.job).await?;
+            self.checked_at = latest;
         }
         Ok(())
     }
