@@ -25,7 +25,7 @@ pub(super) type Place = (usize, i32);
 /// A time in which a query has written to the same topics of the same cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Era {
-    /// A checksum of the ids of the cluster and of these topics. It is 0 during a recovery.
+    /// A checksum of the ids of the cluster and of these topics, which also changes with a failback. It is 0 during a recovery.
     pub(super) home: u32,
     /// When the recovery began that has led to it, in milliseconds; 0 for the first.
     pub(super) began: i64,

@@ -5,15 +5,19 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use ottla_client::admin::{
-    AlterConfigsOptions, AlterOperation, ConfigChange, ConfigResource, ConfigResourceType,
-    DescribeTopicsOptions, NewTopic, TopicLayout, TopicSelector,
+    AlterConfigsOptions, AlterOperation, ConfigChange, ConfigResource, ConfigResourceType, NewTopic,
+    TopicLayout,
 };
 use ottla_client::consumer::Consumer;
 use ottla_client::{Admin, CallOptions, ClientError, Target, TopicPartition};
+use ottla_mirror::EPOCH_LEAD;
 use ottla_mirror::messages::{Action, CARRIER_VERSION, MirrorRequest, MirrorResponse};
 use ottla_residency::PLACEMENT;
 use ottla_service::{TopicIdentity, topic_identity};
 use ottla_sql::topics::create_topic;
+use ottla_wire::api::metadata::{
+    MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic,
+};
 use ottla_wire::{ErrorCode, Versions};
 
 use super::runner::{Job, RunError};
@@ -33,11 +37,16 @@ pub(super) struct QueryTopics {
     identities: BTreeMap<String, TopicIdentity>,
     /// See [`Era::home`](super::journal::Era::home).
     pub(super) home: u32,
+    /// See [`generation`].
+    generation: i32,
 }
 
 impl QueryTopics {
     /// Fails with [`RunError::Waiting`] while a topic is missing or read-only. Creates only topics that hold no rows.
     pub(super) async fn describe(job: &Job, admin: &Admin) -> Result<Self, RunError> {
+        // This comes first, so that a mirror that begins after the next step is seen as a change.
+        let before = metadata(admin, [job.positions.name.as_str()].into_iter()).await?;
+        let generation = before.topics.first().map_or(0, generation);
         check_writable(job, admin).await?;
         let mut needed: BTreeSet<&str> = job.topics.iter().chain(&job.outputs).map(String::as_str).collect();
         needed.extend((!job.plan.models.is_empty()).then_some(job.dead_letters.as_str()));
@@ -65,12 +74,11 @@ impl QueryTopics {
             // A controller of an earlier release may have refused the key when the topic was created.
             copy_key(job, admin, PARTITIONED_LIKE, &[job.positions.name.to_string()]).await;
         }
-        let client = admin.client();
-        let cluster = client.metadata().known(client.deadline()).await?;
-        let mut ids = cluster.cluster_id.clone().unwrap_or_default().into_bytes();
+        let mut ids = format!("{}/{generation}", before.cluster_id.unwrap_or_default()).into_bytes();
         let own = job.outputs.iter().map(String::as_str).chain([job.positions.name.as_str()]);
         ids.extend(own.flat_map(|topic| identities[topic].id.0));
-        let topics = Self { admin: admin.clone(), identities, home: ottla_record::crc32c(&ids) | 1 };
+        let topics =
+            Self { admin: admin.clone(), identities, generation, home: ottla_record::crc32c(&ids) | 1 };
         let tasks = job.changelogs.iter().map(|topic| topics.of(topic).partitions).min();
         for topic in &job.keyed_topics {
             topics.check_partitions(
@@ -104,17 +112,15 @@ impl QueryTopics {
 
     /// Fails with [`RunError::Changed`] if the brokers have other topics by now.
     pub(super) async fn check(&self, job: &Job) -> Result<(), RunError> {
-        let selector = |topic: &String| TopicSelector::Name(topic.as_str().into());
-        let selectors: Vec<_> = self.identities.keys().map(selector).collect();
-        let mut described = self.admin.describe_topics(&selectors, DescribeTopicsOptions::default()).await?;
-        for (topic, identity) in &self.identities {
-            let is_same = match described.remove(&selector(topic)) {
-                Some(Ok(now)) => {
-                    now.id == identity.id
+        for now in metadata(&self.admin, self.identities.keys().map(String::as_str)).await?.topics {
+            let topic = now.name.as_deref().unwrap_or_default();
+            let is_same = match (self.identities.get(topic), ErrorCode::from(now.error_code)) {
+                (Some(identity), ErrorCode::None) => {
+                    now.topic_id == identity.id
                         && (now.partitions.len() == identity.partitions || job.input_of(topic).is_none())
+                        && (topic != job.positions.name.as_str() || generation(&now) == self.generation)
                 }
-                Some(Err(error)) => error.code() != ErrorCode::UnknownTopicOrPartition,
-                None => true,
+                (_, error) => error != ErrorCode::UnknownTopicOrPartition,
             };
             if !is_same {
                 return Err(RunError::Changed);
@@ -141,6 +147,27 @@ impl QueryTopics {
         };
         if job.topics.iter().any(is_other) { Err(RunError::Changed) } else { Ok(()) }
     }
+}
+
+async fn metadata(
+    admin: &Admin,
+    topics: impl Iterator<Item = &str>,
+) -> Result<MetadataResponse, ClientError> {
+    let topics = topics
+        .map(|name| MetadataRequestTopic { name: Some(name.into()), ..MetadataRequestTopic::default() });
+    let request = MetadataRequest {
+        topics: Some(topics.collect()),
+        allow_auto_topic_creation: false,
+        ..MetadataRequest::default()
+    };
+    let options = CallOptions { versions: Versions::new(4, i16::MAX), ..CallOptions::default() };
+    admin.client().call(&Target::Any, options, |_| request.clone(), |_| ErrorCode::None).await
+}
+
+/// Grows when a topic begins to follow another cluster. After a failback the ids are the old ones, but the records are not, and the
+/// group may still have its old offsets.
+fn generation(topic: &MetadataResponseTopic) -> i32 {
+    topic.partitions.first().map_or(0, |partition| partition.leader_epoch / (EPOCH_LEAD / 2))
 }
 
 /// Apache Kafka and earlier releases do not know [`PARTITIONED_LIKE`]. There the query stops when the partitions change.
