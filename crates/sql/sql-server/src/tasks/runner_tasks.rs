@@ -100,6 +100,9 @@ pub(super) struct RunnerTasks {
     revoked: Revoked<Task>,
     /// The next offset of each input partition.
     offsets: BTreeMap<TopicPartition, i64>,
+    /// The offset of each partition whose next rows may have answers of models, and from where on the audit topic has these. That position
+    /// stays until the offset moves, so that a second crash finds them, too.
+    answered: BTreeMap<TopicPartition, (i64, i64)>,
     /// The number of partitions of each output topic.
     partitions: BTreeMap<Destination, usize>,
     has_changes: bool,
@@ -146,6 +149,7 @@ impl RunnerTasks {
             tasks: BTreeMap::new(),
             revoked: Revoked::new(),
             offsets: BTreeMap::new(),
+            answered: BTreeMap::new(),
             partitions: BTreeMap::new(),
             has_changes: false,
             transaction: None,
@@ -356,17 +360,19 @@ impl RunnerTasks {
     /// Looks for answers of models whose rows were not committed. `partitions` has the committed offset of each partition, and since when
     /// the audit topic may have such answers.
     async fn find_answers(
-        &self,
+        &mut self,
         partitions: BTreeMap<TopicPartition, (i64, Option<i64>)>,
     ) -> Result<(), RunError> {
         let names: Vec<TopicPartition> = partitions.keys().cloned().collect();
         let ends = list_offsets(&self.admin, &names, OffsetSpec::Latest).await?;
         let mut from: BTreeMap<i32, i64> = BTreeMap::new();
+        self.answered.clear();
         for (partition, (committed, since)) in partitions {
             let Some(since) = since else { continue };
             if ends.get(&partition).is_some_and(|end| end.0 > committed) {
                 let first = from.entry(partition.partition).or_insert(since);
                 *first = since.min(*first);
+                self.answered.insert(partition, (committed, since));
             }
         }
         let found = self.job.models.find_answers(&self.job.query_id, from).await;
@@ -787,7 +793,9 @@ impl RunnerTasks {
                     self.tasks.get(&partition.partition).map(Task::times_text).unwrap_or_default();
                 times.push_str(&self.positions.stamp(partition).to_string());
                 if !self.job.plan.models.is_empty() {
-                    times.push_str(&format!("{ANSWERS}{}", self.job.models.position()));
+                    let kept = self.answered.get(partition).filter(|(committed, _)| committed == offset);
+                    let since = kept.map_or_else(|| self.job.models.position(), |(_, since)| *since);
+                    times.push_str(&format!("{ANSWERS}{since}"));
                 }
                 let offset =
                     OffsetAndMetadata { metadata: times.into(), ..OffsetAndMetadata::new(Offset(*offset)) };
