@@ -21,11 +21,18 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 const API_VERSIONS: i16 = 4;
 
 /// Configuration of both nodes. Background work such as deleting old segments would change them at different times.
-/// So would the interval between assignments, which may have passed on only one of them.
+/// So would the interval between assignments, which may have passed on only one of them, and the sessions of members, which stay in their
+/// groups while later scripts list all groups.
 const SETTINGS: &[(&str, &str)] = &[
     ("log.initial.task.delay.ms", "86400000"),
     ("group.consumer.assignment.interval.ms", "0"),
     ("group.streams.assignment.interval.ms", "0"),
+    ("group.consumer.session.timeout.ms", "86400000"),
+    ("group.consumer.max.session.timeout.ms", "86400000"),
+    ("group.share.session.timeout.ms", "86400000"),
+    ("group.share.max.session.timeout.ms", "86400000"),
+    ("group.streams.session.timeout.ms", "86400000"),
+    ("group.streams.max.session.timeout.ms", "86400000"),
 ];
 
 /// One of the two nodes.

@@ -9,7 +9,7 @@ use ottla_wire::api::ApiKey::{
 use serde_json::{Value, json};
 
 use super::batches::{TIME, plain, text};
-use super::groups::{commit_body, join_body};
+use super::groups::{TIMEOUT_MS, commit_body, join_body};
 use super::{Script, script};
 use crate::play::Play;
 
@@ -64,7 +64,7 @@ fn consumer_group(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
     };
     let join = with(
         beat(0),
-        &json!({ "rebalanceTimeoutMs": 10000, "subscribedTopicNames": ["t@"], "topicPartitions": [] }),
+        &json!({ "rebalanceTimeoutMs": TIMEOUT_MS, "subscribedTopicNames": ["t@"], "topicPartitions": [] }),
     );
     for wrong in [
         json!({ "groupId": "" }),
@@ -227,7 +227,7 @@ fn prepare_streams_group(play: &mut Play<'_, '_>) -> anyhow::Result<Value> {
     configure(play, "streams.initial.rebalance.delay.ms", "0")?;
     configure(play, "streams.assignment.interval.ms", "0")?;
     let joining = json!({
-        "rebalanceTimeoutMs": 10000, "topology": streams_topology("t@"), "activeTasks": [], "standbyTasks": [],
+        "rebalanceTimeoutMs": TIMEOUT_MS, "topology": streams_topology("t@"), "activeTasks": [], "standbyTasks": [],
         "warmupTasks": [], "processId": "p",
     });
     Ok(with(streams_beat(0), &joining))

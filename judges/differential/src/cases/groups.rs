@@ -39,7 +39,7 @@ pub(super) fn protocols() -> Value {
 
 /// The maximum of Kafka. Members stay in their groups after a script. With a shorter timeout they would expire at
 /// slightly different times on the two nodes while another script lists all groups.
-const TIMEOUT_MS: i32 = 1_800_000;
+pub(super) const TIMEOUT_MS: i32 = 1_800_000;
 
 /// A JoinGroup request of `member`, which is a saved name or a literal.
 pub(super) fn join_body(group: &str, member: &str) -> Value {
