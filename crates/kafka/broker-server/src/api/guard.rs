@@ -93,6 +93,7 @@ mod tests {
     use ottla_security::{AccessRule, AccessRules, AclOperation, PatternType, Permission, ResourceType};
     use ottla_wire::ErrorCode;
     use ottla_wire::api::create_acls::{AclCreation, CreateAclsRequest};
+    use ottla_wire::api::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
     use ottla_wire::api::find_coordinator::FindCoordinatorRequest;
     use ottla_wire::api::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
     use ottla_wire::api::{ApiKey, ResponseBody};
@@ -145,6 +146,30 @@ mod tests {
             .collect();
         // An ACL for Read implies Describe.
         assert_eq!(errors, [(TOPIC, 0), ("other", ErrorCode::TopicAuthorizationFailed.number())]);
+    }
+
+    #[tokio::test]
+    async fn reader_sees_only_region_and_origin() {
+        let is_refused = async |operation, topic: &str, keys: &[&str]| {
+            let resource = DescribeConfigsResource {
+                resource_type: 2,
+                resource_name: topic.into(),
+                configuration_keys: Some(keys.iter().map(|&key| key.into()).collect()),
+                ..Default::default()
+            };
+            let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
+            let rig = allowing(operation, ResourceType::Topic, TOPIC);
+            let ResponseBody::DescribeConfigs(response) = rig.ask(ApiKey::DescribeConfigs, 4, &request).await
+            else {
+                panic!()
+            };
+            response.results[0].error_code == ErrorCode::TopicAuthorizationFailed.number()
+        };
+        assert!(!is_refused(AclOperation::Read, TOPIC, &["ottla.placement", "ottla.origin"]).await);
+        assert!(!is_refused(AclOperation::DescribeConfigs, TOPIC, &["ottla.placement"]).await);
+        assert!(is_refused(AclOperation::Read, TOPIC, &["ottla.placement", "retention.ms"]).await);
+        assert!(is_refused(AclOperation::Read, TOPIC, &[]).await);
+        assert!(is_refused(AclOperation::Read, "other", &["ottla.placement"]).await);
     }
 
     #[tokio::test]

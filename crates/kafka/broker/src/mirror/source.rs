@@ -8,8 +8,10 @@ use ottla_client::admin::{
 };
 use ottla_client::{Admin, CallOptions, ClientConfig, ClientError, Purpose, Target};
 use ottla_mirror::messages::SourceTopic;
+use ottla_mirror::origin::ORIGIN;
 use ottla_mirror::topics::{Configuration, SourceValue, configuration};
 use ottla_mirror::{Filter, Settings};
+use ottla_residency::PLACEMENT;
 use ottla_security::{AccessFilter, AccessRule};
 use ottla_wire::api::Request;
 use ottla_wire::api::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
@@ -107,15 +109,33 @@ impl Source {
         topics: &[SourceTopic],
         defaults: &BTreeMap<String, String>,
     ) -> BTreeMap<KafkaString, Result<Configuration, ClientError>> {
+        self.describe(topics, defaults, &DescribeConfigsOptions::default()).await
+    }
+
+    /// Only the keys that belong to the records. The source shows them to every reader.
+    pub(super) async fn regions_and_origins(
+        &self,
+        topics: &[SourceTopic],
+    ) -> BTreeMap<KafkaString, Result<Configuration, ClientError>> {
+        let keys = [PLACEMENT, ORIGIN];
+        let options =
+            DescribeConfigsOptions { keys: Some(keys.map(Into::into).into()), ..Default::default() };
+        self.describe(topics, &keys.map(|key| (key.to_owned(), String::new())).into(), &options).await
+    }
+
+    async fn describe(
+        &self,
+        topics: &[SourceTopic],
+        defaults: &BTreeMap<String, String>,
+        options: &DescribeConfigsOptions,
+    ) -> BTreeMap<KafkaString, Result<Configuration, ClientError>> {
         let mut configurations = BTreeMap::new();
         for topics in topics.chunks(CONFIGS_PER_REQUEST) {
             let resources: Vec<_> = topics
                 .iter()
                 .map(|topic| ConfigResource::new(ConfigResourceType::Topic, topic.name.clone()))
                 .collect();
-            for (resource, entries) in
-                self.admin.describe_configs(&resources, &DescribeConfigsOptions::default()).await
-            {
+            for (resource, entries) in self.admin.describe_configs(&resources, options).await {
                 let wanted = entries.map(|entries| {
                     let values = entries.iter().filter_map(|entry| {
                         let is_own = entry.source == ConfigSource::DynamicTopicConfig;

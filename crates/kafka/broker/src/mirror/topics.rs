@@ -10,7 +10,6 @@ use ottla_client::ClientError;
 use ottla_config::{Definition, Written};
 use ottla_controller::image::{ConfigResource, MetadataImage};
 use ottla_mirror::messages::{Action, CARRIER_VERSION, MirrorRequest, MirrorResponse, Pair, SourceTopic};
-use ottla_mirror::origin::ORIGIN;
 use ottla_mirror::rules::{Rule, Rules};
 use ottla_mirror::topics::{Relation, is_local_key, name_clash, raised_epoch, relation};
 use ottla_mirror::{Link, Part, Settings, listed};
@@ -115,8 +114,7 @@ async fn copy_topics(task: &LinkTask, source: &Source, checks_configs: bool) -> 
     }
     let mut warnings = Vec::new();
     if !task.settings.copies(Part::Configs) {
-        let keys = [PLACEMENT, ORIGIN].map(|key| (key.to_owned(), String::new())).into();
-        let mut configurations = source.configurations(&topics, &keys).await;
+        let mut configurations = source.regions_and_origins(&topics).await;
         topics.retain_mut(|topic| {
             match configurations.remove(&topic.name) {
                 Some(Ok(wanted)) => {
@@ -128,7 +126,7 @@ async fn copy_topics(task: &LinkTask, source: &Source, checks_configs: bool) -> 
                         .push(format!("{name} is not copied yet: its region cannot be read: {error}").into());
                     return false;
                 }
-                // A mirror without configurations needs no right to read them.
+                // Apache Kafka has no regions, and shows no key without DESCRIBE_CONFIGS.
                 _ => {}
             }
             true

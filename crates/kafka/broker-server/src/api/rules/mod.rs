@@ -11,6 +11,8 @@ mod topics;
 mod transactions;
 
 use ottla_broker::security::Access;
+use ottla_mirror::origin::ORIGIN;
+use ottla_residency::PLACEMENT;
 use ottla_security::AclOperation::{Alter, AlterConfigs, ClusterAction, Describe, DescribeConfigs, Read};
 use ottla_security::ResourceType;
 use ottla_wire::api::*;
@@ -139,6 +141,28 @@ impl Guarded for delete_acls::DeleteAclsRequest {
     }
 }
 
+const TOPIC_TYPE: i8 = 2;
+const GROUP_TYPE: i8 = 32;
+
+/// Every reader of a topic must be able to see its region and its origin, or it could not obey them. They tell no more than the racks and
+/// the id in the topic's metadata.
+fn operation_to_describe(
+    access: &Access,
+    resource: &describe_configs::DescribeConfigsResource,
+) -> ottla_security::AclOperation {
+    let is_open = |key: &KafkaString| [PLACEMENT, ORIGIN].contains(&key.as_str());
+    // An empty list means all keys.
+    let keys = resource.configuration_keys.as_deref().filter(|keys| !keys.is_empty());
+    let is_enough = resource.resource_type == TOPIC_TYPE
+        && keys.is_some_and(|keys| keys.iter().all(is_open))
+        && access.hides_nothing(Describe, ResourceType::Topic, &resource.resource_name);
+    if is_enough { Describe } else { DescribeConfigs }
+}
+
+const fn operation_to_alter<R>(_: &Access, _: &R) -> ottla_security::AclOperation {
+    AlterConfigs
+}
+
 /// The error for a client that may not do this operation on the resource's configuration.
 fn refusal_of_config(
     access: &Access,
@@ -146,8 +170,6 @@ fn refusal_of_config(
     resource_type: i8,
     name: &str,
 ) -> Option<i16> {
-    const TOPIC_TYPE: i8 = 2;
-    const GROUP_TYPE: i8 = 32;
     let (is_allowed, error) = match resource_type {
         TOPIC_TYPE => (access.topic(operation, name), TOPIC),
         GROUP_TYPE => (access.group(operation, name), GROUP),
@@ -165,7 +187,8 @@ macro_rules! of_configs {
                 let mut refused = Vec::new();
                 self.resources.retain(|resource| {
                     let (resource_type, name) = (resource.resource_type, &resource.resource_name);
-                    let refusal = refusal_of_config(context.access, $operation, resource_type, name);
+                    let operation = $operation(context.access, resource);
+                    let refusal = refusal_of_config(context.access, operation, resource_type, name);
                     refused.extend(refusal.map(|error_code| Refused {
                         error_code,
                         error_message: text(error_code),
@@ -182,9 +205,9 @@ macro_rules! of_configs {
 }
 
 of_configs! {
-    describe_configs::DescribeConfigsRequest: DescribeConfigs, results: describe_configs::DescribeConfigsResult;
-    alter_configs::AlterConfigsRequest: AlterConfigs, responses: alter_configs::AlterConfigsResourceResponse;
-    incremental_alter_configs::IncrementalAlterConfigsRequest: AlterConfigs,
+    describe_configs::DescribeConfigsRequest: operation_to_describe, results: describe_configs::DescribeConfigsResult;
+    alter_configs::AlterConfigsRequest: operation_to_alter, responses: alter_configs::AlterConfigsResourceResponse;
+    incremental_alter_configs::IncrementalAlterConfigsRequest: operation_to_alter,
         responses: incremental_alter_configs::AlterConfigsResourceResponse;
 }
 
