@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ottla_client::admin::{
-    ClusterNode, ConfigResource, ConfigResourceType, DescribeClusterOptions, DescribeConfigsOptions,
+    AlterConfigsOptions, AlterOperation, ClusterNode, ConfigChange, ConfigResource, ConfigResourceType,
+    DescribeClusterOptions, DescribeConfigsOptions,
 };
 use ottla_client::{Admin, ClientError};
 use ottla_residency::{Breach, PLACEMENT, Region};
@@ -30,7 +31,7 @@ pub enum ResidencyError {
     )]
     Disjoint(String),
     /// The cluster has not answered.
-    #[error("cannot read the region of a topic: {0}")]
+    #[error("cannot read or set the region of a topic: {0}")]
     Client(#[from] ClientError),
 }
 
@@ -42,7 +43,7 @@ pub struct Regions {
 }
 
 impl Regions {
-    /// `admin` should have the service's own login: a user who may read a topic need not be allowed to read its configuration.
+    /// `admin` needs DESCRIBE on the topics. Brokers of earlier releases also ask for DESCRIBE_CONFIGS.
     pub fn new(admin: Admin) -> Self {
         Self { admin, known: Mutex::default() }
     }
@@ -65,14 +66,14 @@ impl Regions {
         {
             Ok(value) => Region::stored(value.as_deref()),
             Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => return Ok(None),
-            // A standalone service must go on working with the rights that it has needed so far.
+            // A standalone service must go on working at an earlier release with the rights that it has needed so far.
             Err(error)
                 if matches!(
                     error.code(),
                     ErrorCode::TopicAuthorizationFailed | ErrorCode::UnsupportedVersion
                 ) =>
             {
-                tracing::warn!(topic, %error, "cannot see whether the topic must stay in a region, which needs DESCRIBE_CONFIGS");
+                tracing::warn!(topic, %error, "cannot see whether the topic must stay in a region");
                 Region::ANYWHERE
             }
             // Otherwise each record would wait for a timeout.
@@ -116,6 +117,34 @@ impl Regions {
         if !region.is_anywhere() {
             region.check_target(target, &self.of_existing(target).await?)?;
         }
+        Ok(())
+    }
+
+    /// Removes the racks outside `needed` from the region of a topic, if it exists. Its replicas stay where they are.
+    ///
+    /// # Errors
+    /// No rack would be left, or the cluster refuses.
+    pub async fn narrow(&self, topic: &str, needed: &Region) -> Result<(), ResidencyError> {
+        if self.find(topic).await?.is_none_or(|found| found.is_within(needed)) {
+            return Ok(());
+        }
+        // The known value may be older than an administrator's change.
+        self.known.lock().remove(topic);
+        let Some(found) = self.find(topic).await?.filter(|found| !found.is_within(needed)) else {
+            return Ok(());
+        };
+        let shared = needed.intersection(&found);
+        let Some(value) = shared.value() else { return Ok(needed.check_target(topic, &found)?) };
+        let change = ConfigChange {
+            name: PLACEMENT.into(),
+            operation: AlterOperation::Set,
+            value: Some(value.into()),
+        };
+        let changes = [(ConfigResource::new(ConfigResourceType::Topic, topic), vec![change])].into();
+        let altered = self.admin.incremental_alter_configs(&changes, AlterConfigsOptions::default()).await;
+        altered.into_values().collect::<Result<(), _>>()?;
+        tracing::info!("the topic {topic} must now stay in {shared}, since it has records of such a topic");
+        self.known.lock().insert(topic.to_owned(), (Instant::now(), shared));
         Ok(())
     }
 }

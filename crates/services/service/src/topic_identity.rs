@@ -13,7 +13,7 @@ use ottla_wire::api::offset_for_leader_epoch::{
 
 use crate::regions::value;
 
-/// `None` if there is no such topic. `admin` should have the service's own login: without DESCRIBE_CONFIGS, a restored topic looks new.
+/// `None` if there is no such topic. `admin` needs DESCRIBE on it.
 ///
 /// # Errors
 /// The cluster does not answer.

@@ -73,6 +73,8 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
             "CREATE STREAM pairs AS SELECT * FROM orders JOIN us WITHIN 1 HOUR ON orders.name = us.name;";
         refused(site.sql(join), "no rack may hold records of all these topics")
     });
+    report
+        .check("the topics of a query get the region that its source gets later", || site.check_later_rule());
     report.check("a backup needs a place in the region", || {
         let folder = bed.work().join("residency-backup");
         let _ = fs::remove_dir_all(&folder);
@@ -174,6 +176,20 @@ impl Site<'_> {
         ensure!(["SUMS ", "-changelog ", "-repartition "].into_iter().all(inherits), "{said}");
         ensure!(said.matches("Breach: ").count() == 1, "{said}");
         Ok(())
+    }
+
+    fn check_later_rule(&self) -> anyhow::Result<()> {
+        self.tool("topics --create --topic visits --replica-assignment 1:2")?;
+        self.sql("CREATE STREAM visits (page STRING) WITH (KAFKA_TOPIC='visits', VALUE_FORMAT='JSON');")?;
+        self.sql("CREATE TABLE pages AS SELECT page, COUNT(*) AS views FROM visits GROUP BY page;")?;
+        self.tool("configs --alter --topic visits --add-config ottla.placement=eu-*")?;
+        until(|| {
+            let (_, said) = self.said("residency")?;
+            let inherits =
+                |line: &&str| line.contains("PAGES") && line.split_whitespace().nth(1) == Some("eu-*");
+            // The result, its changelog, its repartition and its positions.
+            Ok(said.lines().filter(inherits).count() == 4)
+        })
     }
 }
 

@@ -13,6 +13,7 @@ mod pull_tests;
 mod purge;
 mod push;
 mod push_problems;
+mod query_regions;
 mod query_topics;
 mod quiet;
 mod recovery;

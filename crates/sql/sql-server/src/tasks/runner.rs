@@ -29,6 +29,7 @@ use super::budget::{Budget, Share};
 use super::commit_timer::CommitTimer;
 use super::pace::Pace;
 use super::partitions::{Claim, CopartitionAssignor};
+use super::query_regions::follow_regions;
 use super::query_topics::QueryTopics;
 use super::runner_tasks::RunnerTasks;
 use super::schemas::{SchemaError, SchemaStore};
@@ -429,6 +430,7 @@ async fn attempt(
     let result = tokio::select! {
         result = process_until_stopped(job, member.number, &mut consumer, &tasks, orders) => result,
         () = topics.until_changed(job) => Err(RunError::Changed),
+        never = follow_regions(job, service_admin), if member.number == 0 => never,
     };
     let mut tasks = tasks.lock().await;
     // Closing the consumer revokes its partitions, which must not commit half a step.

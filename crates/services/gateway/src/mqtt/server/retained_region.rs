@@ -4,14 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client::admin::{
-    AlterConfigsOptions, AlterOperation, AlterReassignmentsOptions, ClusterNode, ConfigChange,
-    ConfigResource, ConfigResourceType, DescribeClusterOptions,
-};
+use ottla_client::admin::{AlterReassignmentsOptions, ClusterNode, DescribeClusterOptions};
 use ottla_client::{ClientError, TopicPartition};
 use ottla_mqtt::codec::Reason;
 use ottla_residency::{PLACEMENT, Region};
-use ottla_service::Regions;
+use ottla_service::{Regions, ResidencyError};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -112,12 +109,12 @@ impl Broker {
         }
         let found = regions.find(RETAINED_TOPIC).await?.unwrap_or_default();
         let shared = needed.intersection(&found);
-        let Some(value) = shared.value() else {
+        if shared.is_nowhere() {
             return Ok(Some(Verdict::Refused(format!(
                 "they must stay in {needed}, and {RETAINED_TOPIC}, which has all retained messages, must stay in {found}; let the \
                  {PLACEMENT} of both share a rack"
             ))));
-        };
+        }
         let with_fenced = DescribeClusterOptions { include_fenced_brokers: true, ..Default::default() };
         let nodes = admin.describe_cluster(with_fenced).await?.nodes;
         let partitions = self.clients.partitions(RETAINED_TOPIC).await?;
@@ -136,21 +133,11 @@ impl Broker {
                 replicas.len()
             ))));
         };
-        if shared != found {
-            let change = ConfigChange {
-                name: PLACEMENT.into(),
-                operation: AlterOperation::Set,
-                value: Some(value.as_str().into()),
-            };
-            let changes = BTreeMap::from([(
-                ConfigResource::new(ConfigResourceType::Topic, RETAINED_TOPIC),
-                vec![change],
-            )]);
-            let altered = admin.incremental_alter_configs(&changes, AlterConfigsOptions::default()).await;
-            altered.into_values().collect::<Result<(), _>>()?;
-            tracing::info!(
-                "{RETAINED_TOPIC} must now stay in {shared}, since it has messages of {kafka_topic}"
-            );
+        match regions.narrow(RETAINED_TOPIC, &needed).await {
+            Ok(()) => {}
+            Err(ResidencyError::Client(error)) => return Err(error),
+            // The region has just changed. The next look tells.
+            Err(_) => return Ok(None),
         }
         if is_inside {
             return Ok(Some(Verdict::Allowed));

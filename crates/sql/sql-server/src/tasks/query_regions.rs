@@ -1,0 +1,48 @@
+//! Gives the topics of a running query the region that its sources have got since its creation.
+//!
+//! As for the sources themselves, only the key changes: `ottla balance` moves the replicas, and `ottla residency` names what is left.
+
+use std::time::Duration;
+
+use ottla_client::Admin;
+use ottla_service::{Regions, ResidencyError};
+
+use super::runner::Job;
+
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// Never ends.
+pub(super) async fn follow_regions<T>(job: &Job, admin: &Admin) -> T {
+    let regions = Regions::new(admin.clone());
+    let mut logged = None;
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        let failure = narrow_topics(job, &regions).await.err().map(|error| error.to_string());
+        if let Some(error) = failure.as_ref().filter(|_| failure != logged) {
+            tracing::warn!(
+                query = job.query_id,
+                error,
+                "a topic of the query cannot get the region of its sources"
+            );
+        }
+        logged = failure;
+    }
+}
+
+/// Tries all topics, and returns the last error.
+async fn narrow_topics(job: &Job, regions: &Regions) -> Result<(), ResidencyError> {
+    let needed = regions.shared_by(&job.plan.input_topics()).await?;
+    if needed.is_anywhere() {
+        return Ok(());
+    }
+    let is_result = |topic: &str| job.result_topics.iter().any(|result| result.name == topic);
+    let internal = job.outputs.iter().map(String::as_str).filter(|topic| !is_result(topic));
+    // The right to write to another team's topic must not be enough to change where that topic lies.
+    let results = job.result_topics.iter().map(|topic| topic.name.as_str());
+    let results = results.filter(|topic| job.owner.may_place(topic));
+    let mut outcome = Ok(());
+    for topic in internal.chain(results).chain([job.positions.name.as_str()]) {
+        outcome = regions.narrow(topic, &needed).await.and(outcome);
+    }
+    outcome
+}
