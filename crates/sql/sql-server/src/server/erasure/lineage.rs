@@ -220,7 +220,7 @@ fn with_searched(known: &Trace, source: &Source, request: &Request, notes: &mut 
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use ottla_forget::Offsets;
     use ottla_forget_client::{PathStep, Wanted};
     use ottla_sql::parser::ast::Statement;
@@ -238,7 +238,7 @@ mod tests {
         "CREATE TABLE total AS SELECT COUNT(*) FROM clicks;",
     ];
 
-    fn lineage(named: &[&str], refused: &str) -> Lineage {
+    pub(in crate::server::erasure) fn lineage(named: &[&str], refused: &str) -> Lineage {
         lineage_with_found(named, refused, "orders")
     }
 

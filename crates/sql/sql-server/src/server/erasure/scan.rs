@@ -470,9 +470,12 @@ fn judge_call(search: &Search, lineage: &Lineage, sources: &SourceOffsets, call:
 
 #[cfg(test)]
 mod tests {
+    use ottla_forget_client::Wanted;
     use ottla_record::{ProducerId, Timestamp};
+    use serde_json::json;
 
     use super::*;
+    use crate::server::erasure::lineage::tests::lineage;
 
     fn record(offset: i64, key: &str) -> ReadRecord {
         let place = Run::of_record(Offset(offset), LeaderEpoch(0));
@@ -502,5 +505,20 @@ mod tests {
         }
         let lost: Vec<i64> = rows.into_lost().iter().map(|(_, record)| record.place.last.0).collect();
         assert_eq!(lost, [2, 1]);
+    }
+
+    #[test]
+    fn call_of_a_model_goes_with_its_record_or_with_the_text() {
+        let (lineage, search) = (lineage(&["orders"], ""), Search::Text(Wanted::new("ann@example.com")));
+        let found: Offsets = [Run::of_record(Offset(7), LeaderEpoch::NONE)].into_iter().collect();
+        let sources = SourceOffsets::from([(("orders".to_owned(), 0), found)]);
+        for (offset, question, expected) in [
+            (7, "Sum up her order", Verdict::Erase),
+            (8, "Who is ann@example.com?", Verdict::Erase),
+            (8, "Who is joe@example.com?", Verdict::Other),
+        ] {
+            let call = json!({ "query": "BIG", "topic": "orders", "partition": 0, "offset": offset, "question": question });
+            assert_eq!(judge_call(&search, &lineage, &sources, &call), expected, "{call}");
+        }
     }
 }
