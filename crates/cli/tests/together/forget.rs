@@ -1,0 +1,133 @@
+//! `ottla forget` and the copies that the platform has made.
+
+use std::fs;
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::thread;
+
+use serde_json::{Value, json};
+
+use crate::node::{Ended, Node};
+
+const ANN: &str = "ann@example.com";
+
+/// Erases Ann in these topics, with the services at these URLs. Returns the command's end and the receipt.
+fn forget_with(node: &Node, topics: &str, [registry, sql, connect]: [&str; 3]) -> (Ended, String) {
+    let services = format!("--sql-server {sql} --worker {connect}");
+    let ended = node
+        .ask(&format!("forget --topics {topics} --text {ANN} --yes --registry {registry} {services}"), "");
+    let order = ended.out.split_once("The order ").and_then(|(_, rest)| rest.split(' ').next());
+    let order = order.unwrap_or_else(|| panic!("no order is stored: {ended:?}"));
+    let receipt = node.run(&format!("forget status {order} --wait {services}"));
+    (ended, receipt)
+}
+
+fn forget(node: &Node, topics: &str) {
+    let services = ["Registry", "SQL", "Connect"].map(|title| node.address(title));
+    forget_with(node, topics, services).0.succeeded();
+}
+
+/// Indexes are left out, since they are large and have no text. A file may go meanwhile.
+fn files_with_ann(directory: &Path) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for path in fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path()) {
+        if path.is_dir() {
+            found.extend(files_with_ann(&path));
+        } else if !path.to_string_lossy().ends_with("index")
+            && fs::read(&path).is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains(ANN))
+        {
+            found.push(path);
+        }
+    }
+    found
+}
+
+#[test]
+fn person_leaves_all_files_of_a_query_and_the_count_of_her_city_stays() {
+    let node = Node::start(&[]);
+    node.run("topics --create --topic people");
+    node.sql(
+        "CREATE STREAM people (mail VARCHAR, city VARCHAR) WITH (KAFKA_TOPIC='people', VALUE_FORMAT='JSON');
+         CREATE TABLE cities AS SELECT city, COUNT(*) AS total, LATEST_BY_OFFSET(mail) AS newest FROM people GROUP BY city;",
+    );
+    let person = |mail: &str, city: &str| format!("k={}\n", json!({ "mail": mail, "city": city }));
+    node.produce("people", &[person("joe", "Oslo"), person(ANN, "Oslo"), person("kim", "Rome")].concat());
+    assert_eq!(node.totals_until("CITIES", "Rome")["Oslo"], 2);
+    let before = format!("{:?}", files_with_ann(node.directory()));
+    assert!(before.contains("-repartition") && before.contains("-changelog"), "{before}");
+
+    forget(&node, "people");
+    assert_eq!(files_with_ann(node.directory()), Vec::<PathBuf>::new());
+    node.produce("people", &[person("eva", "Oslo"), person("max", "Bern")].concat());
+    assert_eq!(node.totals_until("CITIES", "Bern")["Oslo"], 3);
+}
+
+#[test]
+fn dead_letter_and_retained_message_go_with_the_record_of_their_topic() {
+    let node = Node::start(&[]);
+    let records = format!("doors/7={ANN}\ndoors/8=joe\n");
+    for (topic, policy, header) in [
+        ("mqtt", "delete", "qos=1"),
+        ("out-dead-letters", "delete", "__connect.errors.topic=mqtt"),
+        ("_ottla_mqtt_retained", "compact", "ottla.topic=mqtt"),
+    ] {
+        node.run(&format!("topics --create --topic {topic} --config cleanup.policy={policy}"));
+        node.ask(&format!("produce {topic} --key-separator = --header {header}"), &records).succeeded();
+    }
+    forget(&node, "mqtt");
+    assert_eq!(node.consume("out-dead-letters"), "doors/8=joe\n");
+    // The tombstone takes the message out of the memory of the nodes.
+    let retained = node.run("consume _ottla_mqtt_retained --raw --json");
+    let retained = retained.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+    assert_eq!(
+        Vec::from_iter(retained.map(|record| json!([record["key"], record["value"]]))),
+        [json!(["doors/8", "joe"]), json!(["doors/7", null])]
+    );
+}
+
+#[test]
+fn order_of_the_cluster_applies_to_the_restore_of_an_earlier_run() {
+    let node = Node::start(&[]);
+    node.run("topics --create --topic people");
+    node.produce("people", &format!("a=joe\nb={ANN}\nc=kim\n"));
+    node.run("backup backup");
+    forget(&node, "people");
+    node.run("restore backup --topics people --rename people=before --yes");
+    assert_eq!(node.consume("before"), "a=joe\nc=kim\n");
+}
+
+#[test]
+fn receipt_names_what_an_officer_may_not_search_or_see() {
+    let node = Node::start(&[
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+        "ottla.registry.listener=",
+        "ottla.sql.listener=",
+        "ottla.connect.listener=",
+    ]);
+    for acl in [
+        "--allow-principal User:ANONYMOUS --operation Describe --topic salaries",
+        "--allow-principal User:ANONYMOUS --operation All --cluster",
+        "--deny-principal User:ANONYMOUS --operation Alter --cluster",
+    ] {
+        node.run(&format!("acls --add {acl}"));
+    }
+    // The broker has the ACLs once it has these later topics.
+    node.run("topics --create --topic salaries");
+    node.run("topics --create --topic people");
+    node.produce("people", &format!("a={ANN}\nb=joe\n"));
+    // Stands for all services, and closes each connection.
+    let services = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", services.local_addr().unwrap());
+    thread::spawn(move || services.incoming().for_each(drop));
+
+    let (ended, receipt) = forget_with(&node, ".*", [url.as_str(); 3]);
+    assert!(!ended.is_ok, "{ended:?}");
+    assert_eq!(node.consume("people"), "b=joe\n");
+    for note in [
+        "the topic salaries (you lack READ",
+        "connectors, dead letters and retained messages that you may not see",
+    ] {
+        assert!(receipt.contains(&format!("Not checked: {note}")), "{receipt}");
+    }
+}
