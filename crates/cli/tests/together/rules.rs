@@ -8,7 +8,11 @@ use crate::node::Node;
 fn restore_keeps_contract_dead_letters_and_rule_for_a_prefix() {
     let [old, new] = [(); 2].map(|()| Node::start(&["broker.rack=eu-1"]));
     for node in [&old, &new] {
-        node.run("features upgrade --feature share.version=2");
+        let line = format!(
+            "features --bootstrap-server {} upgrade --feature share.version=2",
+            node.address("Clients")
+        );
+        node.call(&Vec::from_iter(line.split(' ')), "").succeeded();
     }
     old.run("topics --create --topic jobs");
     old.enforce("jobs", r#"{"type": "object", "properties": {"id": {"type": "integer"}}}"#);
