@@ -268,11 +268,8 @@ impl Rights {
         self.may_read(topic) && self.allows(AclOperation::Delete, topic)
     }
 
-    /// Whether the caller may change a topic's region, or could have created the topic with any.
-    pub(crate) fn may_place(&self, topic: &str) -> bool {
+    pub(crate) fn may_configure(&self, topic: &str) -> bool {
         self.allows(AclOperation::AlterConfigs, topic)
-            || self.allows(Create, topic)
-            || self.cluster.allows(&self.caller, Create, ResourceType::Cluster, ResourceType::CLUSTER_NAME)
     }
 
     pub(crate) fn may_write(&self, topic: &str) -> bool {

@@ -10,13 +10,14 @@ use ottla_service::{Regions, ResidencyError};
 use super::runner::Job;
 
 const INTERVAL: Duration = Duration::from_secs(2);
+const INTERVAL_AFTER_FAILURE: Duration = Duration::from_secs(30);
 
 /// Never ends.
 pub(super) async fn follow_regions<T>(job: &Job, admin: &Admin) -> T {
     let regions = Regions::new(admin.clone());
     let mut logged = None;
     loop {
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(if logged.is_some() { INTERVAL_AFTER_FAILURE } else { INTERVAL }).await;
         let failure = narrow_topics(job, &regions).await.err().map(|error| error.to_string());
         if let Some(error) = failure.as_ref().filter(|_| failure != logged) {
             tracing::warn!(
@@ -39,7 +40,7 @@ async fn narrow_topics(job: &Job, regions: &Regions) -> Result<(), ResidencyErro
     let internal = job.outputs.iter().map(String::as_str).filter(|topic| !is_result(topic));
     // The right to write to another team's topic must not be enough to change where that topic lies.
     let results = job.result_topics.iter().map(|topic| topic.name.as_str());
-    let results = results.filter(|topic| job.owner.may_place(topic));
+    let results = results.filter(|topic| job.owner.may_configure(topic));
     let mut outcome = Ok(());
     for topic in internal.chain(results).chain([job.positions.name.as_str()]) {
         outcome = regions.narrow(topic, &needed).await.and(outcome);

@@ -259,7 +259,9 @@ impl Findings {
             let internal: Vec<&str> = names().filter(|topic| topic.starts_with(&prefix)).collect();
             let named = results.get(query).map(String::as_str).or_else(|| result_name(query));
             let result = names().find(|topic| Some(*topic) == named);
-            for topic in internal.iter().copied().chain(result) {
+            let dead_letters =
+                names().find(|topic| named.is_some() && topic.strip_suffix("-dead-letters") == named);
+            for topic in internal.iter().copied().chain(result).chain(dead_letters) {
                 let breach = region.check_target(topic, &region_of(topic)).err();
                 self.breaches.extend(breach.map(|breach| format!("From the query {query}, {breach}")));
             }
@@ -344,7 +346,9 @@ mod tests {
                 .brokers
                 .insert(id, Broker { rack: Some(rack.to_owned()), state: BrokerState::Serving, disk: None });
         }
-        for topic in ["eu.orders", "SUMS", MODEL_CALLS, &format!("{group}-store-changelog")] {
+        for topic in
+            ["eu.orders", "SUMS", "SUMS-dead-letters", MODEL_CALLS, &format!("{group}-store-changelog")]
+        {
             let partition =
                 Partition { replicas: vec![1, 2], leader: Some(1), bytes: 2048, ..Partition::default() };
             survey.cluster.partitions.insert(PartitionId { topic: topic.into(), index: 0 }, partition);
@@ -367,6 +371,7 @@ mod tests {
             "is tiered to a store with no rack",
             "-store-changelog would get records that must stay in eu-*",
             "the topic SUMS would get records that must stay in eu-*",
+            "the topic SUMS-dead-letters would get",
             "node 2 with rack us-1 runs SQL",
             "controller 3 runs Apache Kafka or an earlier release",
             "has too few brokers",
@@ -375,7 +380,7 @@ mod tests {
         ] {
             assert!(said.contains(words), "{words} is not in {said}");
         }
-        assert_eq!(findings.breaches.len(), 5, "{said}");
+        assert_eq!(findings.breaches.len(), 6, "{said}");
 
         let mut findings = Findings::default();
         findings.add_queries(
