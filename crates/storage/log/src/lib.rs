@@ -4,8 +4,8 @@
 //! batches, and recovers them after a crash. It knows bytes and offsets only: it opens no sockets, reads no clock,
 //! accesses files only through [`ottla_io::Disk`], and starts threads only to load, checkpoint and close log directories.
 //!
-//! Start at [`log::Log`], the log of a partition. [`manager`] holds all logs of a log directory, [`cleaner`] compacts a
-//! log or erases records, and [`copy`] copies one to another disk. Their parts are [`segment::Segment`], the files of one segment;
+//! Start at [`log::Log`], the log of a partition. [`manager`] holds all logs of a log directory, and its
+//! [`journal`] flushes many of them at once. [`cleaner`] compacts a log or erases records, and [`copy`] copies one to another disk. Their parts are [`segment::Segment`], the files of one segment;
 //! [`producer_state`], what a log knows of its producers; [`leader_epoch`] and [`checkpoint`], the small files beside
 //! the segments; [`validate`], the checks of a leader on a batch; and [`paths`], the names of all files.
 //! `judges/sim/src/log` and `judges/sim/src/compaction` crash this crate on a simulated disk.
@@ -18,6 +18,7 @@ pub mod copy;
 pub mod error;
 mod failed_sync;
 pub mod index;
+pub mod journal;
 pub mod leader_epoch;
 pub mod log;
 pub mod manager;

@@ -22,6 +22,11 @@ pub(crate) const LATEST_RECOVERY_CHECKPOINT: &str = "09000000000000000001.snapsh
 pub(crate) const DURABLE_RECOVERY_CHECKPOINT: &str = "09000000000000000000.snapshot.deleted";
 /// File in a partition's directory with its highest leader epoch at `ottla recover rejoin`. Apache Kafka ignores it.
 pub const REJOINED: &str = "rejoined";
+/// The [journal](crate::journal) of a log directory. Kafka ignores it. Another format would need another name.
+pub const JOURNAL: &str = "ottla-journal";
+/// Tokens of the journal are below this number.
+pub(crate) const JOURNAL_TOKENS: u64 = 100_000_000_000_000_000;
+const FIRST_JOURNAL_MARK: i64 = 9_100_000_000_000_000_000;
 /// Identity of a log directory.
 pub const META_PROPERTIES: &str = "meta.properties";
 /// Locked by the process that uses the log directory.
@@ -115,7 +120,20 @@ pub struct FileName {
     pub state: FileState,
 }
 
+/// The empty file in a partition's directory by which the journal's entries with this token count. It is named like a deleted snapshot for
+/// the same reason as the [checkpoints](RECOVERY_CHECKPOINTS).
+pub(crate) const fn journal_mark(token: u64) -> FileName {
+    let offset = Offset(FIRST_JOURNAL_MARK + (token % JOURNAL_TOKENS) as i64);
+    FileName { offset, kind: FileKind::ProducerSnapshot, state: FileState::Deleted }
+}
+
 impl FileName {
+    /// Whether it is a [`journal_mark`].
+    pub(crate) fn is_journal_mark(&self) -> bool {
+        let token = u64::try_from(self.offset.0.saturating_sub(FIRST_JOURNAL_MARK));
+        token.is_ok_and(|token| journal_mark(token) == *self)
+    }
+
     /// Name of a live file.
     pub const fn live(offset: Offset, kind: FileKind) -> Self {
         Self { offset, kind, state: FileState::Live }

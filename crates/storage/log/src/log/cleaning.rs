@@ -61,7 +61,8 @@ impl Log {
             })?;
             let others = listing.iter().filter(|entry| !RECOVERY_CHECKPOINTS.contains(&entry.name.as_str()));
             let names = others.filter_map(|entry| FileName::parse(&entry.name));
-            let names: Vec<_> = names.filter(|name| name.state == FileState::Deleted).collect();
+            let names: Vec<_> =
+                names.filter(|name| name.state == FileState::Deleted && !name.is_journal_mark()).collect();
             DeletionJob::new(Arc::clone(&disk), &dir, &names).run()?;
             // Also without any: another thread, or the start of the node, may have removed them without a sync.
             sync_dir(&*disk, &dir)
@@ -170,7 +171,7 @@ impl Log {
         let first = self.segment_index(base_offset).expect("the first segment to replace is there");
         let last = self.segment_index(last).expect("the last segment to replace is there");
 
-        self.discard_checkpoints()?;
+        self.prepare_rewrite()?;
         cleaned.change_state(FileState::Swap)?;
         // All files must have the new suffix before the first old one is removed.
         sync_dir(&*self.disk, &self.dir)?;

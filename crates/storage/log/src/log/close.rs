@@ -25,6 +25,7 @@ impl Log {
     }
 
     fn close_files(&mut self) -> Result<(), StorageError> {
+        self.leave_journal()?;
         let has_new_snapshot = self.producers.take_snapshot()?.is_some();
         for segment in self.segments.as_mut_slice() {
             segment.close()?;

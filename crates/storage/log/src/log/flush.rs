@@ -11,6 +11,7 @@ use super::Log;
 use super::directory::LogDirectory;
 use super::error::StorageError;
 use crate::error::{DiskError, SegmentError};
+use crate::offsets::LogOffsetMetadata;
 use crate::producer_state::UnsyncedSnapshot;
 use crate::segment::SegmentFlush;
 
@@ -125,6 +126,8 @@ pub struct FlushJob {
     /// Offset below which all transactions are decided by markers that this job syncs.
     decided: Offset,
     truncations: u64,
+    /// The token of the log's mark, and the log's end, if the job syncs both.
+    marked_end: Option<(u64, LogOffsetMetadata)>,
     gate: SyncGate,
 }
 
@@ -136,6 +139,7 @@ pub struct FlushOutcome {
     target: Offset,
     decided: Offset,
     truncations: u64,
+    marked_end: Option<(u64, LogOffsetMetadata)>,
     result: Result<(), DiskError>,
 }
 
@@ -149,8 +153,8 @@ impl FlushJob {
     /// one, all others fail.
     pub fn run(self) -> FlushOutcome {
         let result = self.gate.run(&self.dir, || self.sync_all());
-        let Self { files, target, decided, truncations, .. } = self;
-        FlushOutcome { files, target, decided, truncations, result }
+        let Self { files, target, decided, truncations, marked_end, .. } = self;
+        FlushOutcome { files, target, decided, truncations, marked_end, result }
     }
 
     fn sync_all(&self) -> Result<(), DiskError> {
@@ -183,7 +187,7 @@ impl Log {
     }
 
     pub(super) fn reached_flush_messages(&self) -> bool {
-        self.log_end_offset - self.recovery_point >= self.config.flush_messages
+        self.log_end_offset - self.durable_point() >= self.config.flush_messages
     }
 
     /// Time of the last flush, or when the log was opened.
@@ -196,8 +200,9 @@ impl Log {
         self.check_usable()?;
         let segments = self.segments.as_slice().len();
         let decided = self.last_stable_offset();
+        let marked_end = self.journal_mark.map(|mark| (mark.token, self.log_end_offset_metadata()));
         let job = self.prepare_flush(segments, self.log_end_offset, decided);
-        self.poison_on_failure(job)
+        self.poison_on_failure(job.map(|job| FlushJob { marked_end, ..job }))
     }
 
     /// The files to sync after a roll, so that all inactive segments are on stable storage.
@@ -249,6 +254,7 @@ impl Log {
             target,
             decided,
             truncations: self.unsynced.truncations,
+            marked_end: None,
             gate: self.unsynced.gate.clone(),
         })
     }
@@ -275,6 +281,9 @@ impl Log {
             self.recovery_point = before.max(target);
             self.decided_point = self.decided_point.max(outcome.decided);
             self.last_flush = now;
+            if let Some((token, end)) = outcome.marked_end {
+                self.note_durable(token, end);
+            }
             return self.release_synced_from(before);
         }
         Ok(())

@@ -26,10 +26,10 @@ impl Log {
     }
 
     /// Limit of the high watermark if there are no other replicas: the log end offset, or, while `flush.messages`
-    /// records are unflushed, the recovery point.
+    /// records are unflushed, the durable point.
     pub fn high_watermark_max(&self) -> LogOffsetMetadata {
         match self.reached_flush_messages() {
-            true => LogOffsetMetadata::offset_only(self.recovery_point),
+            true => LogOffsetMetadata::offset_only(self.durable_point()),
             false => self.log_end_offset_metadata(),
         }
     }

@@ -22,6 +22,7 @@ mod error;
 mod flush;
 mod handle;
 mod high_watermark;
+mod journal;
 mod load;
 mod open_segments;
 mod options;
@@ -55,6 +56,7 @@ pub use error::{
 };
 pub use flush::{FlushJob, FlushOutcome};
 pub use handle::{LogHandle, lock};
+pub(crate) use journal::Tail;
 pub use load::{LoadSummary, LostFlushedRecords, OpenError, TopicIdMismatchError, TruncatedTail};
 pub use options::{FetchIsolation, OpenOptions, ReadOptions, TimestampQuery};
 pub use read::{LogRead, LogSlice};
@@ -71,6 +73,7 @@ use checkpoint::CheckpointFiles;
 use deletions::Deletions;
 use directory::LogDirectory;
 use flush::UnsyncedFiles;
+use journal::JournalMark;
 use open_segments::ReadSegments;
 use segments::Segments;
 
@@ -116,6 +119,7 @@ pub struct Log {
     last_append_time: Timestamp,
     unsynced: UnsyncedFiles,
     checkpoints: CheckpointFiles,
+    journal_mark: Option<JournalMark>,
     /// Whether any file may have been written since the last clean shutdown.
     touched: bool,
     deletions: Deletions,
@@ -187,7 +191,7 @@ impl Log {
         LogOffsetMetadata { offset: self.log_end_offset, position: Some(position) }
     }
 
-    /// Offset below which all records are on stable storage.
+    /// Offset below which the segments have all records on stable storage.
     pub fn recovery_point(&self) -> Offset {
         self.recovery_point
     }

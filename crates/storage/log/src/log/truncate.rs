@@ -71,7 +71,7 @@ impl Log {
         self.segments_version += 1;
         self.unsynced.note_truncation();
         let checkpoint = self.read_checkpoint_up_to(target);
-        self.discard_checkpoints()?;
+        self.prepare_rewrite()?;
         let last = self.segments.floor(target).expect("the first segment begins at or below the target");
         let mut removed = self.segments.split_off_newest(last + 1);
         // Newest first, so that a crash on the way leaves a shorter log, not one with a gap.
@@ -118,7 +118,7 @@ impl Log {
         self.anchor()?;
         self.segments_version += 1;
         self.unsynced.note_truncation();
-        self.discard_checkpoints()?;
+        self.prepare_rewrite()?;
         let mut names = Vec::new();
         for segment in self.segments.as_mut_slice().iter_mut().rev() {
             segment.change_state(FileState::Deleted)?;

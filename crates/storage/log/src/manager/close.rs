@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use ottla_record::Timestamp;
 
 use super::threads::run_on;
-use super::{LogHandle, LogManager, ManagerError, lock};
+use super::{LogHandle, LogManager, ManagerError, flush_log, lock};
 use crate::clean_shutdown::CleanShutdownFile;
 use crate::log::StorageError;
 
@@ -30,7 +30,8 @@ impl LogManager {
     pub fn close(mut self, options: &CloseOptions) -> Result<(), ManagerError> {
         self.check_online()?;
         let handles: Vec<_> = self.all_logs().map(|(_, handle)| Arc::clone(handle)).collect();
-        let closed = close_all(&handles, options);
+        let closed = close_all(&handles, options)
+            .and_then(|()| self.journal.close(&|log| flush_log(log, options.now)));
         self.offline_on_storage_failure(closed)?;
         self.checkpoint_all()?;
         let file = CleanShutdownFile::new(Arc::clone(&self.disk), &self.dir);

@@ -17,6 +17,7 @@ use super::{LockedError, LogHandle, LogManager, ManagerError, lock};
 use crate::clean_shutdown::{CleanShutdownFile, Shutdown};
 use crate::config::LogConfig;
 use crate::error::DiskError;
+use crate::journal::{self, Journal};
 use crate::log::{LoadSummary, Log, OpenError, OpenOptions, stay_from};
 use crate::offsets::LogOffsetMetadata;
 use crate::paths::{LOCK, PartitionDir, PartitionDirState, TopicPartition};
@@ -116,6 +117,10 @@ impl LogManager {
                 source,
             })?;
         }
+        let segments = journal::replay(&disk, dir)?;
+        if segments > 0 {
+            tracing::info!(dir = %dir.display(), segments, "wrote the records of the journal to their segments");
+        }
         let checkpoints = Checkpoints::new(&disk, dir);
         let (recovery_points, log_starts) =
             (checkpoints.read_recovery_points(), checkpoints.read_log_starts());
@@ -146,6 +151,7 @@ impl LogManager {
             deletions.push(stay_from(options.now)..due, dir);
         }
         let mut manager = Self {
+            journal: Arc::new(Journal::new(Arc::clone(&disk), dir)),
             disk,
             dir: dir.to_owned(),
             _lock: lock,

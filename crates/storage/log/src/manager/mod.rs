@@ -35,6 +35,7 @@ pub use load::{LoadProgress, LoadedLog, ManagerOptions, ManagerSummary, REMOTE_I
 pub use removal::{DirectoryDeletionJob, RemoveLog};
 
 use crate::config::LogConfig;
+use crate::journal::Journal;
 use crate::log::{Log, OpenOptions, StorageError};
 pub use crate::log::{LogHandle, lock};
 use crate::paths::{PartitionDirState, TopicPartition, partition_dir_name};
@@ -58,6 +59,7 @@ pub struct LogManager {
     /// Directories of partitions that the cluster does not know; they are kept until an operator removes them.
     stray_dirs: Vec<PathBuf>,
     checkpoints: Checkpoints,
+    journal: Arc<Journal>,
     deletions: DirectoryDeletions,
     cleaning: Cleaning,
     offline: Option<OfflineError>,
@@ -91,6 +93,11 @@ impl LogManager {
     /// The log directory.
     pub fn dir(&self) -> &Path {
         &self.dir
+    }
+
+    /// Its journal, which is used without the manager.
+    pub fn journal(&self) -> &Arc<Journal> {
+        &self.journal
     }
 
     /// The partition's log, if this directory has one.

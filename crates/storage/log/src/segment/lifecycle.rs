@@ -186,6 +186,13 @@ impl Segment {
         Ok(self.prepare_flush()?.run()?)
     }
 
+    /// Syncs the log file alone, even if a flush has taken it already.
+    pub(crate) fn sync_log_file(&self) -> Result<(), DiskError> {
+        let mut flush = SegmentFlush::default();
+        flush.add(self.log.place(), Some(Arc::clone(self.log.file()?)));
+        flush.run()
+    }
+
     /// Closes the segment cleanly: completes the time index, cuts off unused space and syncs all files. Does nothing if
     /// the segment was only read or never used.
     pub fn close(&mut self) -> Result<(), SegmentError> {

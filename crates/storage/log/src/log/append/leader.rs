@@ -165,7 +165,7 @@ impl Log {
             bytes: 0,
             is_duplicate: true,
             // The response to the first append may still wait for this flush.
-            must_flush: self.reached_flush_messages() && first.last_offset >= self.recovery_point,
+            must_flush: self.reached_flush_messages() && first.last_offset >= self.durable_point(),
         })
     }
 

@@ -191,7 +191,8 @@ impl Log {
     }
 
     /// Must precede every change of a segment other than an append or its deletion by retention.
-    pub(super) fn discard_checkpoints(&mut self) -> Result<(), DiskError> {
+    pub(super) fn prepare_rewrite(&mut self) -> Result<(), DiskError> {
+        self.leave_journal()?;
         self.checkpoints.discard(&*self.disk, &self.dir)
     }
 }

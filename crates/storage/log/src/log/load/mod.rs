@@ -28,6 +28,7 @@ use super::deletions::Deletions;
 use super::directory::{LogDirectory, sync_dir};
 use super::error::StorageError;
 use super::flush::UnsyncedFiles;
+use super::journal::remove_mark;
 use super::open_segments::ReadSegments;
 use super::options::OpenOptions;
 use super::segments::Segments;
@@ -113,6 +114,7 @@ impl Log {
             last_append_time: Timestamp::NONE,
             unsynced: UnsyncedFiles::default(),
             checkpoints,
+            journal_mark: None,
             // An empty log may just have been created.
             touched: !options.clean_shutdown
                 || summary != LoadSummary::default()
@@ -227,6 +229,10 @@ impl<'a> Loader<'a> {
         let is_listed = |name: &&str| listing.iter().any(|entry| entry.name == *name);
         let checkpoint_names = RECOVERY_CHECKPOINTS.into_iter().filter(is_listed).collect();
         listing.retain(|entry| !RECOVERY_CHECKPOINTS.contains(&entry.name.as_str()));
+        // The journal is gone by now, so a mark that a power loss brings back does no harm.
+        let mark = |entry: &DirEntry| FileName::parse(&entry.name).filter(FileName::is_journal_mark);
+        listing.iter().filter_map(mark).try_for_each(|mark| remove_mark(&*disk, &dir, mark))?;
+        listing.retain(|entry| mark(entry).is_none());
         let mut files = PartitionFiles::new(&disk, &dir, &listing);
         files.settle(config, options.now)?;
         let mut segments = Vec::new();

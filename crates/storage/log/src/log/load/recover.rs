@@ -245,7 +245,7 @@ impl Log {
     /// Rebuilds the indexes of the segment at `index`, which were found corrupt while the log is in use.
     pub(in super::super) fn rebuild_indexes(&mut self, index: usize) -> Result<(), StorageError> {
         self.touched = true;
-        self.discard_checkpoints()?;
+        self.prepare_rewrite()?;
         let (replay, mut producers) = self.replay_up_to(self.segments.as_slice()[index].base_offset());
         let segments = self.segments.as_mut_slice();
         let known_epochs = self.leader_epochs.entries().to_vec();
