@@ -9,6 +9,7 @@ mod config;
 mod connect;
 mod group;
 mod gzip;
+mod journal;
 mod json_schema;
 mod lz4;
 mod message;
@@ -39,6 +40,7 @@ pub const TARGETS: &[Target] = &[
     batch::TARGET,
     binlog::TARGET,
     checkpoint::TARGET,
+    journal::TARGET,
     config::TARGET,
     connect::TARGET,
     group::TARGET,

@@ -6,7 +6,7 @@
 //! under test except for reading and building batches.
 //!
 //! Start at [`log`], the log of one partition. The others: [`compaction`] (a log that the cleaner compacts),
-//! [`erasure`] (a log from which records are erased),
+//! [`erasure`] (a log from which records are erased), [`journal`] (logs that are flushed through a journal),
 //! [`cluster`] (the quorum of controllers), [`replicas`] (replication between brokers), [`group`] (the groups of one
 //! coordinator), [`txn`] (transactions), [`share`] (a share group), [`remote`] (tiered storage), [`residency`] (regions of topics) and [`balance`] (plans
 //! that move partitions).
@@ -17,6 +17,7 @@ pub mod compaction;
 mod controller;
 pub mod erasure;
 pub mod group;
+pub mod journal;
 pub mod log;
 pub mod remote;
 pub mod replicas;

@@ -8,7 +8,7 @@ use std::time::Instant;
 use clap::{Parser, Subcommand};
 use ottla_sim::group::{self, run_operations};
 use ottla_sim::txn::{self, run_events, trace_world};
-use ottla_sim::{balance, cluster, compaction, erasure, log, remote, replicas, residency, share};
+use ottla_sim::{balance, cluster, compaction, erasure, journal, log, remote, replicas, residency, share};
 
 /// Runs Ottla's real code in a simulated environment, from one seed
 #[derive(Debug, Parser)]
@@ -30,6 +30,8 @@ enum Simulation {
     Compaction(RoundOptions<compaction::Plant>),
     /// An erasure of records, with a crash at each change of the disk
     Erasure(RoundOptions<erasure::Plant>),
+    /// Logs that are flushed through a journal, with a crash at each change of the disk
+    Journal(RoundOptions<journal::Plant>),
     /// The groups of one coordinator, with clients that join, leave and hang, and writes that fail
     Group(GroupOptions),
     /// Transactions, with lost, late and repeated requests, and a node that crashes
@@ -98,115 +100,21 @@ trait Planted: Copy + Debug + Send + Sync + 'static {
     fn name(self) -> &'static str;
 }
 
-impl Planted for residency::Plant {
-    fn all() -> Vec<Self> {
-        Self::ALL.to_vec()
-    }
+macro_rules! planted {
+    ($($simulation:ident),+) => {$(
+        impl Planted for $simulation::Plant {
+            fn all() -> Vec<Self> {
+                Self::ALL.to_vec()
+            }
 
-    fn name(self) -> &'static str {
-        self.name()
-    }
+            fn name(self) -> &'static str {
+                self.name()
+            }
+        }
+    )+};
 }
 
-impl Planted for balance::Plant {
-    fn all() -> Vec<Self> {
-        Self::ALL.to_vec()
-    }
-
-    fn name(self) -> &'static str {
-        self.name()
-    }
-}
-
-impl Planted for log::Plant {
-    fn all() -> Vec<Self> {
-        Self::ALL.to_vec()
-    }
-
-    fn name(self) -> &'static str {
-        self.name()
-    }
-}
-
-impl Planted for cluster::Plant {
-    fn all() -> Vec<Self> {
-        Self::ALL.to_vec()
-    }
-
-    fn name(self) -> &'static str {
-        self.name()
-    }
-}
-
-impl Planted for replicas::Plant {
-    fn all() -> Vec<Self> {
-        Self::ALL.to_vec()
-    }
-
-    fn name(self) -> &'static str {
-        self.name()
-    }
-}
-
-impl Planted for remote::Plant {
-    fn all() -> Vec<Self> {
-        Self::ALL.to_vec()
-    }
-
-    fn name(self) -> &'static str {
-        self.name()
-    }
-}
-
-impl Planted for share::Plant {
-    fn all() -> Vec<Self> {
-        Self::ALL.to_vec()
-    }
-
-    fn name(self) -> &'static str {
-        self.name()
-    }
-}
-
-impl Planted for compaction::Plant {
-    fn all() -> Vec<Self> {
-        Self::ALL.to_vec()
-    }
-
-    fn name(self) -> &'static str {
-        self.name()
-    }
-}
-
-impl Planted for erasure::Plant {
-    fn all() -> Vec<Self> {
-        Self::ALL.to_vec()
-    }
-
-    fn name(self) -> &'static str {
-        self.name()
-    }
-}
-
-impl Planted for group::Plant {
-    fn all() -> Vec<Self> {
-        Self::ALL.to_vec()
-    }
-
-    fn name(self) -> &'static str {
-        self.name()
-    }
-}
-
-impl Planted for txn::Plant {
-    fn all() -> Vec<Self> {
-        Self::ALL.to_vec()
-    }
-
-    fn name(self) -> &'static str {
-        self.name()
-    }
-}
+planted!(balance, cluster, compaction, erasure, group, journal, log, remote, replicas, residency, share, txn);
 
 fn parse_plant<P: Planted>(name: &str) -> Result<P, String> {
     let plants = P::all();
@@ -236,6 +144,10 @@ fn main() -> ExitCode {
             trace(options.seed, erasure::trace_round(options.seed, options.plant))
         }
         Simulation::Erasure(options) => run("erasure", &options, erasure::run_rounds),
+        Simulation::Journal(options) if options.trace => {
+            trace(options.seed, journal::trace_round(options.seed, options.plant))
+        }
+        Simulation::Journal(options) => run("journal", &options, journal::run_rounds),
         Simulation::Cluster(options) if options.trace => {
             trace(options.seed, cluster::trace_round(options.seed, options.plant))
         }
