@@ -16,6 +16,7 @@ use ottla_broker::partitions::{Assignment, TopicSettings};
 use ottla_broker::testing::{NODE, Rig, TOPIC, TOPIC_ID, assignment, directory_id};
 use ottla_config::ServerConfig;
 use ottla_controller::image::{MetadataImage, Provenance};
+use ottla_io::sim::{Failure, Fault, FaultRule, Operation};
 use ottla_record::{LeaderEpoch, Offset};
 use ottla_replica::{Acknowledgement, Wait};
 use ottla_wire::api::alter_partition::{
@@ -201,6 +202,28 @@ async fn fetch_once(fetcher: &mut Fetcher) {
         Next::Rest(until) => panic!("nothing to ask before {until:?}"),
         Next::Stop => panic!("the node has stopped"),
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn follower_acknowledges_only_flushed_records() {
+    let scene = Scene::with("log.flush.interval.messages=1\n");
+    scene.assign(&replicated(NODE, &[NODE, OTHER], 0));
+    scene.leader.append(0, 3);
+    let mut fetcher = scene.fetcher();
+    fetch_once(&mut fetcher).await;
+    assert_eq!(scene.follower.partition(0).with_log(|log| log.durable_point()), Offset(3));
+
+    scene.leader.append(0, 2);
+    scene.follower.disk.add_fault(FaultRule::once(
+        Operation::Sync,
+        ".log",
+        Fault::Fail(Failure::TooManyOpenFiles),
+    ));
+    fetch_once(&mut fetcher).await;
+    assert!(matches!(fetcher.next_step(), Next::Rest(Some(_))));
+    scene.follower.partitions().run_tick();
+    scene.follower.clock.advance(Duration::from_secs(1));
+    assert!(matches!(fetcher.next_step(), Next::Ask(_)));
 }
 
 #[tokio::test(start_paused = true)]

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use ottla_config::ServerConfig;
 use ottla_log::checkpoint::OffsetCheckpoint;
+use ottla_log::journal::{JOURNAL_BYTES, MaintainJournal};
 use ottla_log::log::StorageError;
 use ottla_log::manager::{
     CloseOptions, LogHandle, LogManager, ManagerError, delete_old_segments, free_room, lock,
@@ -205,13 +206,28 @@ impl Partitions {
             .for_each(|task| self.run_task(task));
     }
 
+    /// Gives each directory a journal, as load would, but one that is quickly written.
+    #[cfg(test)]
+    pub(super) fn open_small_journals(&self) {
+        for journal in self.directories.iter().filter_map(|directory| directory.journal()) {
+            journal.note_demand(ottla_log::journal::BUSY_FLUSHES);
+            journal
+                .maintain(&MaintainJournal { bytes: Some(64 << 10), unique: 1 }, &|log| self.flush(log))
+                .unwrap();
+        }
+    }
+
     fn run_task(&self, task: Task) {
         if task == Task::MeasureTraffic {
             return self.measure_traffic();
         }
         for directory in self.directories.iter().filter(|directory| directory.is_online()) {
             let done = match task {
-                Task::Flush => self.flush_due(directory),
+                Task::Flush => {
+                    // A log that cannot be flushed for now must not keep the journal from being freed.
+                    let flushed = self.flush_due(directory);
+                    self.maintain_journal(directory).and(flushed)
+                }
                 Task::Anchor => anchor_created(directory),
                 Task::MeasureTraffic => Ok(()),
                 Task::MeasureRoom => {
@@ -255,6 +271,18 @@ impl Partitions {
             .map(|manager| manager.due_flushes(now))
             .unwrap_or_default();
         for_each_log(&due, |handle| self.flush(handle))
+    }
+
+    fn maintain_journal(&self, directory: &Directory) -> Result<(), ManagerError> {
+        let Some(journal) = directory.journal() else { return Ok(()) };
+        // The journal must not take the room that records need.
+        let may_create = self.config.load().keys.log.ottla_flush_journal_enable
+            && directory.has_room_for(4 * u64::from(JOURNAL_BYTES));
+        let unique = self.unique(directory.id());
+        Ok(journal
+            .maintain(&MaintainJournal { bytes: may_create.then_some(JOURNAL_BYTES), unique }, &|log| {
+                self.flush(log)
+            })?)
     }
 
     /// Flushes a log, and makes records visible that had to wait for that.

@@ -7,6 +7,7 @@ use std::sync::{Arc, TryLockError};
 
 use ottla_io::Disk;
 use ottla_log::error::SegmentError;
+use ottla_log::journal::Journal;
 use ottla_log::log::StorageError;
 use ottla_log::manager::{LogHandle, LogKind, LogManager, ManagerError, lock};
 use ottla_log::producer_state::AppendOrigin;
@@ -15,6 +16,7 @@ use ottla_wire::Uuid;
 use parking_lot::Mutex;
 
 use super::event::Event;
+use super::flush::CommitQueue;
 use super::flush_times::FlushTimes;
 use super::room::{self, Room};
 use super::stalls::AppendWatch;
@@ -35,6 +37,8 @@ pub struct Directory {
     must_close_files: AtomicBool,
     /// `None` if it could not be opened, or was closed.
     manager: Mutex<Option<LogManager>>,
+    journal: Option<Arc<Journal>>,
+    pub(super) commits: CommitQueue,
     disk: Arc<dyn Disk>,
     room: Room,
     pub(super) appends: AppendWatch,
@@ -65,6 +69,8 @@ impl Directory {
             cordoned: AtomicBool::new(false),
             lacks_files: AtomicBool::new(false),
             must_close_files: AtomicBool::new(false),
+            journal: manager.as_ref().map(|manager| Arc::clone(manager.journal())),
+            commits: CommitQueue::default(),
             manager: Mutex::new(manager),
             disk,
             room: Room::default(),
@@ -79,6 +85,16 @@ impl Directory {
     /// Flushes one of its logs.
     pub(super) fn flush(&self, log: &LogHandle, now: Timestamp) -> Result<(), StorageError> {
         self.flush_times.flush(log, now)
+    }
+
+    /// Its journal; `None` if it could not be opened.
+    pub(super) fn journal(&self) -> Option<&Journal> {
+        self.journal.as_deref()
+    }
+
+    /// Flushes those of its logs that the journal takes.
+    pub(super) fn commit<'a>(&self, logs: impl Iterator<Item = &'a LogHandle>) {
+        self.flush_times.measure(|| self.journal().map(|journal| journal.commit(logs)));
     }
 
     /// Its path, as configured.

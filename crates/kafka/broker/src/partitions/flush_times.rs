@@ -30,8 +30,12 @@ impl FlushTimes {
 
     /// Flushes a log.
     pub(super) fn flush(&self, log: &LogHandle, now: Timestamp) -> Result<(), StorageError> {
+        self.measure(|| flush_log(log, now))
+    }
+
+    pub(super) fn measure<T>(&self, flush: impl FnOnce() -> T) -> T {
         let begun = self.clock.monotonic();
-        let flushed = flush_log(log, now);
+        let flushed = flush();
         let ended = self.clock.monotonic();
         self.microseconds.lock().add(ended, ended.saturating_sub(begun).as_micros() as u64);
         flushed

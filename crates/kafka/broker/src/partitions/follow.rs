@@ -88,25 +88,28 @@ impl Partition {
     }
 
     /// Applies a step of the follower to the log. Blocks for as long as the disk takes.
+    ///
+    /// Returns the offset up to which the log must be flushed before the next fetch, which tells the leader that it has the records.
     pub(super) fn apply_step(
         &self,
         epoch: LeaderEpoch,
         step: &Step,
         records: &[u8],
         now: Timestamp,
-    ) -> Result<(), FollowError> {
+    ) -> Result<Option<Offset>, FollowError> {
         match *step {
             Step::Append { epoch_max, high_watermark, log_start } => {
                 let options = FollowerAppendOptions { leader_epoch: epoch_max, now };
-                self.append_as_follower(epoch, records, &options, log_start)?;
-                self.apply_leader_offsets(epoch, high_watermark, log_start)
+                let unflushed = self.append_as_follower(epoch, records, &options, log_start)?;
+                self.apply_leader_offsets(epoch, high_watermark, log_start)?;
+                return Ok(unflushed);
             }
             Step::Truncate(target) => {
                 self.save_given_up(epoch, target).map_err(FollowError::Unsaved)?;
                 self.truncate(epoch, |name, manager| {
                     self.awaits_checkpoint.store(true, Ordering::Release);
                     manager.truncate_before_checkpoint(LogKind::Current, name, target, now)
-                })
+                })?;
             }
             Step::StartAt(start) => {
                 // The leader can no longer tell where the histories part.
@@ -114,10 +117,11 @@ impl Partition {
                 self.save_given_up(epoch, first).map_err(FollowError::Unsaved)?;
                 self.truncate(epoch, |name, manager| {
                     manager.truncate_fully_and_start_at(LogKind::Current, name, start, None, now)
-                })
+                })?;
             }
-            Step::AskBounds | Step::Wait | Step::Ignore => Ok(()),
+            Step::AskBounds | Step::Wait | Step::Ignore => {}
         }
+        Ok(None)
     }
 
     /// Empties the log, which continues behind a remote segment.
@@ -136,9 +140,9 @@ impl Partition {
         records: &[u8],
         options: &FollowerAppendOptions,
         leader_start: Offset,
-    ) -> Result<(), FollowError> {
+    ) -> Result<Option<Offset>, FollowError> {
         if records.is_empty() {
-            return Ok(());
+            return Ok(None);
         }
         if !self.has_room(records.len(), AppendOrigin::Replication) {
             return Err(FollowError::NoRoom);
@@ -166,10 +170,7 @@ impl Partition {
             }
             (appended, _) => appended,
         }?;
-        if let Some(info) = appended.filter(|info| info.must_flush) {
-            self.flush(info.last_offset + 1, options.now).map_err(AppendError::from)?;
-        }
-        Ok(())
+        Ok(appended.filter(|info| info.must_flush).map(|info| info.last_offset + 1))
     }
 
     /// Raises the high watermark and the log start offset to the leader's, as far as this log reaches.

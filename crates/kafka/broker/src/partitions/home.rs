@@ -6,7 +6,6 @@ use arc_swap::{ArcSwap, Guard};
 use ottla_log::log::{Log, StorageError};
 use ottla_log::manager::LogHandle;
 use ottla_log::producer_state::AppendOrigin;
-use ottla_record::{Offset, Timestamp};
 
 use super::Partition;
 use super::directory::Directory;
@@ -76,24 +75,6 @@ impl Partition {
             drop(log);
             home = current;
         }
-    }
-
-    /// Flushes the log, and makes records visible that had to wait for that. Concurrent callers share one sync.
-    ///
-    /// Blocks for as long as the disk takes.
-    pub fn flush(&self, up_to: Offset, now: Timestamp) -> Result<(), StorageError> {
-        let _one_at_a_time = self.flushing.lock();
-        while self.with_log(|log| log.recovery_point()) < up_to {
-            let home = self.home();
-            let flushed = self.watch_append(|| home.directory.flush(&home.log, now));
-            // If the log has moved meanwhile, the new one is not flushed yet.
-            if Arc::ptr_eq(&home, &self.home.0.load()) {
-                flushed.inspect_err(|error| home.directory.report_failure(error))?;
-                break;
-            }
-        }
-        self.update_high_watermark();
-        Ok(())
     }
 
     /// Whether its log directory has space for an append of this many bytes.

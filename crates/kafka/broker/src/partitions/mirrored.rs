@@ -4,6 +4,7 @@
 //! removed by the next batch, together with the entry of that batch's epoch.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use ottla_log::log::{AppendError, FollowerAppendOptions, LeaderAppendOptions, Log};
@@ -146,7 +147,7 @@ impl Partition {
     /// Appends batches of the source. If `start` is above the log's end, the log is emptied first and goes on there. Returns the number of
     /// bytes. Blocks for as long as the disk takes.
     pub fn append_mirrored(
-        &self,
+        self: &Arc<Self>,
         epoch: LeaderEpoch,
         start: Offset,
         records: &[u8],
@@ -179,7 +180,7 @@ impl Partition {
 
     /// Ends the open transactions with markers in the leader's own epoch. Blocks for as long as the disk takes.
     pub fn end_mirrored_transactions(
-        &self,
+        self: &Arc<Self>,
         commits: impl Fn(&Transaction) -> bool,
         now: Timestamp,
     ) -> Result<(), AppendFailure> {
@@ -218,7 +219,7 @@ impl Partition {
 
     /// Calls `write`, which returns the number of bytes, with the locked log, and wakes the requests that wait for them.
     fn write_mirrored(
-        &self,
+        self: &Arc<Self>,
         epoch: LeaderEpoch,
         phase: Phase,
         now: Timestamp,

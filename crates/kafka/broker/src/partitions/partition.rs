@@ -297,8 +297,8 @@ impl Partition {
 
     /// Appends the one batch in `records` and writes offsets and leader epoch into it.
     ///
-    /// If the result says that the log must be flushed, the caller must call [`Partition::flush`] on a thread that may
-    /// block, before it responds. Consumers do not see the records until then.
+    /// If the result says that the log must be flushed, the caller must call [`flush_all`](super::flush_all) or [`Partition::flush`]
+    /// before it responds. Consumers do not see the records until then.
     pub fn append(
         &self,
         records: &mut [u8],

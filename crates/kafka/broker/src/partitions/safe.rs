@@ -8,7 +8,7 @@ use ottla_record::Timestamp;
 use ottla_replica::Acknowledgement;
 use ottla_wire::ErrorCode;
 
-use super::{AppendFailure, Partition, wait_for};
+use super::{AppendFailure, Partition, flush_all, wait_for};
 
 impl Partition {
     /// Flushes an appended batch if the log requires that, and waits until all in-sync replicas have it.
@@ -21,11 +21,9 @@ impl Partition {
         now: Timestamp,
         timeout: Duration,
     ) -> Result<(), ErrorCode> {
-        let end_offset = info.last_offset + 1;
         if info.must_flush {
-            let partition = Arc::clone(self);
-            let flushed = tokio::task::spawn_blocking(move || partition.flush(end_offset, now)).await;
-            let flushed = flushed.map_err(|_| ErrorCode::KafkaStorageError)?;
+            let flushed: Result<(), _> =
+                flush_all(&[(Arc::clone(self), info.last_offset + 1)], now).await.into_iter().collect();
             flushed.map_err(|error| AppendFailure::from(AppendError::from(error)).code())?;
         }
         match self.wait_for(wait_for(info), timeout).await {

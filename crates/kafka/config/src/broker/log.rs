@@ -94,6 +94,9 @@ section! {
 
         /// Whether logs are synced and checkpointed in the background, so that a start after a crash reads only their newest records.
         ottla_quick_restart_enable: bool = Key::boolean("ottla.quick.restart.enable", true).internal(),
+        /// Whether a journal in each log directory makes the records of many partitions durable with one sync, under `flush.messages`.
+        /// After a power failure, this release must then start once before Apache Kafka or an earlier one uses the directory.
+        ottla_flush_journal_enable: bool = Key::boolean("ottla.flush.journal.enable", true).internal(),
         /// Milliseconds between two writes of the recovery point checkpoint.
         log_flush_offset_checkpoint_interval_ms: i32 =
             Key::int("log.flush.offset.checkpoint.interval.ms", 60_000)

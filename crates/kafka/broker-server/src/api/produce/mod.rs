@@ -21,7 +21,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use ottla_broker::Broker;
 use ottla_broker::contracts::Freshness;
-use ottla_broker::partitions::{Registration, Wanted};
+use ottla_broker::partitions::{Registration, Wanted, flush_all};
 use ottla_broker::request::RequestContext;
 use ottla_broker::security::Access;
 use ottla_replica::{Acknowledgement, Wait};
@@ -155,14 +155,20 @@ fn must_wait(appended: &[Appended], acks: i16) -> bool {
 
 /// Flushes the logs that require it, before the client or a consumer learns of the records.
 async fn flush(broker: &Arc<Broker>, appended: &mut [Appended]) {
-    for appended in appended.iter_mut().filter(|appended| appended.must_flush) {
-        let Some((partition, Wait { offset, .. })) = appended.required.clone() else { continue };
-        let now = broker.now();
-        let flushed = tokio::task::spawn_blocking(move || partition.flush(offset, now)).await;
+    let end = |appended: &Appended| {
+        let (partition, Wait { offset, .. }) = appended.required.as_ref().filter(|_| appended.must_flush)?;
+        Some((Arc::clone(partition), *offset))
+    };
+    let (unflushed, ends): (Vec<_>, Vec<_>) =
+        appended.iter_mut().filter_map(|appended| end(appended).map(|end| (appended, end))).unzip();
+    if ends.is_empty() {
+        return;
+    }
+    for (appended, flushed) in unflushed.into_iter().zip(flush_all(&ends, broker.now()).await) {
         match flushed {
             // Otherwise clients of a node that stops would send batches again that it has.
-            Ok(Ok(())) => appended.is_safe = appended.is_alone,
-            _ => appended.fail(ErrorCode::KafkaStorageError),
+            Ok(()) => appended.is_safe = appended.is_alone,
+            Err(_) => appended.fail(ErrorCode::KafkaStorageError),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Partitions on simulated disks: reads and appends, failed and full directories, restarts.
 
 mod eligibility;
+mod flush;
 mod metadata;
 mod rescue;
 mod visibility;

@@ -51,6 +51,8 @@ struct ReplicaState {
     obstacle: Option<Progress>,
     /// Why other directories may have the records.
     elsewhere: Option<Progress>,
+    /// Whether no journal has the records of `erased`.
+    has_purged_journals: bool,
 }
 
 /// A log between two truncations. After one, a follower may copy the records again from a leader that has not erased them yet.
@@ -151,12 +153,23 @@ impl Partitions {
             }) {
                 continue;
             }
+            // Without a replica, nothing tells whether the order is new.
+            let has_purged_journals = former
+                .as_ref()
+                .is_some_and(|former| former.has_purged_journals && Arc::ptr_eq(&former.wanted, wanted));
             let erased = former.map(|former| former.erased).unwrap_or_default();
-            let mut state =
-                ReplicaState { log, wanted: Arc::clone(wanted), erased, obstacle: None, elsewhere: None };
+            let mut state = ReplicaState {
+                log,
+                wanted: Arc::clone(wanted),
+                erased: Arc::clone(&erased),
+                obstacle: None,
+                elsewhere: None,
+                has_purged_journals,
+            };
             if let Some((partition, home)) = &replica {
                 state.obstacle = self.erase_replica(partition, home, &mut state, pace).err();
             }
+            state.has_purged_journals &= Arc::ptr_eq(&erased, &state.erased);
             let name = TopicPartition { topic: topic.state.name.to_string(), partition: id.partition };
             attempts.push((id, name, replica.map(|(_, home)| home), state));
         }
@@ -172,8 +185,22 @@ impl Partitions {
                 let listing = listing.as_ref().map_err(Progress::failed);
                 listing.and_then(|listing| self.remove_remains(directory, listing, &name, is_home)).err()
             });
+            if !state.has_purged_journals {
+                let failure = self.purge_journals(&name).err();
+                state.has_purged_journals = failure.is_none();
+                state.elsewhere = failure.or(state.elsewhere);
+            }
             self.erasures.replicas.lock().insert(id, state);
         }
+    }
+
+    /// Also those of other directories, from which the log may have moved.
+    pub(in super::super) fn purge_journals(&self, name: &TopicPartition) -> Result<(), Progress> {
+        self.online_directories().try_for_each(|directory| {
+            let purged =
+                directory.journal().map_or(Ok(()), |journal| journal.purge(name, &|log| self.flush(log)));
+            purged.inspect_err(|error| directory.report_failure(error)).map_err(Progress::failed)
+        })
     }
 
     /// Erases the offsets that the log has reached. Returns why others are left.

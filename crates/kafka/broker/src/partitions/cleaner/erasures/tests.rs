@@ -93,6 +93,30 @@ fn active_segment_is_rewritten_and_checked_again_after_a_restart() {
 }
 
 #[test]
+fn record_leaves_the_journal_and_later_ones_stay_durable() {
+    let (rig, orders) = (rig(), orders());
+    rig.disk.settle();
+    let append = |offset, value| {
+        rig.append_batch(0, &batch(0, 0, &[value]));
+        rig.partition(0).flush(Offset(offset) + 1, NOW).unwrap();
+    };
+    rig.partitions().open_small_journals();
+    append(0, "before");
+    append(1, "secret");
+    assert_eq!(rig.partition(0).with_log(|log| (log.recovery_point().0, log.durable_point().0)), (1, 2));
+    assert_eq!(round(&rig, &orders), Progress::done());
+    assert!(!is_on_disk(&rig, "secret"));
+
+    rig.partitions().open_small_journals();
+    append(2, "after");
+    append(3, "last");
+    remove_deleted_files(&rig.partition(0).home().log).unwrap();
+    for seed in 0..10 {
+        assert!(is_on_disk(&Rig::on(rig.disk.crash(seed), rig.clock.clone(), CONFIG), "last"));
+    }
+}
+
+#[test]
 fn follower_erases_what_it_copies_later_and_again_after_a_truncation() {
     let (rig, orders) = (rig(), orders());
     assert_eq!(round(&rig, &orders), Progress::waiting("it has not replicated offset 1 yet"));

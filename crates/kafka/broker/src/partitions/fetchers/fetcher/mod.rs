@@ -19,6 +19,7 @@ use ottla_wire::api::{RequestBody, ResponseBody};
 use super::{Change, Inbox, Partition, Partitions};
 use crate::internode::Line;
 use crate::io_pool::signalled;
+use crate::partitions::flush_all;
 use crate::partitions::follow::FollowError;
 
 /// How often all partitions are looked at, not only those of the last response: retention may have raised a log start offset.
@@ -50,6 +51,8 @@ struct Followed {
     is_anchored: bool,
     /// When it may be fetched again after it has made way for other partitions.
     resumes: Timestamp,
+    /// Whether its log may have records that must be flushed before a fetch acknowledges them.
+    awaits_flush: bool,
 }
 
 impl Followed {
@@ -63,8 +66,9 @@ impl Followed {
         if due.is_none_or(|due| due > now) {
             return Err(due);
         }
-        let is_paused =
-            !self.is_in_sync && self.partition.is_throttled() || self.partition.directory().is_exhausted();
+        let is_paused = !self.is_in_sync && self.partition.is_throttled() || self.partition.directory().is_exhausted()
+            // The background thread tries again.
+            || self.awaits_flush && self.partition.must_flush();
         if is_paused {
             return Err(Some(Timestamp(now.0 + PAUSE_MS)));
         }
@@ -111,6 +115,8 @@ pub struct Fetcher {
     resting: Resting,
     /// Partitions that were truncated since the last request. They share a checkpoint.
     truncated: Vec<Arc<Partition>>,
+    /// The partitions of a response that must be flushed, each with its end.
+    unflushed: Vec<(Arc<Partition>, Offset)>,
     /// When the positions of all partitions were last looked at.
     all_checked: Option<Timestamp>,
 }
@@ -124,6 +130,7 @@ impl Fetcher {
             changed: Vec::new(),
             resting: Resting::default(),
             truncated: Vec::new(),
+            unflushed: Vec::new(),
             all_checked: None,
         }
     }
@@ -242,9 +249,17 @@ impl Fetcher {
         let id = partition.id();
         tracing::debug!(topic = %partition.topic().name, partition = partition.index(), source = self.options.source, %epoch,
             offset = %follower.position().offset, "following");
+        let awaits_flush = partition.must_flush();
         self.followed.insert(
             id,
-            Followed { partition, follower, is_in_sync: false, is_anchored: false, resumes: now },
+            Followed {
+                partition,
+                follower,
+                is_in_sync: false,
+                is_anchored: false,
+                resumes: now,
+                awaits_flush,
+            },
         );
         if let Some(first) = first {
             self.apply_step(id, &first, &[], now);
@@ -310,6 +325,7 @@ impl Fetcher {
                 }
             }
         }
+        self.flush(now).await;
         for id in out_of_range {
             self.fetch_leader_bounds(id, now).await;
         }
@@ -320,6 +336,19 @@ impl Fetcher {
                 break;
             }
             Box::pin(self.start_behind_remote(partitions, id, log_start)).await;
+        }
+    }
+
+    async fn flush(&mut self, now: Timestamp) {
+        if self.unflushed.is_empty() {
+            return;
+        }
+        let unflushed = std::mem::take(&mut self.unflushed);
+        // The directory has logged a failure.
+        for ((partition, _), flushed) in unflushed.iter().zip(flush_all(&unflushed, now).await) {
+            if let Some(followed) = self.followed.get_mut(&partition.id()) {
+                followed.awaits_flush = flushed.is_err();
+            }
         }
     }
 
@@ -389,6 +418,7 @@ impl Fetcher {
         let follower = &mut followed.follower;
         let taken = partition
             .apply_step(epoch, step, records, partitions.now())
+            .map(|end| self.unflushed.extend(end.map(|end| (Arc::clone(&partition), end))))
             .and_then(|()| partition.as_follower(epoch, |log| follower.resume(log)));
         match taken {
             Ok(()) => {}
