@@ -8,7 +8,8 @@ use std::sync::Arc;
 use ottla_config::ServerConfig;
 use ottla_io::{Clock, Disk, DiskLock, EntryKind, MemoryDisk};
 use ottla_log::checkpoint::OffsetCheckpoint;
-use ottla_log::paths::{FileName, LOCK, REJOINED, REPLICATION_CHECKPOINT};
+use ottla_log::journal;
+use ottla_log::paths::{FileName, JOURNAL, LOCK, REJOINED, REPLICATION_CHECKPOINT};
 use ottla_quorum::metadata::METADATA_LOG_DIR_NAME;
 use ottla_quorum::offline::{StoredMetadata, append_epoch_as_only_voter};
 use ottla_quorum::storage::{ExpectedNode, LogDirectories};
@@ -33,6 +34,8 @@ pub struct Survivor {
     pub logs: Vec<StoredLog>,
     /// The log directories that cannot be read, each with the cause.
     pub unreadable: Vec<String>,
+    /// Whether a journal may have later records than the segments. Never while a [`StoppedNode`] exists.
+    pub has_journal: bool,
 }
 
 impl Survivor {
@@ -72,7 +75,16 @@ impl Survivor {
         logs.sort_by(|one, other| (&one.partition, one.end).cmp(&(&other.partition, other.end)));
         let own = &found.formatted[&config.metadata_log_dir];
         let key = ReplicaKey { id: config.node_id, directory_id: own.directory_id };
-        Ok(Self { key, cluster_id: own.cluster_id.clone().unwrap_or_default(), metadata, logs, unreadable })
+        let has_journal =
+            found.formatted.keys().any(|dir| disk.exists(&Path::new(dir).join(JOURNAL)).unwrap_or(false));
+        Ok(Self {
+            key,
+            cluster_id: own.cluster_id.clone().unwrap_or_default(),
+            metadata,
+            logs,
+            unreadable,
+            has_journal,
+        })
     }
 
     /// The other voters. Static ones are known by their registrations, too, since the file of a former broker may lack them.
@@ -91,11 +103,11 @@ pub struct StoppedNode<'a> {
 }
 
 impl<'a> StoppedNode<'a> {
-    /// Locks the directories.
+    /// Locks the directories, and writes the records of their journals to the segments, as a start would.
     ///
     /// # Errors
     ///
-    /// If the node runs.
+    /// If the node runs, or a journal cannot be applied.
     pub fn lock(disk: &'a Arc<dyn Disk>, config: &'a ServerConfig) -> Result<Self, RecoverError> {
         let lock = |dir: &String| {
             let path = Path::new(dir).join(LOCK);
@@ -104,7 +116,13 @@ impl<'a> StoppedNode<'a> {
                 RecoverError(format!("a node runs on {dir}, so nothing has changed; stop it first"))
             })
         };
-        let locks = directories(&**disk, config)?.formatted.keys().map(lock).collect::<Result<_, _>>()?;
+        let dirs = directories(&**disk, config)?.formatted;
+        let locks = dirs.keys().map(lock).collect::<Result<_, _>>()?;
+        for dir in dirs.keys() {
+            journal::replay(disk, Path::new(dir)).map_err(|error| {
+                RecoverError(format!("{error}\nIf that disk is lost, take {dir} out of log.dirs."))
+            })?;
+        }
         Ok(Self { disk, config, _locks: locks })
     }
 

@@ -117,6 +117,29 @@ fn leaders(sim: &SimDisk) -> Vec<i32> {
 }
 
 #[test]
+fn records_that_only_the_journal_has_count() {
+    let (sim, dir) = (disk(), Path::new("/data/orders-0"));
+    let segment = dir.join("00000000000000000000.log");
+    let batch = sim.read(&segment, 1 << 20).unwrap();
+    // Token, base offset and position are 0.
+    let body = [&[0; 21][..], b"\x08orders-0", &batch].concat();
+    let mut journal =
+        [&(body.len() as u32).to_be_bytes()[..], &ottla_record::crc32c(&body).to_be_bytes(), &body].concat();
+    journal.resize(2 * journal.len(), 0);
+    sim.replace(Path::new("/data/ottla-journal"), &journal).unwrap();
+    sim.replace(&dir.join("09100000000000000000.snapshot.deleted"), &[]).unwrap();
+    sim.replace(&segment, &[]).unwrap();
+    let found = || {
+        let survivor = read(&sim).unwrap();
+        (survivor.has_journal, survivor.logs.iter().find(|log| log.path == dir).unwrap().end.0)
+    };
+    assert_eq!(found(), (true, 0));
+    let (disk, config) = (Arc::new(sim.clone()) as _, config());
+    let _node = StoppedNode::lock(&disk, &config).unwrap();
+    assert_eq!(found(), (false, 3));
+}
+
+#[test]
 fn survivor_leads_its_last_copies_and_names_each_loss() {
     let sim = disk();
     let losses: Vec<_> = recover(&sim, NOW).unwrap().losses.iter().map(ToString::to_string).collect();

@@ -39,6 +39,12 @@ impl Recovery<'_> {
     pub(super) fn show(&self, console: &mut Console<'_>) -> Result<(), Stop> {
         let (survivor, file, out) = (self.survivor()?, self.file, console.out());
         write_logs(&survivor, out)?;
+        if survivor.has_journal {
+            writeln!(
+                out,
+                "After a power failure, logs may end later than shown: a start or a recovery adds the records of the journal."
+            )?;
+        }
         write_summary(&survivor, out)?;
         Ok(writeln!(
             out,
