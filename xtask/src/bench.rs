@@ -17,6 +17,7 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
         "node",
         "cluster",
         "production",
+        "capacity",
         "isolation",
         "partitions",
         "transactions",

@@ -1,4 +1,4 @@
-// The clients of the benchmarks `production` and `isolation`. They use franz-go, so that neither product meets a
+// The clients of the benchmarks `production`, `capacity` and `isolation`. They use franz-go, so that neither product meets a
 // client of its own makers.
 //
 // A command prints its figures as lines of NAME=NUMBER. One that runs for long prints an empty line when it is ready,
@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -34,6 +35,7 @@ var (
 
 var commands = map[string]func(){
 	"orders":     sendOrders,
+	"paced":      sendPaced,
 	"bare":       askBareLoop,
 	"bystanders": standBy,
 	"read":       readSlowly,
@@ -72,13 +74,21 @@ func must[T any](value T, err error) T {
 
 func connect(options ...kgo.Opt) *kgo.Client {
 	options = append(options, kgo.SeedBrokers(list(*bootstrap)...))
-	if *authority != "" {
-		roots := x509.NewCertPool()
-		roots.AppendCertsFromPEM(must(os.ReadFile(*authority)))
-		options = append(options, kgo.DialTLSConfig(&tls.Config{RootCAs: roots}))
+	if config := tlsConfig(); config != nil {
+		options = append(options, kgo.DialTLSConfig(config))
 	}
 	return must(kgo.NewClient(options...))
 }
+
+// Nil without TLS.
+var tlsConfig = sync.OnceValue(func() *tls.Config {
+	if *authority == "" {
+		return nil
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(must(os.ReadFile(*authority)))
+	return &tls.Config{RootCAs: roots}
+})
 
 func list(text string) []string {
 	return strings.FieldsFunc(text, func(c rune) bool { return c == ',' })

@@ -71,7 +71,7 @@ func sendOrders() {
 }
 
 func measureOrders(length time.Duration, sent *producers, groups []*group) {
-	messages := countMessages(list(*metrics))
+	messagesBefore, flushesBefore := countWork(list(*metrics))
 	var readBefore []int64
 	for _, g := range groups {
 		g.takeLatencies()
@@ -90,10 +90,10 @@ func measureOrders(length time.Duration, sent *producers, groups []*group) {
 		read = append(read, g.read.Load()-readBefore[index])
 		latencies = append(latencies, g.takeLatencies()...)
 	}
-	messages = countMessages(list(*metrics)) - messages
-	fmt.Printf("seconds=%f cpu=%f clients_cpu=%f records=%d bytes=%d failed=%d read=%d messages=%f p50=%f p99=%f\n",
-		seconds, cpu, ownCPU, records, bytes, sent.failed.Swap(0), slices.Min(read), messages,
-		quantile(latencies, 0.5), quantile(latencies, 0.99))
+	messages, flushes := countWork(list(*metrics))
+	fmt.Printf("seconds=%f cpu=%f clients_cpu=%f records=%d bytes=%d failed=%d read=%d messages=%f flushes=%f p50=%f p99=%f p999=%f\n",
+		seconds, cpu, ownCPU, records, bytes, sent.failed.Swap(0), slices.Min(read), messages-messagesBefore, flushes-flushesBefore,
+		quantile(latencies, 0.5), quantile(latencies, 0.99), quantile(latencies, 0.999))
 }
 
 // The client's defaults are acks=all and idempotence.

@@ -12,6 +12,7 @@ import (
 
 var (
 	topicCount = flag.Int("topics", 0, "if not 0, the command is for TOPIC-0, TOPIC-1 and so on, with a request for each")
+	flushes    = flag.Bool("flushes", false, "whether new topics get flush.messages=1")
 	broker     = flag.Int("broker", 0, "if not 0, the broker that gets the only replica of each partition")
 )
 
@@ -43,6 +44,9 @@ func createTopics() {
 		return err
 	})
 	wanted := kmsg.CreateTopicsRequestTopic{NumPartitions: int32(*partitions), ReplicationFactor: int16(*replicas)}
+	if *flushes {
+		wanted.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "flush.messages", Value: kmsg.StringPtr("1")}}
+	}
 	if *broker != 0 {
 		wanted.NumPartitions, wanted.ReplicationFactor = -1, -1
 		for partition := range int32(*partitions) {

@@ -42,23 +42,29 @@ func cpuSeconds(pid int) float64 {
 	return time.Duration(now.Nano()).Seconds()
 }
 
-// The messages that the nodes with these addresses of metrics have handled so far.
+// The messages that the nodes with these addresses of metrics have handled so far, and their flushes.
 //
 // A message is a request that a node receives, or a response that a follower's fetcher receives. The metric has each
 // fetch twice: as Fetch, and as FetchConsumer or FetchFollower. The second count of a follower's fetch stands for its
 // response, so only FetchConsumer is left out.
-func countMessages(addresses []string) (count float64) {
+func countWork(addresses []string) (messages, flushes float64) {
 	for _, address := range addresses {
 		response := must(http.Get("http://" + address + "/metrics"))
 		page := string(must(io.ReadAll(response.Body)))
 		check(response.Body.Close())
 		for line := range strings.Lines(page) {
+			value := func() float64 {
+				words := strings.Fields(line)
+				return must(strconv.ParseFloat(words[len(words)-1], 64))
+			}
 			if strings.HasPrefix(line, "kafka_network_requestmetrics_requests_total{") &&
 				!strings.Contains(line, `request="FetchConsumer"`) {
-				words := strings.Fields(line)
-				count += must(strconv.ParseFloat(words[len(words)-1], 64))
+				messages += value()
+			}
+			if strings.HasPrefix(line, "kafka_log_logflushstats_logflushrateandtimems_count") {
+				flushes += value()
 			}
 		}
 	}
-	return count
+	return messages, flushes
 }

@@ -17,6 +17,7 @@ use ottla_bench::mirror::{self, MirrorOptions};
 use ottla_bench::mqtt::{self, MqttOptions};
 use ottla_bench::node::{self, NodeOptions};
 use ottla_bench::partitions::{self, PartitionsOptions};
+use ottla_bench::production::capacity::{self, CapacityOptions};
 use ottla_bench::production::{self, ProductionOptions};
 use ottla_bench::questions::{self, QuestionsOptions};
 use ottla_bench::registry::{self, RegistryOptions};
@@ -51,6 +52,8 @@ enum SideBySide {
     Cluster(ClusterOptions),
     /// Small, compressed batches over TLS that groups follow, compared with a warm Apache Kafka
     Production(ProductionOptions),
+    /// The highest rate with a p99 under 20 ms, and loads of positions and orders, compared with a warm Apache Kafka
+    Capacity(CapacityOptions),
     /// What producers notice of a slow file, new partitions and a new node, and how the work of a change grows
     Isolation(IsolationOptions),
     /// What partitions without traffic cost, compared with Apache Kafka
@@ -99,6 +102,7 @@ fn main() -> anyhow::Result<()> {
             SideBySide::Node(options) => node::run(options),
             SideBySide::Cluster(options) => cluster::run(options),
             SideBySide::Production(options) => production::run(options),
+            SideBySide::Capacity(options) => capacity::run(options),
             SideBySide::Isolation(options) => isolation::run(options),
             SideBySide::Partitions(options) => partitions::run(options),
             SideBySide::Restart(options) => restart::run(options),

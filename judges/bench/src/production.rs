@@ -5,22 +5,23 @@
 //! for each. The products therefore run one after the other, and do not take turns in each round.
 
 mod bare_loop;
+pub mod capacity;
 mod loads;
 mod results;
 mod warm_up;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::slice;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use clap::Args;
 use ottla_rival::files::renew;
 use ottla_rival::process::execute_ok;
 use ottla_rival::{Cluster, Node, Pair, Product, allow_open_files, ports};
 
-use self::loads::{BARE_LOOP, LOADS, Load};
+use self::loads::{BARE_LOOP, LOADS, Load, Paced};
 use self::results::{Outcome, Results};
 use self::warm_up::WarmUp;
 use crate::clients::{Client, Clients, QUICK_DELETION, Report, until_stored};
@@ -35,9 +36,15 @@ const METRICS_LISTENER: &str = "ottla.metrics.listener";
 #[derive(Debug, Args)]
 pub struct ProductionOptions {
     /// One node: a 3,000 records/s, c full speed with lz4, d with zstd. Three nodes: b 400 records/s, e full speed,
-    /// f 2,000 records/s. g is the bare loop
-    #[arg(long, value_delimiter = ',', default_value = "a,b,c,d,e,f,g")]
+    /// f 2,000 records/s, h the same with flush.messages=1. g is the bare loop
+    #[arg(long, value_delimiter = ',', default_value = "a,b,c,d,e,f,g,h")]
     loads: Vec<char>,
+    #[command(flatten)]
+    run: RunOptions,
+}
+
+#[derive(Debug, Args)]
+struct RunOptions {
     /// Seconds of a round, and of a window of the warm-up
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
@@ -59,47 +66,49 @@ pub struct ProductionOptions {
 
 /// Measures both products and prints figures and ratios.
 pub fn run(options: &ProductionOptions) -> anyhow::Result<()> {
-    for letter in &options.loads {
-        let is_known = *letter == BARE_LOOP || LOADS.iter().any(|load| load.letter == *letter);
-        ensure!(is_known, "no load is called {letter}; use letters from a to {BARE_LOOP}");
-    }
-    let pair = options.turns.products.pair()?;
-    allow_open_files(10_000)?;
-    let clients = Clients::build(&pair.kafka.work)?;
-    let certificates = pair.kafka.work.join("certificates");
-    renew(&certificates)?;
-    let mut tls = Command::new(&pair.ottla);
-    tls.arg("tls").arg(&certificates).arg(HOST);
-    execute_ok(tls, "")?;
-    println!("# production: {} rounds of {} s", options.turns.rounds, options.seconds);
-
-    let run = Run { options, pair: &pair, clients: &clients, certificates: &certificates };
+    let letters: Vec<char> = options.loads.iter().copied().filter(|letter| *letter != BARE_LOOP).collect();
+    let loads = Load::select(&LOADS, &letters)?;
+    let run = Run::prepare("production", &options.run)?;
     let mut results = Results::default();
-    let measured = run.measure(&mut results);
+    let measured = run.measure(&loads, options.loads.contains(&BARE_LOOP), &mut results);
     // A failure near the end must not cost the figures of a quarter of an hour.
     results.print();
     measured
 }
 
 struct Run<'a> {
-    options: &'a ProductionOptions,
-    pair: &'a Pair,
-    clients: &'a Clients,
-    certificates: &'a Path,
+    options: &'a RunOptions,
+    pair: Pair,
+    clients: Clients,
+    certificates: PathBuf,
 }
 
-impl Run<'_> {
-    fn measure(&self, results: &mut Results) -> anyhow::Result<()> {
+impl<'a> Run<'a> {
+    fn prepare(name: &str, options: &'a RunOptions) -> anyhow::Result<Self> {
+        let pair = options.turns.products.pair()?;
+        allow_open_files(10_000)?;
+        let clients = Clients::build(&pair.kafka.work)?;
+        let certificates = pair.kafka.work.join("certificates");
+        renew(&certificates)?;
+        let mut tls = Command::new(&pair.ottla);
+        tls.arg("tls").arg(&certificates).arg(HOST);
+        execute_ok(tls, "")?;
+        println!("# {name}: {} rounds of {} s", options.turns.rounds, options.seconds);
+        Ok(Self { options, pair, clients, certificates })
+    }
+
+    fn measure(&self, loads: &[&Load], has_bare_loop: bool, results: &mut Results) -> anyhow::Result<()> {
         for nodes in [1, 3] {
-            let is_wanted = |load: &&Load| load.nodes == nodes && self.options.loads.contains(&load.letter);
-            let loads: Vec<&Load> = LOADS.iter().filter(is_wanted).collect();
+            let loads: Vec<&Load> = loads.iter().copied().filter(|load| load.nodes == nodes).collect();
             for product in self.options.turns.measured_products().filter(|_| !loads.is_empty()) {
-                self.with_nodes(product, nodes, |nodes| self.measure_loads(product, nodes, &loads, results))?;
+                self.with_nodes(product, nodes, |nodes| {
+                    self.measure_loads(product, nodes, &loads, true, results)
+                })?;
             }
         }
-        if self.options.loads.contains(&BARE_LOOP) {
+        if has_bare_loop {
             let (rounds, seconds) = (self.options.turns.rounds, self.options.seconds);
-            results.bare_loop = bare_loop::measure(&self.pair.kafka.work, self.clients, rounds, seconds)?;
+            results.bare_loop = bare_loop::measure(&self.pair.kafka.work, &self.clients, rounds, seconds)?;
         }
         Ok(())
     }
@@ -135,15 +144,26 @@ impl Run<'_> {
         }
         let name = format!("bench-{product}");
         if count == 1 {
-            let mut node = Node::formatted_with(self.pair, product, &name, &settings)?;
+            let mut node = Node::formatted_with(&self.pair, product, &name, &settings)?;
             node.start()?;
             return measure(slice::from_ref(&node));
         }
         // Kafka's default. These partitions are idle, but they are part of the followers' fetch sessions.
         settings.push(("offsets.topic.num.partitions", "50"));
-        let mut cluster = Cluster::formatted_with(self.pair, [product; 3], &name, &settings, &[])?;
+        let mut cluster = Cluster::formatted_with(&self.pair, [product; 3], &name, &settings, &[])?;
         cluster.start()?;
         measure(cluster.nodes())
+    }
+
+    fn clients_of(&self, product: Product, nodes: &[Node<'_>]) -> anyhow::Result<Clients> {
+        let clients = self.clients.of(nodes)?.with("ca", self.certificate("ca.pem"));
+        let clients = clients.with("unread-max", self.options.unread_max);
+        if product != Product::Ottla {
+            return Ok(clients);
+        }
+        let addresses: anyhow::Result<Vec<String>> =
+            nodes.iter().map(|node| node.setting(METRICS_LISTENER)).collect();
+        Ok(clients.with("metrics", addresses?.join(",")))
     }
 
     fn measure_loads(
@@ -151,47 +171,46 @@ impl Run<'_> {
         product: Product,
         nodes: &[Node<'_>],
         loads: &[&Load],
+        are_nodes_new: bool,
         results: &mut Results,
     ) -> anyhow::Result<()> {
-        let mut clients = self.clients.of(nodes)?.with("ca", self.certificate("ca.pem"));
-        clients = clients.with("unread-max", self.options.unread_max);
-        if product == Product::Ottla {
-            let addresses: anyhow::Result<Vec<String>> =
-                nodes.iter().map(|node| node.setting(METRICS_LISTENER)).collect();
-            clients = clients.with("metrics", addresses?.join(","));
-        }
+        let clients = self.clients_of(product, nodes)?;
         for (index, load) in loads.iter().enumerate() {
             eprintln!("{product}, {load}");
-            let share = if index == 0 { 1 } else { 3 };
-            let [least, most] = [self.options.warm_up_min, self.options.warm_up_max]
-                .map(|seconds| Duration::from_secs(seconds) / share);
-            let orders = Orders { load, nodes, clients: &clients, topics: 0, running: None };
-            self.measure_load(product, orders, WarmUp::new(product, least, most), results.of(load))
+            let orders = Orders { load: **load, nodes, clients: &clients, topics: 0, running: None };
+            self.measure_load(product, orders, are_nodes_new && index == 0, results.of(load))
                 .with_context(|| format!("{product}, {load}"))?;
         }
         Ok(())
+    }
+
+    fn warm(&self, product: Product, orders: &mut Orders<'_>, are_nodes_new: bool) -> anyhow::Result<WarmUp> {
+        let share = if are_nodes_new { 1 } else { 3 };
+        let [least, most] = [self.options.warm_up_min, self.options.warm_up_max]
+            .map(|seconds| Duration::from_secs(seconds) / share);
+        let (mut warm_up, begin) = (WarmUp::new(product, least, most), Instant::now());
+        while !warm_up.is_over() {
+            let cost = micros_per_record(&orders.window(self.options.seconds)?)?;
+            eprintln!("  warm-up, {:.0} s: {cost:.2} µs a record", begin.elapsed().as_secs_f64());
+            warm_up.add(begin.elapsed(), cost);
+        }
+        Ok(warm_up)
     }
 
     fn measure_load(
         &self,
         product: Product,
         mut orders: Orders<'_>,
-        mut warm_up: WarmUp,
+        are_nodes_new: bool,
         outcome: &mut Outcome,
     ) -> anyhow::Result<()> {
-        let begin = Instant::now();
-        while !warm_up.is_over() {
-            let cost = micros_per_record(&orders.window(self.options.seconds)?)?;
-            eprintln!("  warm-up, {:.0} s: {cost:.2} µs a record", begin.elapsed().as_secs_f64());
-            warm_up.add(begin.elapsed(), cost);
-        }
-        outcome.note_warm_up(product, &warm_up);
+        outcome.note_warm_up(product, &self.warm(product, &mut orders, are_nodes_new)?);
         for round in 1..=self.options.turns.rounds {
             let report = orders.window(self.options.seconds)?;
             eprintln!("  round {round}: {:.2} µs a record", micros_per_record(&report)?);
             let memory_kib: anyhow::Result<u64> =
                 orders.nodes.iter().map(|node| node.server()?.memory_kib("VmRSS")).sum();
-            outcome.note_round(product, orders.load, &report, memory_kib?)?;
+            outcome.note_round(product, &orders.load, &report, memory_kib?)?;
         }
         orders.stop()
     }
@@ -203,7 +222,7 @@ impl Run<'_> {
 
 /// A load on running nodes.
 struct Orders<'a> {
-    load: &'a Load,
+    load: Load,
     nodes: &'a [Node<'a>],
     clients: &'a Clients,
     /// How many topics it has deleted.
@@ -226,11 +245,16 @@ impl Orders<'_> {
     }
 
     fn start(&self) -> anyhow::Result<Client> {
-        let Load { nodes, partitions, codec, rate, .. } = *self.load;
-        let clients = self.clients.with("topic", self.topic());
-        clients.with("partitions", partitions).with("replicas", nodes).run("create")?;
+        let Load { nodes, partitions, codec, rate, flushes, paced, .. } = self.load;
+        let clients = self.clients.with("topic", self.topic()).with("partitions", partitions);
+        clients.with("replicas", nodes).with("flushes", flushes).run("create")?;
         until_stored(&self.dirs(), &self.topic(), partitions * nodes)?;
-        clients.with("codec", codec).with("rate", rate.unwrap_or(0)).start("orders")
+        let clients = clients.with("codec", codec).with("rate", rate.unwrap_or(0));
+        let Some(Paced { records, producers, linger_ms, groups }) = paced else {
+            return clients.start("orders");
+        };
+        let clients = clients.with("records", records).with("producers", producers).with("groups", groups);
+        clients.with("linger", format!("{linger_ms}ms")).start("paced")
     }
 
     fn stop(&mut self) -> anyhow::Result<()> {

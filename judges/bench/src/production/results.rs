@@ -55,17 +55,21 @@ impl Results {
     }
 
     pub(super) fn print(&self) {
-        for outcome in self.loads.values() {
-            println!("\n## {}", outcome.title);
-            outcome.figures.print();
-        }
+        self.print_loads();
         if self.bare_loop.median().is_some() {
             println!("\n## ({BARE_LOOP}) the bare loop, {} requests a second\n", bare_loop::RATE);
             println!("CPU for a message: {} µs", self.bare_loop);
         }
+        self.print_ratios();
+    }
+
+    pub(super) fn print_loads(&self) {
+        for outcome in self.loads.values() {
+            println!("\n## {}", outcome.title);
+            outcome.figures.print();
+        }
         if !self.loads.is_empty() {
             self.print_conditions();
-            self.print_ratios();
         }
     }
 
@@ -137,6 +141,17 @@ impl Outcome {
         let latency = if load.rate.is_some() { Better::Less } else { Better::Neither };
         note("producer to consumer, p50", "ms", latency, report.number("p50")?);
         note("producer to consumer, p99", "ms", latency, report.number("p99")?);
+        if load.flushes {
+            note("producer to consumer, p99.9", "ms", latency, report.number("p999")?);
+        }
+        if load.flushes && product == Product::Ottla {
+            note(
+                "flushes of all nodes for a record",
+                "",
+                Better::Neither,
+                report.number("flushes")? / records,
+            );
+        }
         note("nodes' resident memory", "MiB", Better::Less, memory_kib as f64 / 1024.0);
         note("read by the slower group", "%", Better::Neither, report.number("read")? * 100.0 / records);
         note("clients' CPU", "cores", Better::Neither, report.number("clients_cpu")? / seconds);

@@ -1,0 +1,150 @@
+//! The highest rate that a cluster carries with a short latency, and what three loads of businesses cost.
+
+use clap::Args;
+use ottla_rival::{Node, Product};
+
+use super::loads::{BUSINESS_LOADS, Load};
+use super::results::Results;
+use super::{Orders, Run, RunOptions};
+use crate::clients::Report;
+use crate::figures::{Better, Figures};
+
+const P99_MS_MAX: f64 = 20.0;
+
+/// Producers and groups must reach this share of the rate.
+const KEPT_UP: f64 = 0.97;
+
+/// The rate that warms the nodes, and at which the search begins.
+const FIRST_RATE: u32 = 4000;
+const RATE_MIN: u32 = 100;
+
+/// The search ends when a rate that has failed is at most this many times one that has passed.
+const PRECISION: f64 = 1.1;
+
+/// Options for measuring the capacity.
+#[derive(Debug, Args)]
+pub struct CapacityOptions {
+    /// The sizes of the clusters whose capacity is searched
+    #[arg(long, value_delimiter = ',', default_value = "1,3", value_parser = ["1", "3"])]
+    nodes: Vec<String>,
+    /// The loads that follow on three nodes: i 40,000 positions/s, j the same from 2,000 producers, k 50,000 orders/s, l 200,000
+    #[arg(long, value_delimiter = ',', default_value = "i,j,k,l", num_args = 0..)]
+    loads: Vec<char>,
+    #[command(flatten)]
+    run: RunOptions,
+}
+
+/// Measures both products and prints figures and ratios.
+pub fn run(options: &CapacityOptions) -> anyhow::Result<()> {
+    let loads = Load::select(&BUSINESS_LOADS, &options.loads)?;
+    let run = Run::prepare("capacity", &options.run)?;
+    let (mut capacities, mut results) = (Figures::default(), Results::default());
+    let measured = options.nodes.iter().try_for_each(|count| {
+        options.run.turns.measured_products().try_for_each(|product| {
+            run.with_nodes(product, count.parse()?, |nodes| {
+                search(&run, product, nodes, &mut capacities)?;
+                let loads: Vec<&Load> =
+                    loads.iter().copied().filter(|load| load.nodes == nodes.len()).collect();
+                run.measure_loads(product, nodes, &loads, false, &mut results)
+            })
+        })
+    });
+    println!("\n## The highest rate with a p99 under {P99_MS_MAX} ms");
+    capacities.print();
+    results.print_loads();
+    measured
+}
+
+fn search(run: &Run<'_>, product: Product, nodes: &[Node<'_>], figures: &mut Figures) -> anyhow::Result<()> {
+    let clients = run.clients_of(product, nodes)?;
+    let load = Load::paced(nodes.len(), FIRST_RATE);
+    let mut orders = Orders { load, nodes, clients: &clients, topics: 0, running: None };
+    let warm_up = run.warm(product, &mut orders, true)?;
+    let (mut search, mut best) = (Search::default(), Vec::new());
+    while let Some(rate) = search.next_rate() {
+        orders.stop()?;
+        orders.load.rate = Some(rate);
+        let (mut passed, mut failed) = (Vec::new(), Vec::new());
+        // The median passes if most rounds do.
+        while passed.len() + failed.len() < run.options.turns.rounds as usize
+            && 2 * failed.len() < run.options.turns.rounds as usize
+        {
+            let report = orders.window(run.options.seconds)?;
+            eprintln!("{product}, {rate} records a second: p99 {:.1} ms", report.number("p99")?);
+            if carries(&report, rate)? { &mut passed } else { &mut failed }.push(report);
+        }
+        search.note(rate, passed.len() > failed.len());
+        if search.passed == rate {
+            best = passed.into_iter().chain(failed).collect();
+        }
+    }
+    eprintln!("{product} was warmed for {warm_up}");
+    let size = if nodes.len() == 1 { "one node" } else { "three replicas" };
+    let mut note =
+        |what, unit, better, value| figures.note(product, &format!("{size}: {what}"), unit, better, value);
+    note("rate", "records/s", Better::More, search.passed.into());
+    for report in best {
+        let seconds = report.number("seconds")?;
+        note("p99 at that rate", "ms", Better::Neither, report.number("p99")?);
+        note("nodes' CPU", "cores", Better::Neither, report.number("cpu")? / seconds);
+        note("clients' CPU", "cores", Better::Neither, report.number("clients_cpu")? / seconds);
+    }
+    orders.stop()
+}
+
+fn carries(report: &Report, rate: u32) -> anyhow::Result<bool> {
+    let records_min = KEPT_UP * f64::from(rate) * report.number("seconds")?;
+    Ok(report.number("p99")? < P99_MS_MAX
+        && report.number("failed")? == 0.0
+        && report.number("records")?.min(report.number("read")?) >= records_min)
+}
+
+/// Doubles or halves the rate until one has passed and one has failed, and then narrows the gap.
+#[derive(Debug, Default)]
+struct Search {
+    /// The highest rate that has passed, or 0.
+    passed: u32,
+    /// The lowest one that has failed.
+    failed: Option<u32>,
+}
+
+impl Search {
+    fn next_rate(&self) -> Option<u32> {
+        match (self.passed, self.failed) {
+            (0, None) => Some(FIRST_RATE),
+            (passed, None) => passed.checked_mul(2),
+            (0, Some(failed)) => Some(failed / 2).filter(|rate| *rate >= RATE_MIN),
+            (passed, Some(failed)) => {
+                let (passed, failed) = (f64::from(passed), f64::from(failed));
+                (failed > passed * PRECISION).then(|| (passed * failed).sqrt() as u32)
+            }
+        }
+    }
+
+    fn note(&mut self, rate: u32, has_passed: bool) {
+        match has_passed {
+            true => self.passed = rate,
+            false => self.failed = Some(rate),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn search_ends_at_most_a_tenth_below_the_capacity() {
+        let found = |capacity| {
+            let mut search = Search::default();
+            while let Some(rate) = search.next_rate() {
+                search.note(rate, rate <= capacity);
+            }
+            search.passed
+        };
+        for capacity in [130, 3999, 4000, 77_777, 1_000_000] {
+            assert!((capacity * 10 / 11..=capacity).contains(&found(capacity)), "{capacity}");
+        }
+        assert_eq!(found(50), 0);
+    }
+}
