@@ -45,6 +45,7 @@ const NAMES: &[&str] = &[
     "ottla_log",
     "ottla_log.cleaner",
     "ottla_log.failed_sync",
+    "ottla_log.journal",
     "ottla_log.log",
     "ottla_log.manager",
     "ottla_log.producer_state",
