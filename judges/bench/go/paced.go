@@ -68,13 +68,19 @@ func sendPaced() {
 		}
 	}
 	var sent producers
+	// Under load, thousands of handshakes would take minutes.
+	connected := make(chan struct{})
 	for range *pacedProducers {
 		id := newProducerID(client)
 		for _, node := range leaders {
-			// Connections are opened one by one, since thousands of handshakes at once would time out.
-			go sent.send(dial(node.address), id, node.partitions)
+			connection := dial(node.address)
+			go func() {
+				<-connected
+				sent.send(connection, id, node.partitions)
+			}()
 		}
 	}
+	close(connected)
 	time.Sleep(ramp)
 	serveWindows(func(length time.Duration) { measureOrders(length, &sent, groups) })
 }
