@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use ottla_config::Endpoint;
 use ottla_controller::Via;
+use ottla_log::validate::BatchSample;
 use ottla_quorum::{ClientOrigin, hosts};
 use ottla_security::{Caller, Principal, ServiceResource};
 use ottla_wire::KafkaString;
@@ -51,6 +52,8 @@ pub struct Connection {
     last_active_ms: AtomicU64,
     /// The share sessions of this connection.
     pub share: OnceLock<ShareConnection>,
+    /// Chooses the compressed batches that are checked, if the node trusts the others.
+    pub batch_sample: BatchSample,
 }
 
 impl Connection {
@@ -72,6 +75,7 @@ impl Connection {
             found_no_controller: AtomicBool::new(false),
             last_active_ms: AtomicU64::new(0),
             share: OnceLock::new(),
+            batch_sample: BatchSample::default(),
         }
     }
 

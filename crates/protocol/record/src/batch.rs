@@ -123,6 +123,18 @@ impl<'a> Batch<'a> {
         if is_plain { RecordsSurvey::of(&self.header, self.records_bytes()) } else { None }
     }
 
+    /// Like [`Batch::survey`], but also for records of gzip, snappy and lz4 that take at most `bytes_max` after decompression.
+    pub fn survey_small(&self, decompressor: &mut Decompressor, bytes_max: usize) -> Option<RecordsSurvey> {
+        if self.header.magic != Magic::V2 || !self.header.attributes.is_compressed() {
+            return self.survey();
+        }
+        let codec = self.header.attributes.codec().ok()?;
+        RecordsSurvey::of(
+            &self.header,
+            decompressor.decompress_small(codec, self.records_bytes(), bytes_max)?,
+        )
+    }
+
     /// Like [`Batch::survey`], but for any codec, and `visit` gets each record with its number. That is faster than
     /// [`Batch::records`]. The batch must have magic 2.
     ///

@@ -71,7 +71,7 @@ fn validate(
     let batch = Batch::parse(bytes)?;
     batch.verify()?;
     let mut max_timestamp = Timestamp::NONE;
-    if let Some(survey) = batch.survey() {
+    if let Some(survey) = batch.survey_small(decompressor, ottla_log::validate::AT_ONCE_BYTES_MAX) {
         anyhow::ensure!(survey.offsets_in_order && survey.all_have_keys, "a gap, or no key");
         max_timestamp = survey.max_timestamp;
     } else {

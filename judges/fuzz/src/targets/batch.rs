@@ -35,7 +35,7 @@ fn run(input: &[u8]) {
 fn check_skim(batch: &Batch<'_>) {
     let (mut one, mut other) = (Decompressor::with_limit(LIMIT), Decompressor::with_limit(LIMIT));
     let skimmed: Result<Vec<_>, _> = batch.skim(&mut one).and_then(Iterator::collect);
-    if let Some(survey) = batch.survey() {
+    if let Some(survey) = batch.survey_small(&mut other, LIMIT) {
         let skimmed = skimmed.as_ref().expect("the survey found no malformed record");
         let max_timestamp = skimmed.iter().map(|record| record.timestamp).max();
         assert_eq!(max_timestamp, Some(survey.max_timestamp));

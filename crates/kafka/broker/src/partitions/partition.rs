@@ -15,9 +15,7 @@ use ottla_log::paths::TopicPartition;
 use ottla_log::producer_state::{
     AppendOrigin, ProducerStateEntry, Verification, VerificationGuard, VerificationState,
 };
-use ottla_log::validate::{
-    Inspector, ValidatedBatch, ValidationOptions, ValidationScratch, validate_inspected,
-};
+use ottla_log::validate::{Depth, ValidatedBatch, ValidationOptions, ValidationScratch, validate_to_depth};
 use ottla_record::{LeaderEpoch, MarkerSettings, Offset, Timestamp};
 use ottla_tiered::LogView;
 use ottla_wire::{ErrorCode, Uuid};
@@ -305,7 +303,7 @@ impl Partition {
         append: &Append,
         scratch: &mut ValidationScratch,
     ) -> Result<AppendInfo, AppendFailure> {
-        let (info, progress) = self.append_unannounced(records, append, scratch, None)?;
+        let (info, progress) = self.append_unannounced(records, append, scratch, Depth::Records)?;
         if let Some(progress) = progress {
             self.announce(&progress);
         }
@@ -319,7 +317,7 @@ impl Partition {
         records: &mut [u8],
         append: &Append,
         scratch: &mut ValidationScratch,
-        inspector: Option<&mut dyn Inspector>,
+        depth: Depth<'_>,
     ) -> Result<(AppendInfo, Option<Progress>), AppendFailure> {
         let (home, settings) = (self.home.load(), self.topic.settings());
         self.check_leader_in(&home)?;
@@ -333,8 +331,8 @@ impl Partition {
             return Err(AppendFailure::NoRoom);
         }
         let options = ValidationOptions { origin: append.origin, now: append.now };
-        let batch = validate_inspected(records, &settings.log, &options, scratch, inspector)
-            .map_err(AppendError::from)?;
+        let batch =
+            validate_to_depth(records, &settings.log, &options, scratch, depth).map_err(AppendError::from)?;
         let appended = self.watch_append(|| {
             self.with_log_in(home, |log, home| {
                 let verifies_transactions = settings.verifies_transactions;

@@ -24,6 +24,8 @@ pub struct TopicSettings {
     pub min_insync_replicas: u32,
     /// Whether the coordinator must verify a transaction before its first batch is appended.
     pub verifies_transactions: bool,
+    /// Whether only a sample of compressed batches is decompressed and checked.
+    pub trusts_compressed: bool,
     /// Replicas that count towards the replication quotas.
     pub throttled_replicas: ThrottledReplicas,
     /// What its mirror decides, if it follows another cluster.
@@ -39,6 +41,7 @@ impl TopicSettings {
             log: Arc::new(log_config(topic, node)),
             min_insync_replicas: topic.min_insync_replicas.unsigned_abs(),
             verifies_transactions: node.keys.transaction.transaction_partition_verification_enable,
+            trusts_compressed: node.keys.log.ottla_trust_compressed_enable,
             throttled_replicas: ThrottledReplicas::new(topic, node.node_id),
             mirror: None,
             contract: None,

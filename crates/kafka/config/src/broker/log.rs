@@ -97,6 +97,9 @@ section! {
         /// Whether a journal in each log directory makes the records of many partitions durable with one sync, under `flush.messages`.
         /// After a power failure, this release must then start once before Apache Kafka or an earlier one uses the directory.
         ottla_flush_journal_enable: bool = Key::boolean("ottla.flush.journal.enable", true).internal(),
+        /// Whether the node decompresses only a sample of a connection's batches to check their records. A malformed batch may then be
+        /// stored, and stops consumers, queries and erasures that reach it. Compacted topics and those with a contract are always checked.
+        ottla_trust_compressed_enable: bool = Key::boolean("ottla.trust.compressed.enable", false).internal(),
         /// Milliseconds between two writes of the recovery point checkpoint.
         log_flush_offset_checkpoint_interval_ms: i32 =
             Key::int("log.flush.offset.checkpoint.interval.ms", 60_000)

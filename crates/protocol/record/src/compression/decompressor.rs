@@ -75,7 +75,18 @@ impl Decompressor {
     /// # Errors
     /// If it is no complete stream of the codec, or its output exceeds the limit.
     pub fn decompress(&mut self, codec: Codec, input: &[u8]) -> Result<&[u8], DecompressError> {
-        self.run(codec, input, HeaderChecksum::Verified)
+        self.run(codec, input, HeaderChecksum::Verified, self.limit)
+    }
+
+    /// Like [`Self::decompress`], with a lower limit. `None` also for data that [`Self::chunks`] might judge otherwise.
+    pub(crate) fn decompress_small(&mut self, codec: Codec, input: &[u8], limit: usize) -> Option<&[u8]> {
+        let limit = limit.min(self.limit);
+        // Most data of this size would exceed the limit, and then be decompressed twice. In one piece, zstd checks neither the sizes of
+        // blocks nor the distances of matches against the window, so it takes frames that the streams of consumers refuse.
+        if input.len() > limit / 2 || codec == Codec::Zstd {
+            return None;
+        }
+        self.run(codec, input, HeaderChecksum::Verified, limit).ok()
     }
 
     /// Like [`Self::decompress`] for messages of magic 0, whose producers computed a wrong checksum of the LZ4 header.
@@ -83,7 +94,7 @@ impl Decompressor {
     /// # Errors
     /// As [`Self::decompress`].
     pub fn decompress_magic_0(&mut self, codec: Codec, input: &[u8]) -> Result<&[u8], DecompressError> {
-        self.run(codec, input, HeaderChecksum::Ignored)
+        self.run(codec, input, HeaderChecksum::Ignored, self.limit)
     }
 
     fn run(
@@ -91,8 +102,8 @@ impl Decompressor {
         codec: Codec,
         input: &[u8],
         lz4_checksum: HeaderChecksum,
+        limit: usize,
     ) -> Result<&[u8], DecompressError> {
-        let limit = self.limit;
         if codec == Codec::Zstd {
             let mut output = Output::new(&mut self.space, limit);
             match zstandard::decompress(self.contexts.zstd(), input, &mut output) {

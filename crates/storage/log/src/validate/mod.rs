@@ -6,6 +6,7 @@
 mod error;
 mod rebuild;
 mod records;
+mod sample;
 
 use ottla_record::{
     Batch, BatchMut, Batches, Codec, Compressor, Decompressor, LeaderEpoch, Magic, Offset, Record, Timestamp,
@@ -16,14 +17,18 @@ pub use error::{
     CorruptBatch, InvalidBatch, RecordError, RecordErrorCause, RecordTooLargeError, RejectedRecordsError,
     ValidationError,
 };
+pub use sample::BatchSample;
 
 use crate::config::{CompressionPolicy, LogConfig};
 use crate::producer_state::AppendOrigin;
-use records::{Walk, inspect_records, walk_records};
+use records::{Walk, inspect_records, sample_records, walk_records};
 
 /// Largest decompressed size of a batch that is only checked, which needs one block of the codec in memory at a time.
 /// Kafka has no such limit; this one bounds the time of the check.
 pub(crate) const SKIMMED_BYTES_MAX: usize = 1 << 30;
+
+/// Largest decompressed size of a batch that is checked in one piece, which is quicker than in blocks.
+pub const AT_ONCE_BYTES_MAX: usize = 2 << 20;
 
 /// Largest decompressed size of a batch that must be rebuilt, which needs all of it in memory. The largest request that
 /// Kafka reads by default is 100 MiB.
@@ -125,7 +130,17 @@ pub fn validate<'a>(
     options: &ValidationOptions,
     scratch: &'a mut ValidationScratch,
 ) -> Result<ValidatedBatch<'a>, ValidationError> {
-    validate_inspected(records, config, options, scratch, None)
+    validate_to_depth(records, config, options, scratch, Depth::Records)
+}
+
+/// How closely validation looks at a batch.
+pub enum Depth<'a> {
+    /// Only at the header and the checksum of most compressed batches, unless the topic has a rule that needs their records.
+    Sampled(&'a BatchSample),
+    /// At the form of each record, as Kafka does.
+    Records,
+    /// An inspector also gets the records. It sees a compressed batch only if that has at most 128 MiB after decompression.
+    Inspected(&'a mut dyn Inspector),
 }
 
 /// Looks at the keys, values and headers of a batch's records while it is validated, so that it is decompressed only once.
@@ -162,17 +177,17 @@ impl Passing {
     }
 }
 
-/// Like [`validate`], with an inspector. It sees a compressed batch only if that has at most 128 MiB after decompression.
+/// Like [`validate`], but less or more closely.
 ///
 /// # Errors
 ///
 /// As [`validate`], or the inspector does not admit the batch.
-pub fn validate_inspected<'a>(
+pub fn validate_to_depth<'a>(
     records: &'a mut [u8],
     config: &LogConfig,
     options: &ValidationOptions,
     scratch: &'a mut ValidationScratch,
-    inspector: Option<&mut dyn Inspector>,
+    depth: Depth<'_>,
 ) -> Result<ValidatedBatch<'a>, ValidationError> {
     let batch = single_batch(records)?;
     check_batch(&batch, config, options)?;
@@ -185,9 +200,14 @@ pub fn validate_inspected<'a>(
         }
         _ => source.into(),
     };
-    let Walk { max_timestamp, offsets_in_order } = match inspector {
-        None => walk_records(&batch, &mut scratch.skimmer, config, options)?,
-        Some(inspector) => inspect_records(&batch, &mut scratch.decompressor, config, options, inspector)?,
+    let Walk { max_timestamp, offsets_in_order } = match depth {
+        Depth::Sampled(sample) if source == target.codec() => {
+            sample_records(&batch, &mut scratch.skimmer, config, options, sample)?
+        }
+        Depth::Sampled(_) | Depth::Records => walk_records(&batch, &mut scratch.skimmer, config, options)?,
+        Depth::Inspected(inspector) => {
+            inspect_records(&batch, &mut scratch.decompressor, config, options, inspector)?
+        }
     };
 
     let log_append_time =

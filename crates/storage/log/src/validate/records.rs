@@ -5,7 +5,7 @@ use ottla_record::{
 };
 
 use super::error::{InvalidBatch, RecordError, RecordErrorCause, RejectedRecordsError, ValidationError};
-use super::{Inspector, Passing, ValidationOptions};
+use super::{AT_ONCE_BYTES_MAX, BatchSample, Inspector, Passing, SKIMMED_BYTES_MAX, ValidationOptions};
 use crate::config::LogConfig;
 
 /// Result of checking all records.
@@ -35,10 +35,49 @@ pub(super) fn walk_records(
     options: &ValidationOptions,
 ) -> Result<Walk, ValidationError> {
     let rules = Rules::new(batch, config, options);
-    match batch.survey() {
+    match batch.survey_small(skimmer, AT_ONCE_BYTES_MAX.min(rules.record_size_max)) {
         Some(survey) if rules.are_kept_by(&survey) => Ok(survey.into()),
         _ => check_each(batch, batch.skim(skimmer)?, &rules),
     }
+}
+
+/// Like [`walk_records`], but goes by the header if the batch is not in the sample.
+pub(super) fn sample_records(
+    batch: &Batch<'_>,
+    skimmer: &mut Decompressor,
+    config: &LogConfig,
+    options: &ValidationOptions,
+    sample: &BatchSample,
+) -> Result<Walk, ValidationError> {
+    let Some(claimed) = trust_header(batch, config, options) else {
+        return walk_records(batch, skimmer, config, options);
+    };
+    if sample.trusts_next() {
+        return Ok(claimed);
+    }
+    let walk = walk_records(batch, skimmer, config, options);
+    // Also for wrong offsets and a wrong highest timestamp, which validation repairs.
+    if walk.as_ref() != Ok(&claimed) {
+        sample.note_failure();
+    }
+    walk
+}
+
+/// What the header of a compressed batch claims of its records. `None` if a rule of the topic needs more than that.
+fn trust_header(batch: &Batch<'_>, config: &LogConfig, options: &ValidationOptions) -> Option<Walk> {
+    let (rules, max_timestamp) = (Rules::new(batch, config, options), batch.max_timestamp);
+    // The header has no lowest timestamp, and some producers leave out the highest.
+    let claimed = RecordsSurvey {
+        min_timestamp: Timestamp(0),
+        max_timestamp,
+        offsets_in_order: true,
+        all_have_keys: false,
+    };
+    let is_enough = batch.attributes.is_compressed()
+        && max_timestamp.is_some()
+        && rules.record_size_max >= SKIMMED_BYTES_MAX
+        && rules.are_kept_by(&claimed);
+    is_enough.then(|| claimed.into())
 }
 
 /// Like [`walk_records`], but reads each record whole, for an inspector.
@@ -65,7 +104,7 @@ pub(super) fn inspect_records(
     if inspector.admits() { Ok(walk) } else { Err(InvalidBatch::NotAdmitted.into()) }
 }
 
-/// Checks the records one by one, to read compressed ones and to name those that are rejected.
+/// Checks the records one by one, to read large compressed ones and to name those that are rejected.
 fn check_each(batch: &Batch<'_>, records: Skim<'_>, rules: &Rules) -> Result<Walk, ValidationError> {
     let mut walk = Walk { max_timestamp: Timestamp::NONE, offsets_in_order: true };
     let mut rejected = None;
@@ -172,8 +211,10 @@ mod tests {
     }
 
     /// A batch of records with these offsets, timestamps and keys.
-    fn batch(records: &[(i64, i64, bool)], log_append_time: Option<Timestamp>) -> Vec<u8> {
-        let mut builder = BatchBuilder::new(BatchSettings { log_append_time, ..BatchSettings::default() });
+    fn batch(records: &[(i64, i64, bool)], log_append_time: Option<Timestamp>, codec: Codec) -> Vec<u8> {
+        let settings =
+            BatchSettings { log_append_time, compression: codec.into(), ..BatchSettings::default() };
+        let mut builder = BatchBuilder::new(settings);
         let mut offset = -1;
         for (step, timestamp, has_key) in records {
             offset += step;
@@ -210,6 +251,56 @@ mod tests {
         assert!(accepts(Codec::None, 100, 1));
     }
 
+    #[test]
+    fn zstd_window_that_consumers_refuse() {
+        let plain = batch(&[(1, 5, true)], None, Codec::None);
+        let (header, records) = plain.split_at(61);
+        let accepts = |window: u8| {
+            // A frame without a content size, and with one block that is stored as it is.
+            let block = ((records.len() as u32) << 3 | 1).to_le_bytes();
+            let mut bytes = [header, &[0x28, 0xb5, 0x2f, 0xfd, 0, window], &block[..3], records].concat();
+            let length = bytes.len() as i32 - 12;
+            bytes[8..12].copy_from_slice(&length.to_be_bytes());
+            bytes[22] = Codec::Zstd as u8;
+            let options = ValidationOptions { origin: AppendOrigin::Client, now: Timestamp(5) };
+            let (batch, mut skimmer) = (Batch::parse(&bytes).unwrap(), Decompressor::with_limit(1 << 20));
+            walk_records(&batch, &mut skimmer, &LogConfig::default(), &options).is_ok()
+        };
+        assert_eq!([17 << 3, 17 << 3 | 1].map(accepts), [true, false]);
+    }
+
+    #[test]
+    fn header_is_trusted_only_if_no_rule_needs_the_records() {
+        let trusts = |codec, timestamp, config: LogConfig| {
+            let bytes = batch(&[(1, timestamp, true)], None, codec);
+            let options = ValidationOptions { origin: AppendOrigin::Client, now: Timestamp(1000) };
+            trust_header(&Batch::parse(&bytes).unwrap(), &config, &options).map(|walk| walk.max_timestamp.0)
+        };
+        let usual = LogConfig::default;
+        assert_eq!(trusts(Codec::Lz4, 999, usual()), Some(999));
+        assert_eq!(trusts(Codec::None, 999, usual()), None);
+        assert_eq!([-1, 1 << 40].map(|timestamp| trusts(Codec::Lz4, timestamp, usual())), [None; 2]);
+        for config in [
+            LogConfig { cleanup_policy: CleanupPolicy { compact: true, delete: true }, ..usual() },
+            LogConfig { message_timestamp_before_max_ms: 100, ..usual() },
+            LogConfig { max_decompressed_message_bytes: 1 << 20, ..usual() },
+        ] {
+            assert_eq!(trusts(Codec::Lz4, 999, config), None);
+        }
+    }
+
+    #[test]
+    fn batch_that_needs_repair_ends_the_trust() {
+        let (bytes, sample) =
+            (batch(&[(1, 5, true), (2, 5, true)], None, Codec::Lz4), BatchSample::default());
+        let options = ValidationOptions { origin: AppendOrigin::Client, now: Timestamp(5) };
+        let (batch, mut skimmer) = (Batch::parse(&bytes).unwrap(), Decompressor::with_limit(1 << 20));
+        for _ in 0..2 {
+            let walk = sample_records(&batch, &mut skimmer, &LogConfig::default(), &options, &sample);
+            assert!(!walk.unwrap().offsets_in_order);
+        }
+    }
+
     proptest! {
         #![proptest_config(crate::testing::cases(256))]
 
@@ -217,10 +308,11 @@ mod tests {
         fn survey_accepts_what_single_checks_accept(
             records in vec((1..=2_i64, -1..=12_i64, prop::bool::weighted(0.9)), 1..5),
             [compact, keeps_timestamps, has_append_time] in any::<[bool; 3]>(),
+            codec in prop::sample::select(vec![Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd]),
             at in any::<prop::sample::Index>(),
             flip in prop_oneof![3 => Just(0), 1 => any::<u8>()],
         ) {
-            let mut bytes = batch(&records, has_append_time.then_some(Timestamp(5)));
+            let mut bytes = batch(&records, has_append_time.then_some(Timestamp(5)), codec);
             let at = 57 + at.index(bytes.len() - 57);
             bytes[at] ^= flip;
             let batch = Batch::parse(&bytes).unwrap();
@@ -235,13 +327,16 @@ mod tests {
                 ..LogConfig::default()
             };
             let options = ValidationOptions { origin: AppendOrigin::Client, now: Timestamp(5) };
-            let mut skimmer = Decompressor::with_limit(0);
+            let mut skimmer = Decompressor::with_limit(1 << 20);
             let found = walk_records(&batch, &mut skimmer, &config, &options);
             let records = batch.skim(&mut skimmer).map_err(ValidationError::from);
             let expected = records.and_then(|records| check_each(&batch, records, &Rules::new(&batch, &config, &options)));
             let mut counter = Counter::default();
             let inspected = inspect_records(&batch, &mut skimmer, &config, &options, &mut counter);
-            prop_assert_eq!(inspected.as_ref().ok(), expected.as_ref().ok());
+            // An inspector's decompression needs no window, and so takes a frame that claims a huge one.
+            if codec != Codec::Zstd || expected.is_ok() {
+                prop_assert_eq!(inspected.as_ref().ok(), expected.as_ref().ok());
+            }
             prop_assert!(inspected.is_err() || counter.0 == batch.records_count);
             prop_assert_eq!(found, expected);
         }

@@ -14,7 +14,7 @@ use ottla_broker::security::Access;
 use ottla_log::log::{AppendError, AppendInfo, StorageError};
 use ottla_log::producer_state::{AppendOrigin, ProducerStateError, VerificationGuard};
 use ottla_log::validate::{
-    CorruptBatch, Inspector, InvalidBatch, RecordErrorCause, RejectedRecordsError, ValidationScratch,
+    CorruptBatch, Depth, InvalidBatch, RecordErrorCause, RejectedRecordsError, ValidationScratch,
     single_batch,
 };
 use ottla_record::{BatchHeader, Batches, Codec, NO_SEQUENCE, Offset, Timestamp};
@@ -405,7 +405,10 @@ fn append_to(
     let size = records.len();
     let (producers, client_id) =
         (&topic.state.producers, context.request.client_id.as_deref().unwrap_or_default());
-    let contract = topic.state.settings().contract.clone();
+    let (contract, trusts_compressed) = {
+        let settings = topic.state.settings();
+        (settings.contract.clone(), settings.trusts_compressed)
+    };
     let numbered = contract.as_ref().and_then(|_| header(records)).filter(BatchHeader::has_producer_id);
     let is_new = |batch: &BatchHeader| !partition.with_log(|log| log.knows_producer(batch.producer_id));
     if let Some(batch) = &numbered
@@ -419,15 +422,19 @@ fn append_to(
     };
     let mut inspection =
         contract.as_deref().map(|contract| Inspection::new(context.contracts, contract, context.freshness));
-    let try_append = |records: &mut [u8], inspector: Option<&mut dyn Inspector>| {
+    let try_append = |records: &mut [u8], depth: Depth<'_>| {
         SCRATCH.with_borrow_mut(|scratch| {
-            let result = partition.append_unannounced(records, &append, scratch, inspector);
+            let result = partition.append_unannounced(records, &append, scratch, depth);
             scratch.shrink_to(SCRATCH_BYTES_MAX);
             result
         })
     };
-    let mut result =
-        try_append(records, inspection.as_mut().map(|inspection| inspection as &mut dyn Inspector));
+    let depth = match &mut inspection {
+        Some(inspection) => Depth::Inspected(inspection),
+        None if trusts_compressed => Depth::Sampled(&context.request.connection.batch_sample),
+        None => Depth::Records,
+    };
+    let mut result = try_append(records, depth);
     // A batch that was stored before the contract changed must not be reported as refused.
     if inspection
         .take_if(|inspection| {
@@ -435,7 +442,7 @@ fn append_to(
         })
         .is_some()
     {
-        result = try_append(records, None);
+        result = try_append(records, Depth::Records);
     }
     if let Some(inspection) = inspection.filter(|inspection| !inspection.findings.is_empty()) {
         match &inspection.verdict {

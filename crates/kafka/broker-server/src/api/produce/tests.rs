@@ -409,3 +409,36 @@ async fn last_of_two_batches_for_one_partition_is_appended() {
         assert_eq!(after, [before[0] + 2, before[1] + 3]);
     }
 }
+
+/// A batch of lz4 whose header and checksum are right, and whose records are not.
+fn malformed_lz4() -> Bytes {
+    let mut bytes = batch(1).to_vec();
+    bytes[22] = Codec::Lz4 as u8;
+    let crc = ottla_record::Batch::parse(&bytes).unwrap().computed_crc();
+    bytes[17..21].copy_from_slice(&crc.to_be_bytes());
+    bytes.into()
+}
+
+#[tokio::test]
+async fn trust_checks_a_sample_and_ends_at_a_malformed_batch() {
+    let mut builder = ottla_record::BatchBuilder::new(BatchSettings {
+        compression: Codec::Lz4.into(),
+        ..BatchSettings::default()
+    });
+    builder.append(&ottla_record::NewRecord { timestamp: NOW, ..Default::default() }).unwrap();
+    let good = Bytes::from(builder.build(&mut ottla_record::Compressor::new()).unwrap());
+    let stored = |config: &str, first: &Bytes| {
+        let rig = Rig::with_config(config);
+        rig.create_topic(1);
+        let connection = rig.context(ApiKey::Produce, 9).connection;
+        for records in std::iter::once(first.clone()).chain(std::iter::repeat_n(malformed_lz4(), 100)) {
+            let mut context = rig.context(ApiKey::Produce, 9);
+            context.connection = std::sync::Arc::clone(&connection);
+            let body = at(9, request(1, &[(0, records)])).to_bytes(9).unwrap();
+            assert!(matches!(crate::api::start(&rig.broker, context, body[..].into()), Ok(Started::Done(_))));
+        }
+        rig.partition(0).high_watermark().0
+    };
+    let trusting = "ottla.trust.compressed.enable=true\n";
+    assert_eq!([stored("", &good), stored(trusting, &good), stored(trusting, &malformed_lz4())], [1, 61, 0]);
+}
