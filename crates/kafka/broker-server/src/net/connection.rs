@@ -9,8 +9,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use ottla_broker::Broker;
 use ottla_broker::gates::memory::RequestMemory;
-use ottla_broker::io_pool::Linger;
-use ottla_broker::io_pool::signalled;
+use ottla_broker::io_pool::{Linger, make_way, signalled};
 use ottla_broker::metrics::RequestTimes;
 use ottla_broker::request::{Connection, RequestContext};
 use ottla_broker::security::{ListenerSecurity, answer_service, is_gateway};
@@ -257,6 +256,7 @@ impl ConnectionTask {
                 biased;
                 writable = self.stream.writable(), if !is_written => {
                     writable?;
+                    make_way().await;
                     self.note_time();
                 }
                 Some((request, reply)) = self.pending.next(), if is_written && !self.pending.is_empty() => {
@@ -288,7 +288,7 @@ impl ConnectionTask {
         }
     }
 
-    /// Writes until the socket takes no more. Returns whether all is written.
+    /// Returns whether all is written.
     fn write(&mut self) -> Result<bool, ConnectionError> {
         if self.sending.is_empty() && self.throttle.payer().is_none() {
             return Ok(self.stream.write(&mut self.outgoing)?);

@@ -6,6 +6,7 @@ use std::os::fd::AsFd;
 use std::sync::Arc;
 
 use bytes::Buf;
+use ottla_broker::io_pool::BULK_BYTES;
 use ottla_io::DiskFile;
 use rustix::io::Errno;
 use socket2::SockRef;
@@ -75,39 +76,39 @@ impl Outgoing {
         self.pieces.is_empty()
     }
 
-    /// Moves bytes from the front into a buffer, up to `max` of them.
+    /// Moves bytes from the front into a buffer, and returns their number.
     ///
     /// # Errors
     ///
     /// If a file is shorter than its piece.
-    pub(super) fn take(&mut self, buffer: &mut Vec<u8>, max: usize) -> Result<(), WriteError> {
-        while let Some(piece) = self.pieces.front_mut().filter(|_| buffer.len() < max) {
-            let room = max - buffer.len();
+    pub(super) fn take(&mut self, buffer: &mut [u8]) -> Result<usize, WriteError> {
+        let mut filled = 0;
+        while let Some(piece) = self.pieces.front_mut().filter(|_| filled < buffer.len()) {
+            let len = piece.len().min(buffer.len() - filled);
+            let room = &mut buffer[filled..filled + len];
             match piece {
                 Piece::Bytes(bytes) => {
-                    let taken = bytes.split_to(room.min(bytes.len()));
-                    buffer.extend_from_slice(&taken);
-                    self.memory_bytes -= taken.len();
+                    bytes.copy_to_slice(room);
+                    self.memory_bytes -= len;
+                    filled += len;
                 }
                 Piece::File(piece) => {
-                    let from = buffer.len();
-                    buffer.resize(from + room.min(piece.len), 0);
-                    let read = piece.file.read_at(&mut buffer[from..], piece.position);
+                    let read = piece.file.read_at(room, piece.position);
                     let read = read.map_err(|error| WriteError::of_file(piece, error))?;
                     if read == 0 {
                         return Err(WriteError::of_file(piece, io::ErrorKind::UnexpectedEof.into()));
                     }
-                    buffer.truncate(from + read);
                     piece.position += read as u64;
                     piece.len -= read;
+                    filled += read;
                 }
             }
             self.drop_written();
         }
-        Ok(())
+        Ok(filled)
     }
 
-    /// Writes until the socket takes no more. Returns whether all is written.
+    /// Writes until the socket takes no more, or has got [`BULK_BYTES`] of files. Returns whether all is written.
     ///
     /// # Errors
     ///
@@ -127,10 +128,12 @@ impl Outgoing {
     }
 
     fn write_pieces(&mut self, stream: &TcpStream) -> Result<bool, WriteError> {
+        let mut left = BULK_BYTES;
         while let Some(piece) = self.pieces.front_mut() {
             let written = match piece {
                 Piece::Bytes(_) => self.write_bytes(stream).map_err(WriteError::from),
-                Piece::File(piece) => send_file(stream, piece),
+                Piece::File(_) if left == 0 => return Ok(false),
+                Piece::File(piece) => send_file(stream, piece, left).map(|sent| left -= sent),
             };
             match written {
                 Ok(()) => self.drop_written(),
@@ -176,10 +179,12 @@ impl Outgoing {
     }
 }
 
-fn send_file(stream: &TcpStream, piece: &mut FilePiece) -> Result<(), WriteError> {
+/// Sends up to `max` bytes, and returns their number.
+fn send_file(stream: &TcpStream, piece: &mut FilePiece, max: usize) -> Result<usize, WriteError> {
+    let len = piece.len.min(max);
     let sent = match piece.file.as_fd() {
         Some(_) => {
-            let send = || piece.file.send_to(stream.as_fd(), piece.position, piece.len);
+            let send = || piece.file.send_to(stream.as_fd(), piece.position, len);
             let sent = stream.try_io(Interest::WRITABLE, send);
             // Sockets never fail with this error.
             let is_of_file = |error: &io::Error| error.raw_os_error() == Some(Errno::IO.raw_os_error());
@@ -188,19 +193,19 @@ fn send_file(stream: &TcpStream, piece: &mut FilePiece) -> Result<(), WriteError
                 false => error.into(),
             })?
         }
-        None => copy(stream, piece)?,
+        None => copy(stream, piece, len)?,
     };
     if sent == 0 {
         return Err(WriteError::of_file(piece, io::ErrorKind::UnexpectedEof.into()));
     }
     piece.position += sent as u64;
     piece.len -= sent;
-    Ok(())
+    Ok(sent)
 }
 
 /// For in-memory disks, whose files have no descriptor.
-fn copy(stream: &TcpStream, piece: &FilePiece) -> Result<usize, WriteError> {
-    let mut buffer = vec![0; piece.len.min(COPY_BYTES)];
+fn copy(stream: &TcpStream, piece: &FilePiece, len: usize) -> Result<usize, WriteError> {
+    let mut buffer = vec![0; len.min(COPY_BYTES)];
     let read = piece.file.read_at(&mut buffer, piece.position);
     match read.map_err(|error| WriteError::of_file(piece, error))? {
         0 => Ok(0),
@@ -233,5 +238,19 @@ mod tests {
             let error = outgoing.write(&stream).unwrap_err();
             assert!(matches!(error, WriteError::File { position: 3, len: 1, .. }), "{error}");
         }
+    }
+
+    #[tokio::test]
+    async fn large_response_is_written_in_pieces() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        stream.writable().await.unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let file = RealDisk.open(&dir.path().join("log"), OpenMode::Truncate).unwrap();
+        file.set_len(8 << 20).unwrap();
+        let mut outgoing = Outgoing::default();
+        outgoing.push(Piece::File(FilePiece { file, position: 0, len: 8 << 20 }));
+        assert!(!outgoing.write(&stream).unwrap());
+        assert!((1..=BULK_BYTES).contains(&((8 << 20) - outgoing.pieces[0].len())));
     }
 }

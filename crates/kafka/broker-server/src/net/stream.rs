@@ -68,7 +68,7 @@ impl Stream {
         }
     }
 
-    /// Writes until the socket takes no more. Returns whether all is written.
+    /// Writes until the socket takes no more, or other connections must have their turn. Returns whether all is written.
     pub(super) fn write(&mut self, outgoing: &mut Outgoing) -> Result<bool, WriteError> {
         match &mut self.tls {
             None => outgoing.write(&self.socket),

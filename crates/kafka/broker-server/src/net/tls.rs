@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bytes::{Buf, BytesMut};
 use futures_util::FutureExt;
+use ottla_broker::io_pool::BULK_BYTES;
 use ottla_tls::rustls::ServerConfig;
 use ottla_tls::rustls::pki_types::CertificateDer;
 use ottla_tls::rustls::server::UnbufferedServerConnection;
@@ -135,8 +136,9 @@ impl TlsSession {
         }
     }
 
-    /// Writes until the socket takes no more. Returns whether all is written.
+    /// Writes until the socket takes no more, or has got [`BULK_BYTES`]. Returns whether all is written.
     pub(super) fn write(&mut self, socket: &TcpStream, outgoing: &mut Outgoing) -> Result<bool, WriteError> {
+        let mut taken = 0;
         loop {
             while !self.unsent.is_empty() {
                 match socket.try_write(&self.unsent) {
@@ -149,12 +151,16 @@ impl TlsSession {
                 self.unsent = BytesMut::new();
                 return Ok(true);
             }
+            if taken >= BULK_BYTES {
+                return Ok(false);
+            }
             PLAIN.with_borrow_mut(|plain| {
-                plain.clear();
-                outgoing.take(plain, BATCH_BYTES)?;
+                plain.resize(BATCH_BYTES, 0);
+                let filled = outgoing.take(plain)?;
+                taken += filled;
                 ENCRYPTED.with_borrow_mut(|encrypted| {
                     encrypted.resize(ENCRYPTED_BYTES, 0);
-                    let len = self.encrypt(plain, encrypted)?;
+                    let len = self.encrypt(&plain[..filled], encrypted)?;
                     let written = match socket.try_write(&encrypted[..len]) {
                         Ok(written) => written,
                         Err(error) if error.kind() == io::ErrorKind::WouldBlock => 0,

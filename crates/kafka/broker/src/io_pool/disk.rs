@@ -2,7 +2,7 @@
 //!
 //! These are syncs, changes of names and lengths, and reads of bytes that are not in memory. Whether another read or write waits
 //! cannot be known before. It is announced if the last call for its file was slow, or if a call for any file of the directory
-//! hangs.
+//! hangs. A pool's reads of a segment's last small writes do not reach the disk at all.
 
 use std::io::{self, IoSlice};
 use std::os::fd::BorrowedFd;
@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use ottla_io::{Clock, DirEntry, Disk, DiskFile, DiskLock, DiskSpace, OpenMode};
 
+use super::tail::{Tail, Tails};
 use super::worker::{announce_wait, is_in_pool};
 
 /// A read or write that takes longer has waited for the disk.
@@ -24,18 +25,19 @@ const BYTES_PER_MICRO: u64 = 500;
 const PROBED_BYTES_MIN: usize = 64 << 10;
 
 /// The disk of one log directory.
-#[derive(Debug)]
 pub(crate) struct WatchedDisk {
     disk: Arc<dyn Disk>,
     pace: Arc<Pace>,
+    tails: Arc<Tails>,
 }
 
-#[derive(Debug)]
 struct WatchedFile {
     file: Arc<dyn DiskFile>,
     pace: Arc<Pace>,
     /// Whether its last read or write in a pool was slow.
     was_slow: AtomicBool,
+    /// Only segments have one.
+    tail: Option<Tail>,
 }
 
 /// What the files of a directory share.
@@ -45,15 +47,22 @@ struct Pace {
     deadline: AtomicU64,
 }
 
-impl std::fmt::Debug for Pace {
+/// Errors name a file by this.
+impl std::fmt::Debug for WatchedFile {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Pace").finish_non_exhaustive()
+        self.file.fmt(f)
+    }
+}
+
+impl std::fmt::Debug for WatchedDisk {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.disk.fmt(f)
     }
 }
 
 impl WatchedDisk {
     pub(crate) fn new(disk: Arc<dyn Disk>, clock: Arc<dyn Clock>) -> Self {
-        Self { disk, pace: Arc::new(Pace { clock, deadline: AtomicU64::new(0) }) }
+        Self { disk, pace: Arc::new(Pace { clock, deadline: AtomicU64::new(0) }), tails: Tails::new() }
     }
 
     /// The disk, for a call that will probably wait.
@@ -94,7 +103,14 @@ impl WatchedFile {
 impl Disk for WatchedDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
         let file = self.slow().open(path, mode)?;
-        Ok(Arc::new(WatchedFile { file, pace: Arc::clone(&self.pace), was_slow: AtomicBool::new(false) }))
+        let tail =
+            path.extension().is_some_and(|extension| extension == "log").then(|| Tail::new(&self.tails));
+        Ok(Arc::new(WatchedFile {
+            file,
+            pace: Arc::clone(&self.pace),
+            was_slow: AtomicBool::new(false),
+            tail,
+        }))
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
@@ -144,6 +160,10 @@ impl Disk for WatchedDisk {
 
 impl DiskFile for WatchedFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
+        // The cleaner and copies to other disks are in no hurry, and should notice a damaged file.
+        if is_in_pool() && self.tail.as_ref().is_some_and(|tail| tail.read(buf, offset)) {
+            return Ok(buf.len());
+        }
         self.watch(buf.len(), |file| {
             if is_in_pool() {
                 match file.read_cached_at(buf, offset)? {
@@ -156,7 +176,14 @@ impl DiskFile for WatchedFile {
     }
 
     fn write_vectored_at(&self, bufs: &[IoSlice<'_>], offset: u64) -> io::Result<usize> {
-        self.watch(bufs.iter().map(|buf| buf.len()).sum(), |file| file.write_vectored_at(bufs, offset))
+        let written =
+            self.watch(bufs.iter().map(|buf| buf.len()).sum(), |file| file.write_vectored_at(bufs, offset));
+        match (&self.tail, &written) {
+            (Some(tail), Ok(len)) => tail.note_write(bufs, *len, offset),
+            (Some(tail), Err(_)) => tail.forget(),
+            (None, _) => {}
+        }
+        written
     }
 
     fn send_to(&self, socket: BorrowedFd<'_>, offset: u64, len: usize) -> io::Result<usize> {
@@ -184,6 +211,7 @@ impl DiskFile for WatchedFile {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
+        self.tail.iter().for_each(Tail::forget);
         self.slow().set_len(len)
     }
 

@@ -7,12 +7,15 @@
 //! - A thread that is held up in a task is replaced, and the task stays with it until its turn ends. A task that knows of a wait
 //!   announces it. A spare thread notices all other long turns within some milliseconds.
 //!
+//! A task with much to send or copy makes way between its pieces, so that a reader who catches up does not delay producers.
+//!
 //! Tokio provides sockets and timers. Its runtime only runs while a thread asks for events: a thread within it could not be replaced.
 
 mod disk;
 mod linger;
 mod roster;
 mod signal;
+mod tail;
 #[cfg(test)]
 mod tests;
 mod worker;
@@ -22,6 +25,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use tokio::task::yield_now;
+
 pub(crate) use disk::WatchedDisk;
 pub use linger::Linger;
 pub use signal::signalled;
@@ -30,6 +35,9 @@ pub(crate) use worker::announce_wait;
 
 /// The most threads that work in one pool. With more, they would wait for the lock of its queue.
 const POOL_THREADS_MAX: usize = 4;
+
+/// The bytes that a task sends or copies before it [makes way](make_way): a tenth of a millisecond, or two with TLS.
+pub const BULK_BYTES: usize = 256 << 10;
 
 /// A longer wait for a lock costs more than calling another thread.
 const LOCK_WAIT_MAX: Duration = Duration::from_micros(50);
@@ -103,6 +111,15 @@ pub(crate) fn spawn(task: impl Future<Output = ()> + Send + 'static) {
     match worker::current_pool() {
         Some(pool) => pool.spawn(task),
         None => drop(tokio::spawn(task)),
+    }
+}
+
+/// Lets the requests that have arrived meanwhile go first, within a long piece of work. Does nothing outside a pool.
+pub async fn make_way() {
+    if worker::current_pool().is_some_and(|pool| pool.hasten_events()) {
+        // The pool asks for events after the first, and queues their tasks behind this one.
+        yield_now().await;
+        yield_now().await;
     }
 }
 

@@ -76,10 +76,72 @@ fn busy_task_does_not_starve_sockets() {
     let (_running, ended) = channel::<()>();
     pool.spawn(async move {
         while ended.try_recv() == Err(std::sync::mpsc::TryRecvError::Empty) {
-            tokio::task::yield_now().await;
+            yield_now().await;
         }
     });
     assert_eq!(echo(&pool).recv_timeout(PATIENCE), Ok(7));
+}
+
+#[test]
+fn task_that_makes_way_lets_an_arrived_request_go_first() {
+    let (pool, (steps, order)) = (IoPool::start(1).unwrap(), channel());
+    pool.spawn(async move {
+        let began = Instant::now();
+        let (near, mut far) = tokio::net::UnixStream::pair().unwrap();
+        let (waits, waiting) = tokio::sync::oneshot::channel();
+        let of_request = steps.clone();
+        spawn(async move {
+            waits.send(()).unwrap();
+            far.read_u8().await.unwrap();
+            of_request.send("request").unwrap();
+        });
+        waiting.await.unwrap();
+        near.writable().await.unwrap();
+        near.try_write(&[7]).unwrap();
+        make_way().await;
+        // On a busy machine, the pool may have replaced the thread, so that both tasks ran at once.
+        steps.send(if began.elapsed() < Duration::from_millis(5) { "bulk" } else { "late" }).unwrap();
+    });
+    assert_ne!(order.recv_timeout(PATIENCE).unwrap(), "bulk");
+}
+
+#[test]
+fn segment_reads_what_its_file_has() {
+    let (done, ended) = channel();
+    IoPool::start(1).unwrap().spawn(async move {
+        compare_with_the_file();
+        done.send(()).unwrap();
+    });
+    ended.recv_timeout(PATIENCE).unwrap();
+}
+
+/// Writes, overwrites and cuts a segment, and reads near its end.
+fn compare_with_the_file() {
+    let clock = Arc::new(SystemClock::new());
+    let memory = Arc::new(MemoryDisk::new(Arc::<SystemClock>::clone(&clock)));
+    let disk = WatchedDisk::new(Arc::<MemoryDisk>::clone(&memory), clock);
+    let file = disk.open(Path::new("/0.log"), OpenMode::Create).unwrap();
+    let truth = memory.open(Path::new("/0.log"), OpenMode::Read).unwrap();
+    let mut dice = ottla_io::sim::Dice::new(7);
+    for step in 0..2000 {
+        let len = truth.len().unwrap();
+        let near_end = len.saturating_sub(dice.below(20_000));
+        let bytes = vec![step as u8; 1 << dice.below(15)];
+        match dice.below(12) {
+            0 => file.set_len(near_end),
+            1 => file.write_all_at(&bytes, near_end),
+            _ => file.write_all_at(&bytes, len),
+        }
+        .unwrap();
+        let from = truth.len().unwrap().saturating_sub(dice.below(20_000));
+        let size = 1 << dice.below(14);
+        let [found, expected] = [&file, &truth].map(|file| {
+            let mut buffer = vec![0; size];
+            let read = file.read_at(&mut buffer, from).unwrap();
+            (read, buffer)
+        });
+        assert!(found == expected, "step {step}");
+    }
 }
 
 #[test]

@@ -135,6 +135,13 @@ impl Shared {
         runnable.schedule();
     }
 
+    /// Has the pool ask for events after this turn. Returns false if the turn holds up no task, since another thread waits for events.
+    pub(super) fn hasten_events(&self) -> bool {
+        let mut state = self.state.lock();
+        state.turns_left = 0;
+        !state.is_polling || !state.ready.is_empty()
+    }
+
     /// Queues a task. Without a thread that waits for events, a working one finds it after its turn.
     fn schedule(&self, task: Runnable) {
         let mut state = self.state.lock();

@@ -37,7 +37,7 @@ section! {
         replica_fetch_response_max_bytes: i32 = Key::int("replica.fetch.response.max.bytes", 10_485_760)
             .at_least(0),
 
-        /// Threads that fetch from each source broker.
+        /// Fetchers that copy from each source broker. A node has at least one for every four cores that serve connections.
         num_replica_fetchers: i32 = Key::int("num.replica.fetchers", 1).at_least(1).high().cluster_wide(),
 
         /// Milliseconds for which a partition is not fetched after an error.

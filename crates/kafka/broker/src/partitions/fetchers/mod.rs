@@ -1,7 +1,7 @@
 //! Copies the partitions that other brokers lead.
 //!
-//! For each source broker there are up to `num.replica.fetchers` [`Fetcher`]s, each a task of an IO pool with a
-//! connection of its own. One request fetches all partitions of a fetcher. `Fetchers` follows the
+//! For each source broker there are up to `num.replica.fetchers` [`Fetcher`]s, or one for each IO pool if that is more. Each is a task of
+//! a pool with a connection of its own. One request fetches all partitions of a fetcher. `Fetchers` follows the
 //! metadata and assigns partitions to fetchers.
 
 pub mod fetcher;
@@ -117,7 +117,10 @@ impl Partitions {
     /// no fetcher copies it.
     pub(super) fn assign_fetcher(self: &Arc<Self>, partition: &Arc<Partition>) {
         let mut state = self.fetchers.state.lock();
-        let Some(Connected { peers, .. }) = &state.connected else { return };
+        let Some(Connected { peers, pools, .. }) = &state.connected else { return };
+        // A fetcher keeps one core busy at most, and a machine with many cores has more to copy.
+        let configured = self.config.load().keys.replication.num_replica_fetchers;
+        let fetchers = configured.max(i32::try_from(pools.len()).unwrap_or(1));
         if state.isr.is_none() {
             match IsrSender::start(self, Arc::clone(peers)) {
                 Ok(isr) => state.isr = Some(isr),
@@ -125,10 +128,10 @@ impl Partitions {
             }
         }
         let id = partition.id();
-        let wanted = partition.source().filter(|_| !partition.is_retired()).map(|(source, epoch)| {
-            let number = fetcher_number(&id, self.config.load().keys.replication.num_replica_fetchers);
-            (FetcherId { source, number }, epoch)
-        });
+        let wanted = partition
+            .source()
+            .filter(|_| !partition.is_retired())
+            .map(|(source, epoch)| (FetcherId { source, number: fetcher_number(&id, fetchers) }, epoch));
         if state.assigned.get(&id) == wanted.as_ref() {
             return;
         }

@@ -18,7 +18,7 @@ use ottla_wire::api::{RequestBody, ResponseBody};
 
 use super::{Change, Inbox, Partition, Partitions};
 use crate::internode::Line;
-use crate::io_pool::signalled;
+use crate::io_pool::{BULK_BYTES, make_way, signalled};
 use crate::partitions::flush_all;
 use crate::partitions::follow::FollowError;
 
@@ -308,8 +308,14 @@ impl Fetcher {
 
     async fn handle(&mut self, partitions: &Partitions, response: FetchResponse, now: Timestamp) {
         let (mut out_of_range, mut moved) = (Vec::new(), Vec::new());
+        let mut copied = 0;
         for topic in response.responses {
             for data in topic.partitions {
+                if copied >= BULK_BYTES {
+                    copied = 0;
+                    make_way().await;
+                }
+                copied += data.records.as_ref().map_or(0, |records| records.len());
                 let id = TopicIdPartition { topic: topic.topic_id, partition: data.partition_index };
                 let Some(position) = self.session.sent(&id).map(|target| target.position) else { continue };
                 self.changed.push(id);
