@@ -8,6 +8,7 @@ mod archive;
 #[cfg(test)]
 mod install_script;
 mod toolchain;
+mod tuning;
 
 use std::fs::{self, File};
 use std::path::Path;

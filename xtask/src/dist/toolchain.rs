@@ -8,6 +8,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, ensure};
 
 use super::architecture::Architecture;
+use super::tuning;
 use crate::programs::{FEATURES_OF_RELEASES, PROFILE_OF_RELEASES};
 use crate::shell;
 
@@ -22,21 +23,34 @@ const ZIG: &str = "0.17.1";
 pub(super) fn build(architecture: Architecture) -> anyhow::Result<PathBuf> {
     let programs = install()?;
     let target = architecture.target();
-    let mut build = Command::new(programs.join("cargo-zigbuild"));
-    build.current_dir(shell::root()).args(["zigbuild", "--locked", "--package", "ottla-cli"]);
-    build.args(["--features", FEATURES_OF_RELEASES]);
-    build.args(["--profile", PROFILE_OF_RELEASES, "--target", &format!("{target}.{GLIBC}")]);
-    // Zig removes all symbols even if only debug information shall go, and backtraces need the names of functions.
-    build.env("CARGO_PROFILE_DIST_STRIP", "none");
-    if architecture == Architecture::Aarch64 {
-        // Its kernels have pages of 4, 16 or 64 KiB, and jemalloc starts on those up to the size that it is built for.
-        build.env("JEMALLOC_SYS_WITH_LG_PAGE", "16");
-    }
     // cargo-zigbuild asks the first Python of PATH for Zig.
     let path = env::var_os("PATH").unwrap_or_default();
-    let path = env::join_paths([programs].into_iter().chain(env::split_paths(&path)))
+    let path = env::join_paths([programs.clone()].into_iter().chain(env::split_paths(&path)))
         .context("the path of the target directory has a colon")?;
-    shell::run(build.env("PATH", path))?;
+    let build = |binary: &str| {
+        let mut build = Command::new(programs.join("cargo-zigbuild"));
+        build.current_dir(shell::root()).env("PATH", &path).args(["zigbuild", "--locked", "--bin", binary]);
+        // With both packages, the libraries of both binaries have the same features, and so their functions the same names.
+        build.args(["--package", "ottla-cli", "--package", tuning::TRAINING]);
+        build.args(["--features", FEATURES_OF_RELEASES]);
+        build.args(["--profile", PROFILE_OF_RELEASES, "--target", &format!("{target}.{GLIBC}")]);
+        // Zig removes all symbols even if only debug information shall go, and backtraces need the names of functions.
+        build.env("CARGO_PROFILE_DIST_STRIP", "none");
+        if architecture == Architecture::Aarch64 {
+            // Its kernels have pages of 4, 16 or 64 KiB, and jemalloc starts on those up to the size that it is built for.
+            build.env("JEMALLOC_SYS_WITH_LG_PAGE", "16");
+        }
+        build
+    };
+    if architecture.is_native() {
+        tuning::build(&target, build)?;
+    } else {
+        eprintln!(
+            "the binary for {} gets no profile: that needs a machine which runs it",
+            architecture.name()
+        );
+        shell::run(&mut build("ottla"))?;
+    }
     without_debug_information(&shell::target_dir().join(target).join(PROFILE_OF_RELEASES))
 }
 
@@ -90,6 +104,9 @@ pub(super) fn check(architectures: &[Architecture]) -> anyhow::Result<()> {
             let package = format!("libc6-{}-cross", architecture.debian_name());
             need(Path::new(&libraries).exists(), &libraries, format!("apt-get install {package}"));
         }
+    }
+    if architectures.iter().any(|architecture| architecture.is_native()) {
+        missing.extend(tuning::find_profdata()?.err());
     }
     ensure!(missing.is_empty(), "this machine lacks what the build needs:\n  {}", missing.join("\n  "));
     Ok(())
