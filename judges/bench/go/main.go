@@ -40,6 +40,8 @@ var commands = map[string]func(){
 	"bystanders": standBy,
 	"read":       readSlowly,
 	"write":      writeSlowly,
+	"catch-up":   catchUp,
+	"settle":     awaitMoves,
 	"create":     createTopics,
 	"fill":       fillTopic,
 	"move":       moveTopics,

@@ -8,15 +8,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sys/unix"
 )
 
 var segment = flag.String("segment", "", "the file of the partition's first segment")
 
-// Fetches the first partition of a topic from its start, again and again.
-func readSlowly() {
-	client := connect()
+// The leader of a topic's first partition, and a request for its first MiB.
+func firstPartition(client *kgo.Client) (*kgo.Broker, *kmsg.FetchRequest) {
 	described := must(kadm.NewClient(client).ListTopics(ctx, *topic))[*topic]
 	check(described.Err)
 	partition := kmsg.NewFetchRequestTopicPartition()
@@ -25,7 +25,12 @@ func readSlowly() {
 	request.Topics = []kmsg.FetchRequestTopic{
 		{Topic: *topic, TopicID: described.ID, Partitions: []kmsg.FetchRequestTopicPartition{partition}},
 	}
-	leader := client.Broker(int(described.Partitions[0].Leader))
+	return client.Broker(int(described.Partitions[0].Leader)), request
+}
+
+// Fetches the first partition of a topic from its start, again and again.
+func readSlowly() {
+	leader, request := firstPartition(connect())
 	file := must(os.Open(*segment))
 	check(file.Sync())
 	repeat(func() {

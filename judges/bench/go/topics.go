@@ -3,6 +3,7 @@ package main
 import (
 	"flag"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -88,6 +89,18 @@ func moveTopics() {
 		}
 		check(must(admin.AlterPartitionAssignments(ctx, plan)).Error())
 	}
+}
+
+// Returns when the broker has the only replica of the topic's first partition.
+func awaitMoves() {
+	_, admin := connectAdmin()
+	await("the move", func() error {
+		topics, err := admin.ListTopics(ctx, *topic)
+		if replicas := topics[*topic].Partitions[0].Replicas; err == nil && !slices.Equal(replicas, []int32{int32(*broker)}) {
+			return fmt.Errorf("the replicas are %v", replicas)
+		}
+		return err
+	})
 }
 
 func deleteTopics() {

@@ -16,7 +16,7 @@ use crate::turns::Turns;
 #[derive(Debug, Args)]
 pub struct IsolationOptions {
     /// The parts that run
-    #[arg(long, value_delimiter = ',', default_value = "rest,slow-file,new-partitions,growth,join")]
+    #[arg(long, value_delimiter = ',', default_value = "rest,slow-file,new-partitions,bulk,growth,join")]
     parts: Vec<Part>,
     /// Percent of the usual numbers of partitions and topics
     #[arg(long, default_value_t = 100, value_parser = value_parser!(u16).range(1..))]
@@ -39,6 +39,8 @@ enum Part {
     SlowFile,
     /// The same while 1,500 partitions are created and get a record each
     NewPartitions,
+    /// The same while a consumer reads 800 MB from the disk, and while they move to another broker and back
+    Bulk,
     /// Ottla's work to create, move and delete 300 and 3,000 partitions, and as many topics
     Growth,
     /// A fourth node joins three of Ottla with 5,000 partitions, and leaves again
@@ -66,7 +68,8 @@ pub fn run(options: &IsolationOptions) -> anyhow::Result<()> {
     allow_open_files(options.scaled(join::PARTITIONS) * 8 + 2000)?;
     let clients = Clients::build(&pair.kafka.work)?;
     println!("# isolation: {} rounds", options.turns.rounds);
-    if [Part::Rest, Part::SlowFile, Part::NewPartitions].into_iter().any(|part| options.has(part)) {
+    if [Part::Rest, Part::SlowFile, Part::NewPartitions, Part::Bulk].into_iter().any(|part| options.has(part))
+    {
         bystanders::measure(options, &pair, &clients)?;
     }
     let has_ottla = options.turns.measured_products().any(|product| product == Product::Ottla);

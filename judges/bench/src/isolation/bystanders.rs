@@ -21,6 +21,9 @@ const NEW_PARTITIONS: usize = 1500;
 const SLOW: &str = "slow";
 const STEADY: &str = "steady";
 
+/// The topic that a consumer reads, and that moves.
+const BULK: &str = "bulk";
+
 pub(super) fn measure(options: &IsolationOptions, pair: &Pair, clients: &Clients) -> anyhow::Result<()> {
     let mut figures = Figures::default();
     for product in options.turns.measured_products() {
@@ -63,6 +66,10 @@ fn measure_product(
     for round in 1..=options.turns.rounds {
         eprintln!("bystanders, round {round}, {product}");
         turn.round(round)?;
+    }
+    // Last, since new partitions would also go to the second broker.
+    if options.has(Part::Bulk) {
+        turn.beside_bulk()?;
     }
     Ok(())
 }
@@ -147,6 +154,47 @@ impl Turn<'_> {
         );
         clients.run("delete")?;
         until_stored(&self.dirs, topic, 0)
+    }
+
+    fn beside_bulk(&mut self) -> anyhow::Result<()> {
+        let clients = self.clients.with("topic", BULK);
+        clients.run("create")?;
+        until_stored(&self.dirs, BULK, 1)?;
+        let folder = self.dirs.iter().map(|dir| dir.join(format!("{BULK}-0"))).find(|dir| dir.exists());
+        let segment = folder.context("the partition has no directory")?.join(format!("{:020}.log", 0));
+        let mut reader = clients.with("segment", segment.display()).start("catch-up")?;
+        let seconds = self.options.seconds;
+        // Round 0 warms the nodes.
+        for round in 0..=self.options.turns.rounds {
+            let (report, own) = self.bystanders.during(|| reader.window(seconds))?;
+            if round > 0 {
+                self.note("beside a read from the disk", &report)?;
+                let speed = own.number("mb_per_second")?;
+                self.figures.note(self.product, "that read", "MB/s", Better::More, speed);
+            }
+        }
+        drop(reader);
+
+        let mut second =
+            self.node.second_broker(&format!("bench-{}-broker", self.product), &QUICK_DELETION)?;
+        second.start()?;
+        for round in 0..=self.options.turns.rounds {
+            for (broker, what) in [(2, "while a partition moves away"), (1, "while it moves back")] {
+                let clients = clients.with("broker", broker);
+                let (report, took) = self.bystanders.during(|| {
+                    let begin = Instant::now();
+                    clients.run("move")?;
+                    clients.run("settle")?;
+                    Ok(begin.elapsed().as_secs_f64())
+                })?;
+                until_stored(&[&self.dirs[..], &[second.data()]].concat(), BULK, 1)?;
+                if round > 0 {
+                    self.note(what, &report)?;
+                    self.figures.note(self.product, &format!("{what}: its length"), "s", Better::Less, took);
+                }
+            }
+        }
+        Ok(())
     }
 
     fn note(&mut self, what: &str, report: &Report) -> anyhow::Result<()> {
