@@ -1,4 +1,4 @@
-//! The highest rate that a cluster carries with a short latency, and what three loads of businesses cost.
+//! The highest rate that a cluster carries with a short latency, and what the loads of businesses cost.
 
 use clap::Args;
 use ottla_rival::{Node, Product};
@@ -27,8 +27,9 @@ pub struct CapacityOptions {
     /// The sizes of the clusters whose capacity is searched
     #[arg(long, value_delimiter = ',', default_value = "1,3", value_parser = ["1", "3"])]
     nodes: Vec<String>,
-    /// The loads that follow on three nodes: i 40,000 positions/s, j the same from 2,000 producers, k 50,000 orders/s, l 200,000
-    #[arg(long, value_delimiter = ',', default_value = "i,j,k,l", num_args = 0..)]
+    /// The loads that follow. Three nodes: i 40,000 positions/s, j the same from 2,000 producers, k 50,000 orders/s, l 200,000.
+    /// One node: m 50,000 orders/s
+    #[arg(long, value_delimiter = ',', default_value = "i,j,k,l,m", num_args = 0..)]
     loads: Vec<char>,
     #[command(flatten)]
     run: RunOptions,

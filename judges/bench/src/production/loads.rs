@@ -22,7 +22,7 @@ pub(super) const LOADS: [Load; 7] = [
 const ORDERS: Paced = Paced { records: "orders", producers: 8, linger_ms: 5, groups: 2 };
 const POSITIONS: Paced = Paced { records: "positions", groups: 3, ..ORDERS };
 
-pub(super) const BUSINESS_LOADS: [Load; 4] = [
+pub(super) const BUSINESS_LOADS: [Load; 5] = [
     Load { letter: 'i', paced: Some(POSITIONS), ..Load::paced(3, 40_000) },
     Load {
         letter: 'j',
@@ -31,6 +31,7 @@ pub(super) const BUSINESS_LOADS: [Load; 4] = [
     },
     Load { letter: 'k', ..Load::paced(3, 50_000) },
     Load { letter: 'l', ..Load::paced(3, 200_000) },
+    Load { letter: 'm', ..Load::paced(1, 50_000) },
 ];
 
 #[derive(Debug, Clone, Copy)]
