@@ -3,7 +3,6 @@ package main
 import (
 	"flag"
 	"fmt"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -91,13 +90,13 @@ func moveTopics() {
 	}
 }
 
-// Returns when the broker has the only replica of the topic's first partition.
+// Returns when the topic's first partition no longer moves. It does not ask for metadata, which the client caches for seconds.
 func awaitMoves() {
 	_, admin := connectAdmin()
 	await("the move", func() error {
-		topics, err := admin.ListTopics(ctx, *topic)
-		if replicas := topics[*topic].Partitions[0].Replicas; err == nil && !slices.Equal(replicas, []int32{int32(*broker)}) {
-			return fmt.Errorf("the replicas are %v", replicas)
+		moves, err := admin.ListPartitionReassignments(ctx, kadm.TopicsSet{*topic: {0: {}}})
+		if err == nil && len(moves[*topic]) > 0 {
+			return fmt.Errorf("it goes on: %v", moves)
 		}
 		return err
 	})
