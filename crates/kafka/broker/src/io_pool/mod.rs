@@ -36,7 +36,7 @@ pub(crate) use worker::announce_wait;
 /// The most threads that work in one pool. With more, they would wait for the lock of its queue.
 const POOL_THREADS_MAX: usize = 4;
 
-/// The bytes that a task sends or copies before it [makes way](make_way): a tenth of a millisecond, or two with TLS.
+/// The bytes that a task sends or copies before it [makes way](make_way).
 pub const BULK_BYTES: usize = 256 << 10;
 
 /// A longer wait for a lock costs more than calling another thread.

@@ -1,7 +1,7 @@
-//! Keeps the last small writes of segments in memory. Followers and consumers read them a moment later, and a system call for each
-//! partition would cost more than all else in their fetch.
+//! Keeps the last small writes of segments in memory. Followers and consumers read them a moment later, which would take a system call
+//! for each partition.
 //!
-//! A log directory has a fixed number of slots, so idle partitions cost nothing and no file is ever evicted by a search. Files that share
+//! A log directory has a fixed number of slots, which bounds its memory however many partitions it has. Files that share
 //! a slot take it from each other, and then read from the page cache.
 
 use std::io::IoSlice;

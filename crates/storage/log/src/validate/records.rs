@@ -104,7 +104,7 @@ pub(super) fn inspect_records(
     if inspector.admits() { Ok(walk) } else { Err(InvalidBatch::NotAdmitted.into()) }
 }
 
-/// Checks the records one by one, to read large compressed ones and to name those that are rejected.
+/// Checks the records one by one, to read those of zstd and of large compressed batches, and to name those that are rejected.
 fn check_each(batch: &Batch<'_>, records: Skim<'_>, rules: &Rules) -> Result<Walk, ValidationError> {
     let mut walk = Walk { max_timestamp: Timestamp::NONE, offsets_in_order: true };
     let mut rejected = None;
