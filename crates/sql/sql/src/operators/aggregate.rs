@@ -53,7 +53,7 @@ impl Column {
     pub fn merge(&self, state: &mut Value, later: Value) -> Result<(), Failure> {
         *state = (self.function.merge)(std::mem::replace(state, Value::Null), later)
             .map_err(|fault| self.failure(&fault))?;
-        Ok(())
+        check_row(bytes_inside(state)).map_err(|fault| self.failure(&fault))
     }
 
     fn failure(&self, fault: &functions::Fault) -> Failure {
@@ -242,5 +242,25 @@ impl Operator for Aggregate {
             Some(Windows { size, .. }) => format!(" in windows of {size} ms"),
         };
         format!("AGGREGATE {}{windows}", columns.join(", "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::size::TOO_LARGE;
+
+    #[test]
+    fn merged_state_has_the_limit_of_a_row() {
+        let column = Column {
+            function: functions::aggregate("COLLECT_LIST").unwrap(),
+            arguments: 0..1,
+            is_distinct: false,
+            result: SqlType::Array(Box::new(SqlType::Varchar)),
+            text: "COLLECT_LIST(S)".to_owned(),
+        };
+        let mut state = Value::Array(vec![Value::text("x".repeat(1 << 20)); 40]);
+        let later = state.clone();
+        assert_eq!(column.merge(&mut state, later).unwrap_err().0, format!("COLLECT_LIST(S): {TOO_LARGE}"));
     }
 }
