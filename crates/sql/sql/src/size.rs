@@ -25,7 +25,15 @@ pub const TOO_LARGE: &str = "a value is too large: a text may have 16 MiB, a row
 impl Fault {
     /// Null in place of the value, as in ksqlDB. A limit stays a fault, since ksqlDB would have had a value.
     pub(crate) fn into_null(self) -> Result<Value, Self> {
-        if self.0 == TOO_LARGE { Err(self) } else { Ok(Value::Null) }
+        if self.0.ends_with(TOO_LARGE) { Err(self) } else { Ok(Value::Null) }
+    }
+
+    /// Names the function that has passed a limit, unless one in its arguments is named already.
+    pub(crate) fn within(self, function: Option<&str>) -> Self {
+        match function {
+            Some(function) if self.0 == TOO_LARGE => Self(format!("{function} fails: {TOO_LARGE}")),
+            _ => self,
+        }
     }
 }
 
@@ -100,7 +108,7 @@ pub(crate) fn field_bytes(value: &Value, from: &SqlType, to: &SqlType) -> usize 
         }
         (Value::Map(entries), SqlType::Map(from_key, from), SqlType::Map(to_key, to)) => entries
             .iter()
-            .map(|(key, value)| field_bytes(key, from_key, to_key) + field_bytes(value, from, to))
+            .map(|(key, value)| key_bytes(key, from_key, to_key) + field_bytes(value, from, to))
             .sum(),
         (Value::Struct(values), SqlType::Struct(fields), _) if std::ptr::eq(from, to) => fields
             .iter()
@@ -120,4 +128,12 @@ pub(crate) fn field_bytes(value: &Value, from: &SqlType, to: &SqlType) -> usize 
         }
         _ => 0,
     }
+}
+
+/// JSON has a nested key as JSON within a text, so each map around it doubles its escapes.
+fn key_bytes(key: &Value, from: &SqlType, to: &SqlType) -> usize {
+    if !matches!(key, Value::Array(_) | Value::Map(_) | Value::Struct(_)) {
+        return 0;
+    }
+    (bytes_inside(key) + 2 * field_bytes(key, from, to)).min(ROW_BYTES_MAX)
 }

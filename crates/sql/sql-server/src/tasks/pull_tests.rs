@@ -428,6 +428,6 @@ fn value_past_the_limit_fails_a_pull_query() {
     ] {
         let random = &mut Random(0);
         let error = read(&planned(&text).unwrap(), &moves(random), |_| true, random).unwrap_err();
-        assert_eq!(error.to_string(), ottla_sql::size::TOO_LARGE);
+        assert_eq!(error.to_string(), format!("REPLACE fails: {}", ottla_sql::size::TOO_LARGE));
     }
 }

@@ -26,7 +26,10 @@ fn run(query: &str, lengths: &[usize]) -> Result<(usize, Vec<String>), Failure> 
 fn columns_share_the_limit_of_their_row() {
     let large = "TRANSFORM(GENERATE_SERIES(1, 1000), n => s)";
     let query = format!("CREATE STREAM u AS SELECT k, {large} AS a, {large} AS b FROM t;");
-    assert_eq!(run(&query, &[60_000, 1]), Ok((2, vec![format!("column B is null: {TOO_LARGE}")])));
+    assert_eq!(
+        run(&query, &[60_000, 1]),
+        Ok((2, vec![format!("column B is null: TRANSFORM fails: {TOO_LARGE}")]))
+    );
 }
 
 #[test]

@@ -38,6 +38,8 @@ pub(crate) struct Compiled {
     /// `None` for null, which fits every type.
     pub(crate) sql_type: Option<SqlType>,
     work: Work,
+    /// The function or operator, for the error past a limit.
+    name: Option<Arc<str>>,
 }
 
 impl fmt::Debug for Compiled {
@@ -55,15 +57,15 @@ impl Compiled {
             SqlType::Numeric => Arc::new(move |cells: &Cells<'_>| work(cells).map(trimmed)),
             _ => Arc::new(work),
         };
-        Self { sql_type: Some(sql_type), work: Work::Call(work) }
+        Self { sql_type: Some(sql_type), work: Work::Call(work), name: None }
     }
 
     const fn constant(sql_type: Option<SqlType>, value: Value) -> Self {
-        Self { sql_type, work: Work::Constant(value) }
+        Self { sql_type, work: Work::Constant(value), name: None }
     }
 
     pub(crate) fn slot(column: &ScopeColumn) -> Self {
-        Self { sql_type: Some(column.sql_type.clone()), work: Work::Column(column.slot) }
+        Self { sql_type: Some(column.sql_type.clone()), work: Work::Column(column.slot), name: None }
     }
 
     /// The slot of the column, if the expression is just a column. Then it cannot fail.
@@ -75,23 +77,27 @@ impl Compiled {
     pub(crate) fn eval(&self, cells: &Cells<'_>) -> std::result::Result<Value, Fault> {
         let Some(held) = cells.held else { return self.eval(&Cells { held: Some(&Cell::new(0)), ..*cells }) };
         let before = held.get();
+        let named = |fault: Fault| fault.within(self.name.as_deref());
         let value = match &self.work {
             Work::Constant(value) => value.clone(),
             Work::Column(slot) => cells.get(*slot),
             Work::Call(work) => {
-                let value = work(cells);
+                let mut value = work(cells);
                 held.set(before);
-                match &value {
-                    Ok(Value::Text(text)) => check_text(text.len())?,
-                    Ok(Value::Bytes(bytes)) => check_text(bytes.len())?,
+                match &mut value {
+                    Ok(Value::Text(text)) => check_text(text.len()).map_err(named)?,
+                    Ok(Value::Bytes(bytes)) => check_text(bytes.len()).map_err(named)?,
+                    // Only items count, so a result must not keep the room of those that it has dropped.
+                    Ok(Value::Array(items)) => items.shrink_to(2 * items.len() + 4),
+                    Ok(Value::Map(entries)) => entries.shrink_to(2 * entries.len() + 4),
                     _ => {}
                 }
-                value?
+                value.map_err(named)?
             }
         };
         let names = self.sql_type.as_ref().map_or(0, |own| field_bytes(&value, own, own));
         let after = before + bytes_inside(&value) + names;
-        check_row(after)?;
+        check_row(after).map_err(named)?;
         held.set(after);
         Ok(value)
     }
@@ -211,7 +217,7 @@ impl Compiled {
 pub(crate) fn compile(expression: &Expr, scope: &Scope) -> Result<Compiled> {
     let at = expression.at();
     let error = |message: String| Err(StatementError::new(at, message));
-    Ok(match &expression.kind {
+    let mut compiled = match &expression.kind {
         ExprKind::Null => Compiled::constant(None, Value::Null),
         ExprKind::Boolean(value) => Compiled::constant(Some(SqlType::Boolean), Value::Boolean(*value)),
         ExprKind::Integer(value) => match i32::try_from(*value) {
@@ -280,6 +286,25 @@ pub(crate) fn compile(expression: &Expr, scope: &Scope) -> Result<Compiled> {
         }
         ExprKind::Model(_) => return error("a model can only be an argument of a function".to_owned()),
         ExprKind::Lambda(..) => return error("a lambda can only be an argument of a function".to_owned()),
+    };
+    if compiled.name.is_none() {
+        compiled.name = builder_name(&expression.kind).map(Arc::from);
+    }
+    Ok(compiled)
+}
+
+/// The name of an expression that may build a large value.
+fn builder_name(kind: &ExprKind) -> Option<&str> {
+    Some(match kind {
+        ExprKind::Call { name, .. } => name.as_str(),
+        ExprKind::Binary(operator @ (Operator::Add | Operator::Concat), ..) => operator.symbol(),
+        ExprKind::Member { as_text: true, .. } => "->>",
+        ExprKind::Member { .. } => "->",
+        ExprKind::Cast(..) => "CAST",
+        ExprKind::Array(_) => "ARRAY",
+        ExprKind::Map(_) => "MAP",
+        ExprKind::Struct(_) => "STRUCT",
+        _ => return None,
     })
 }
 
@@ -590,7 +615,10 @@ fn distance_argument(index: usize, argument: &Expr, scope: &Scope) -> Result<Com
         metric.map_err(|fault| StatementError::new(argument.at(), fault.0))?;
     }
     match constant(argument, &functions::vector_type()) {
-        Some(vector @ Value::Array(_)) => Ok(Compiled::constant(Some(functions::vector_type()), vector)),
+        // No limit of a row counts what the plan keeps, so it keeps only a vector that the statement spells out.
+        Some(Value::Array(items)) if items.len() <= argument.to_string().len() => {
+            Ok(Compiled::constant(Some(functions::vector_type()), Value::Array(items)))
+        }
         _ => compile(argument, scope),
     }
 }
@@ -691,4 +719,20 @@ fn is_rowtime(side: &Compiled) -> bool {
 pub(crate) fn slot_of(expression: &Expr, scope: &Scope) -> Option<Slot> {
     let ExprKind::Column { source, name } = &expression.kind else { return None };
     scope.column(source.as_deref(), name, expression.at()).ok().map(|column| column.slot)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::parser::parse_expression;
+
+    #[test]
+    fn plan_keeps_no_generated_vector() {
+        let is_kept = |text: &str| {
+            let vector = distance_argument(0, &parse_expression(text).unwrap(), &Scope::default()).unwrap();
+            matches!(vector.work, Work::Constant(_))
+        };
+        assert!(is_kept("ARRAY[1, 2]"));
+        assert!(!is_kept("GENERATE_SERIES(1, 1000)"));
+    }
 }

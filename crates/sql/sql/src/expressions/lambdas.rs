@@ -16,6 +16,9 @@ use crate::types::{SqlType, Value};
 /// The names of these functions.
 pub(crate) const NAMES: [&str; 3] = ["TRANSFORM", "FILTER", "REDUCE"];
 
+/// The longest type of a parameter, as text. A lambda that uses its parameter twice doubles the type for the next one.
+const TYPE_BYTES_MAX: usize = 1 << 20;
+
 /// Compiles a call of one of them.
 pub(super) fn call(name: &str, arguments: &[Expr], scope: &Scope, at: usize) -> Result<Compiled> {
     let error = |message: String| Err(StatementError::new(at, message));
@@ -142,6 +145,10 @@ fn body(
     };
     if names.len() != types.len() {
         let message = format!("the lambda has {} parameters, and {} are needed", names.len(), types.len());
+        return Err(StatementError::new(lambda.at(), message));
+    }
+    if types.iter().any(|sql_type| sql_type.to_string().len() > TYPE_BYTES_MAX) {
+        let message = "the type of a lambda's parameter may have 1 MiB; pass only the fields that it needs";
         return Err(StatementError::new(lambda.at(), message));
     }
     let mut inner = scope.clone();

@@ -4,6 +4,7 @@ use super::{Cells, Scope, compile};
 use crate::formats::json_text;
 use crate::parser::parse_expression;
 use crate::size::TOO_LARGE;
+use crate::types::Value;
 
 /// The value of an expression without columns as JSON, or its error.
 fn outcome(text: &str) -> String {
@@ -76,8 +77,50 @@ fn values_past_the_limits_are_faults() {
         ),
     ] {
         let outcome = outcome_with_text(expression);
-        assert!(outcome == TOO_LARGE, "{expression:.100}: {outcome:.100}");
+        assert!(outcome.ends_with(TOO_LARGE), "{expression:.100}: {outcome:.100}");
     }
+}
+
+#[test]
+fn limit_names_the_innermost_function() {
+    for (expression, name) in [
+        ("IFNULL(REPLACE(s, 'x', s), 'hidden')", "REPLACE"),
+        ("REDUCE(GENERATE_SERIES(1, 40), s, (t, n) => t || t)", "||"),
+        // JSON would double the escapes of the text twelve times.
+        (format!("{}s{}", "MAP(".repeat(12), " := 1)".repeat(12)).as_str(), "MAP"),
+    ] {
+        let outcome = outcome_with_text(expression);
+        assert!(outcome == format!("{name} fails: {TOO_LARGE}"), "{expression}: {outcome:.100}");
+    }
+}
+
+#[test]
+fn results_keep_no_room_for_dropped_items() {
+    for text in [
+        "FILTER(GENERATE_SERIES(1, 1000), n => n = 1)",
+        "AS_MAP(TRANSFORM(GENERATE_SERIES(1, 1000), n => 'a'), ARRAY[1])",
+    ] {
+        let compiled = compile(&parse_expression(text).unwrap(), &Scope::default()).unwrap();
+        let capacity = match compiled.eval(&Cells::EMPTY).unwrap() {
+            Value::Array(items) => items.capacity(),
+            Value::Map(entries) => entries.capacity(),
+            other => panic!("{other:?}"),
+        };
+        assert!(capacity < 10, "{text}");
+    }
+}
+
+#[test]
+fn lambdas_cannot_double_a_type_without_end() {
+    let doubled = |of: String, _| format!("TRANSFORM({of}, x => STRUCT({} := x, b := x))", "a".repeat(60000));
+    let outcome = outcome(&(0..6).fold("ARRAY[1]".to_owned(), doubled));
+    assert!(outcome.starts_with("the type of a lambda's parameter may have 1 MiB"), "{outcome:.100}");
+}
+
+#[test]
+fn pattern_of_times_has_a_limit() {
+    let outcome = outcome("FORMAT_TIMESTAMP(FROM_UNIXTIME(0), LPAD('', 70000, 'y'))");
+    assert!(outcome.starts_with("a pattern of times may have 32 KiB"), "{outcome:.100}");
 }
 
 #[test]

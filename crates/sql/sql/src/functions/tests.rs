@@ -1,10 +1,13 @@
 //! Runs the examples of all functions.
 
+use std::cell::Cell;
+
 use super::*;
 use crate::expressions::{Cells, Compiled, Scope, compile};
 use crate::formats::{Column, json_text};
 use crate::parser::expression::ExprKind;
 use crate::parser::parse_expression;
+use crate::size::{ROW_BYTES_MAX, TOO_LARGE};
 
 fn compiled(text: &str, scope: &Scope) -> Compiled {
     let expression = parse_expression(text).unwrap_or_else(|error| panic!("{text}: {error:?}"));
@@ -20,6 +23,21 @@ fn scalar_examples_are_correct() {
             let value = compiled.eval(&Cells::EMPTY).unwrap_or_else(|error| panic!("{text}: {error}"));
             assert_eq!(json_text(&value, &compiled.type_or_text()), *expected, "{text}");
         }
+    }
+}
+
+#[test]
+fn every_function_fails_by_name_in_a_full_row() {
+    for Function { name, signatures, .. } in functions() {
+        let mut arguments =
+            vec!["null"; crate::parser::Signature::parse(signatures[0]).unwrap().parameters.len()];
+        if name.starts_with("DATE_") {
+            arguments[0] = "'day'";
+        }
+        let call = compiled(&format!("{name}({})", arguments.join(", ")), &Scope::default());
+        let held = Cell::new(ROW_BYTES_MAX + 1);
+        let value = call.eval(&Cells { held: Some(&held), ..Cells::EMPTY });
+        assert_eq!(value, Err(Fault::new(format!("{name} fails: {TOO_LARGE}"))));
     }
 }
 

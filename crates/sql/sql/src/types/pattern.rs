@@ -32,6 +32,9 @@ const ABBREVIATIONS: [(&str, &str); 11] = [
 
 const SYNTAX: Syntax = Syntax { letters: "GyuMLQqdDHhKkmsSAnNaEXxZzV", has_sections: true };
 
+/// The pieces need many times the size of a pattern, and `format!` panics at a width above 65,535.
+const PATTERN_BYTES_MAX: usize = 32 << 10;
+
 /// The fields that were read from a text.
 #[derive(Debug, Default, Clone)]
 struct Fields {
@@ -49,6 +52,11 @@ struct Fields {
 
 impl Pattern {
     pub(crate) fn parse(text: &str) -> Result<Self, PatternError> {
+        if text.len() > PATTERN_BYTES_MAX {
+            return Err(PatternError(
+                "a pattern of times may have 32 KiB; add long texts with CONCAT".to_owned(),
+            ));
+        }
         let with_remedy = |PatternError(mut message)| {
             if message.starts_with("the letter T ") {
                 message +=
