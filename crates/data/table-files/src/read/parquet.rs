@@ -47,8 +47,8 @@ pub(super) fn read(
 fn refuse_unsupported(file: &SerializedFileReader<File>) -> Result<(), ReadError> {
     for column in file.metadata().row_groups().iter().flat_map(|group| group.columns()) {
         let why = match column.compression() {
-            Compression::BROTLI(_) | Compression::LZ4 | Compression::LZ4_RAW | Compression::LZO => {
-                "is compressed with Brotli, LZ4 or LZO; write the file with Snappy, gzip or zstd"
+            Compression::BROTLI(_) | Compression::LZO => {
+                "is compressed with Brotli or LZO; write the file with Snappy, gzip, LZ4 or zstd"
             }
             _ if column.column_descr().converted_type() == ConvertedType::INTERVAL => {
                 "has intervals, which JSON lacks; cast them to text or numbers"

@@ -2,9 +2,15 @@
 //! from openpyxl, and Parquet from pyarrow.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use expect_test::expect;
 use ottla_schema::{Comments, Json};
+use parquet::basic::Compression;
+use parquet::data_type::Int64Type;
+use parquet::file::properties::WriterProperties;
+use parquet::file::writer::SerializedFileWriter;
+use parquet::schema::parser::parse_message_type;
 
 use super::round_trip::canonical;
 use super::{read, read_bytes, values};
@@ -77,6 +83,23 @@ fn parquet_of_pyarrow_keeps_its_logical_types() {
         {"u":18446744073709551615,"f":0.1,"d":-12345678901234567890.10,"ns":"2026-03-14T09:30:00.123456789","utc":"2026-03-14T09:30:00Z","local":"2026-03-14T09:30:00","day":"2026-03-14","clock":"09:30:00","id":"00000000-0000-0000-0000-000000000007","list":["2026-03-14T09:30:00.000000001Z",null],"struct":{"a":"007","b":[1]},"map":{"1":"x"},"none":null}
         {"u":null,"f":null,"d":null,"ns":null,"utc":null,"local":null,"day":null,"clock":null,"id":null,"list":[],"struct":null,"map":{},"none":null}
     "#]].assert_eq(&values(&records));
+}
+
+#[test]
+fn parquet_with_raw_or_hadoop_lz4_is_read() {
+    for compression in [Compression::LZ4_RAW, Compression::LZ4] {
+        let schema = Arc::new(parse_message_type("message m { required int64 n; }").unwrap());
+        let properties = Arc::new(WriterProperties::builder().set_compression(compression).build());
+        let mut file = SerializedFileWriter::new(Vec::new(), schema, properties).unwrap();
+        let mut group = file.next_row_group().unwrap();
+        let mut column = group.next_column().unwrap().unwrap();
+        column.typed::<Int64Type>().write_batch(&[7; 100], None, None).unwrap();
+        column.close().unwrap();
+        group.close().unwrap();
+        let (records, _) =
+            read_bytes("t.parquet", &file.into_inner().unwrap(), ReadOptions::default()).unwrap();
+        assert_eq!(values(&records), "{\"n\":7}\n".repeat(100));
+    }
 }
 
 #[test]
