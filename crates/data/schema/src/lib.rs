@@ -15,7 +15,7 @@ mod schema;
 #[cfg(test)]
 mod tests;
 
-pub use data::{AvroReader, Data, DataType, Form, InvalidData, put_avro_bytes, put_avro_long};
+pub use data::{AvroReader, Data, DataType, Form, InvalidData, Logical, put_avro_bytes, put_avro_long};
 pub use difference::{Difference, Sides};
 pub use json::{Comments, Json, JsonError, NESTING_MAX};
 pub use schema::{InvalidSchema, Policy, Referenced, Schema, SchemaType};

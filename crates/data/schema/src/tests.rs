@@ -537,6 +537,58 @@ fn data_types_are_the_same_in_all_languages() {
 }
 
 #[test]
+fn logical_types_are_the_same_in_all_languages() {
+    let avro = r#"{"type":"long","connect.name":"io.debezium.time.MicroTimestamp"}"#;
+    let micros = "Logical(Timestamp { unit: 1000 }, Long)";
+    for (kind, text, expected) in [
+        (SchemaType::Avro, avro, micros),
+        (SchemaType::Avro, r#"{"type":"long","logicalType":"local-timestamp-micros"}"#, micros),
+        (SchemaType::Json, r#"{"type":"integer","title":"io.debezium.time.MicroTimestamp"}"#, micros),
+        (SchemaType::Json, r#"{"type":"string","format":"date"}"#, "Logical(Date, Text)"),
+        (SchemaType::Json, r#"{"type":"string","title":"Date"}"#, "Text"),
+        (SchemaType::Avro, r#"{"type":"double","logicalType":"date"}"#, "Double"),
+        (
+            SchemaType::Protobuf,
+            r#"syntax = "proto3"; message VariableScaleDecimal { int32 scale = 1; bytes value = 2; }"#,
+            r#"Logical(VariableDecimal, Record([("scale", Int), ("value", Bytes)]))"#,
+        ),
+    ] {
+        assert_eq!(format!("{:?}", read(kind, text).data_type(None).unwrap()), expected, "{text}");
+    }
+}
+
+#[test]
+fn reader_gives_names_and_defaults() {
+    let schema = |name: &str, fields: &str| {
+        let row = format!(r#"{{"type":"record","name":"{name}","fields":[{fields}]}}"#);
+        let event =
+            format!(r#"{{"type":"record","name":"E","fields":[{{"name":"after","type":["null",{row}]}}]}}"#);
+        read(SchemaType::Avro, &event)
+    };
+    let fields = r#"{"name":"amount","type":"long","aliases":["amt"]},{"name":"unit","type":"string","default":"EUR"}"#;
+    let (old, new) = (schema("Row", r#"{"name":"amt","type":"int"}"#), schema("Row", fields));
+    let json = |keeps: bool| old.read_as(&new, |_| keeps).unwrap().decode(&[2, 20], Form::Plain).unwrap();
+    assert_eq!(json(false), r#"{"after":{"amount":10,"unit":"EUR"}}"#);
+    assert_eq!(json(true), r#"{"after":{"amt":10,"unit":"EUR"}}"#);
+    assert_eq!(
+        format!("{:?}", old.read_as(&new, |_| false).unwrap().data_type(None).unwrap()),
+        r#"Record([("after", Record([("amount", Int), ("unit", Text)]))])"#
+    );
+    assert!(new.read_as(&new, |_| false).is_none());
+    assert!(old.read_as(&schema("Other", fields), |_| false).is_none());
+}
+
+#[test]
+fn exact_protobuf_keeps_microseconds() {
+    let text = r#"syntax = "proto3"; import "google/protobuf/timestamp.proto";
+        message R { google.protobuf.Timestamp at = 1; int64 n = 2; }"#;
+    let schema = read(SchemaType::Protobuf, text);
+    let bytes = schema.encode(r#"{"at":"1969-12-31T23:59:59.000250Z","n":5}"#, Form::Own).unwrap();
+    assert_eq!(schema.decode_exactly(&bytes).unwrap(), r#"{"at":-999.750000,"n":5}"#);
+    assert_eq!(schema.decode(&bytes, Form::Plain).unwrap(), r#"{"at":-1000,"n":"5"}"#);
+}
+
+#[test]
 fn exponentially_growing_types_are_refused() {
     let record = |number: usize| {
         let field = |name| format!(r#"{{"name":"{name}","type":"R{}"}}"#, number - 1);

@@ -131,7 +131,7 @@ fn value(schema: &Arc<Schema>, data: Data<'_>) -> Result<Value, String> {
         (Kind::Int32, Data::Integer(number)) => {
             i32::try_from(number).map_err(|error| error.to_string())?.into()
         }
-        (_, Data::Integer(number)) => number.into(),
+        (_, Data::Integer(number) | Data::FineTime { steps: number, .. }) => number.into(),
         (_, Data::Double(number)) => number.into(),
         (Kind::Float64, Data::Number(text)) => text.parse::<f64>().map_err(|error| error.to_string())?.into(),
         (_, Data::Text(text)) => text.into_owned().into(),

@@ -3,10 +3,13 @@
 mod compare;
 mod defaults;
 mod parse;
+mod resolve;
 mod write;
 
 use indexmap::IndexMap;
 
+use self::resolve::Resolution;
+use crate::data::Logical;
 use crate::json::Json;
 
 pub(crate) use compare::differences;
@@ -22,6 +25,9 @@ pub struct Avro {
     pub root: usize,
     /// Types with lower numbers come from references.
     pub(crate) referenced: usize,
+    /// The logical type of each type, so that no value needs a search in attributes.
+    pub(crate) logicals: Vec<Option<Logical>>,
+    resolution: Option<Box<Resolution>>,
 }
 
 /// A type. Other types refer to it by its index in [`Avro::types`].
@@ -122,6 +128,23 @@ pub struct Field {
     pub aliases: Vec<String>,
     /// Other attributes.
     pub own: IndexMap<String, Json>,
+}
+
+impl Avro {
+    fn new(types: Vec<Type>, root: usize, referenced: usize) -> Self {
+        let logical = |ty: &Type| {
+            let text = |key: &str| ty.own.get(key)?.as_str();
+            text("logicalType")
+                .or_else(|| Logical::short_name(text("connect.name")?))
+                .and_then(Logical::named)
+        };
+        Self { logicals: types.iter().map(logical).collect(), types, root, referenced, resolution: None }
+    }
+
+    /// Whether it has times whose steps are shorter than a millisecond.
+    pub fn has_fine_times(&self) -> bool {
+        self.logicals.iter().flatten().any(|logical| logical.steps_per_millisecond() > Some(1))
+    }
 }
 
 impl Kind {

@@ -25,7 +25,7 @@ pub(crate) fn parse<'a>(
     }
     let referenced = parser.types.len();
     let root = parser.read(text)?;
-    let schema = Avro { types: parser.types, root, referenced };
+    let schema = Avro::new(parser.types, root, referenced);
     defaults::check(&schema)?;
     Ok(schema)
 }

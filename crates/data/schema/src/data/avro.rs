@@ -6,7 +6,7 @@ use ottla_decimal::{PRECISION_MAX, twos_complement};
 
 use super::binary::{AvroReader, put_avro_bytes, put_avro_long};
 use super::decimal::{from_bytes, to_digits};
-use super::{Data, Form, InvalidData, Result, entries_of, entry, float, integer, nested};
+use super::{Data, Form, InvalidData, Logical, Result, entries_of, entry, float, integer, nested};
 use crate::avro::{Avro, Field, Kind, Type};
 use crate::json::Json;
 
@@ -245,7 +245,10 @@ impl<'a> Reader<'a> {
         Ok(match &ty.kind {
             Kind::Null => Data::Null,
             Kind::Boolean => Data::Bool(self.input.take(1)?[0] != 0),
-            Kind::Int | Kind::Long => Data::Integer(self.input.long()?),
+            Kind::Int | Kind::Long => match schema.logicals[id].and_then(Logical::steps_per_millisecond) {
+                Some(per_millisecond @ 2..) => Data::FineTime { steps: self.input.long()?, per_millisecond },
+                _ => Data::Integer(self.input.long()?),
+            },
             Kind::Float => {
                 let value = f32::from_le_bytes(self.input.array()?);
                 // Converted to a double, it would get more digits.
@@ -301,6 +304,12 @@ impl<'a> Reader<'a> {
                 for field in fields {
                     let value = self.read(field.schema, depth).map_err(|error| error.at(&field.name))?;
                     entries.push((field.name.as_str().into(), value));
+                }
+                for (schema, added) in schema.added_fields(id) {
+                    let mut default =
+                        Self { schema, form, input: AvroReader::new(&added.bytes), values: self.values };
+                    entries.push((added.name.as_str().into(), default.read(added.schema, depth)?));
+                    self.values = default.values;
                 }
                 Data::Object(entries)
             }

@@ -15,7 +15,7 @@ use crate::schema::Schema;
 
 pub use binary::{AvroReader, put_avro_bytes, put_avro_long};
 pub use plain::Data;
-pub use types::DataType;
+pub use types::{DataType, Logical};
 
 /// How deeply values may be nested.
 const NESTING_MAX: usize = 200;
@@ -102,6 +102,26 @@ impl Schema {
     /// The bytes do not match the schema.
     pub fn decode(&self, bytes: &[u8], form: Form) -> Result<String> {
         Ok(self.data(bytes, form)?.to_string())
+    }
+
+    /// Like [`decode`](Self::decode) in [`Form::Plain`], but Protobuf's times keep the fractions of their milliseconds, and its
+    /// signed integers of 64 bits are numbers.
+    ///
+    /// # Errors
+    ///
+    /// The bytes do not match the schema.
+    pub fn decode_exactly(&self, bytes: &[u8]) -> Result<String> {
+        match self {
+            Self::Protobuf(schema) => Ok(protobuf::decode_exactly(schema, bytes)?.to_string()),
+            Self::Avro(_) | Self::Json(_) => self.decode(bytes, Form::Plain),
+        }
+    }
+
+    /// A schema that reads the same bytes, and gives the fields of Avro's records the names and defaults that `reader` has for them.
+    /// Fields that the reader lacks stay, and so do old names for which `keeps_name` holds. `None` if nothing would change.
+    pub fn read_as(&self, reader: &Self, keeps_name: impl Fn(&str) -> bool) -> Option<Self> {
+        let (Self::Avro(writer), Self::Avro(reader)) = (self, reader) else { return None };
+        writer.read_as(reader, keeps_name).map(Self::Avro)
     }
 
     /// Reads bytes that were written with this schema, in [`Form::Plain`].

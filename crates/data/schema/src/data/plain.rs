@@ -19,6 +19,13 @@ pub enum Data<'a> {
     Integer(i64),
     /// A whole number that is a string in JSON, as Protobuf's numbers of 64 bits are.
     Long(i64),
+    /// A time that counts shorter steps than milliseconds. JSON has the steps.
+    FineTime {
+        /// Since 1970, or since midnight.
+        steps: i64,
+        /// The steps in a millisecond.
+        per_millisecond: i64,
+    },
     /// A floating-point number. In JSON, NaN and infinities are strings.
     Double(f64),
     /// Another number, as text.
@@ -38,7 +45,7 @@ impl From<Data<'_>> for Json {
         match data {
             Data::Null => Self::Null,
             Data::Bool(value) => Self::Bool(value),
-            Data::Integer(value) => Self::Number(value.to_string()),
+            Data::Integer(value) | Data::FineTime { steps: value, .. } => Self::Number(value.to_string()),
             Data::Long(value) => Self::String(value.to_string()),
             Data::Double(value) => float_to_json(value, format!("{value:?}")),
             Data::Number(text) => Self::Number(text),

@@ -42,6 +42,12 @@ pub(super) fn decode<'a>(schema: &'a Protobuf, mut bytes: &'a [u8], form: Form) 
     Codec::new(schema, form).read_message(message, &scope, bytes, 0)
 }
 
+/// See [`Schema::decode_exactly`](crate::Schema::decode_exactly).
+pub(super) fn decode_exactly<'a>(schema: &'a Protobuf, mut bytes: &'a [u8]) -> Result<Data<'a>> {
+    let (scope, message) = indexed(schema, &mut bytes)?;
+    Codec { is_exact: true, ..Codec::new(schema, Form::Plain) }.read_message(message, &scope, bytes, 0)
+}
+
 /// Reads a value without an index.
 pub(super) fn decode_bare<'a>(
     schema: &'a Protobuf,
@@ -82,11 +88,12 @@ struct Codec<'a> {
     /// The declared types, which many records do not need.
     types: OnceCell<Types<'a>>,
     form: Form,
+    is_exact: bool,
 }
 
 impl<'a> Codec<'a> {
     const fn new(schema: &'a Protobuf, form: Form) -> Self {
-        Self { schema, types: OnceCell::new(), form }
+        Self { schema, types: OnceCell::new(), form, is_exact: false }
     }
 
     /// Resolves the name of a type within a scope.
@@ -354,7 +361,9 @@ impl<'a> Codec<'a> {
             self.resolve(ty, scope).ok_or_else(|| InvalidData::new(format!("the type '{ty}' is unknown")))?;
         let name = match resolved {
             TypeRef::Scalar(name) => name,
-            TypeRef::Known(name) => return well_known::decode(&name, raw, self.form).map(Data::from),
+            TypeRef::Known(name) => {
+                return well_known::decode(&name, raw, self.form, self.is_exact).map(Data::from);
+            }
             TypeRef::Declared(full, declared) => {
                 return match declared.ty {
                     Declaration::Message(message) => {
@@ -378,6 +387,8 @@ impl<'a> Codec<'a> {
             "int32" | "sfixed32" => Data::Integer((number as i32).into()),
             "uint32" | "fixed32" => Data::Integer((number as u32).into()),
             "sint32" => Data::Integer((signed as i32).into()),
+            "int64" | "sfixed64" if self.is_exact => Data::Integer(number as i64),
+            "sint64" if self.is_exact => Data::Integer(signed),
             // Numbers of 64 bits are strings in JSON.
             "int64" | "sfixed64" => Data::Long(number as i64),
             "uint64" | "fixed64" => Data::Text(number.to_string().into()),

@@ -2,8 +2,10 @@
 
 mod avro;
 mod json;
+mod logical;
 mod protobuf;
 
+pub use self::logical::Logical;
 use crate::schema::{InvalidSchema, Schema};
 
 /// A type of data. All values may be null.
@@ -40,6 +42,23 @@ pub enum DataType {
     Map(Box<Self>),
     /// A record with its fields in order.
     Record(Vec<(String, Self)>),
+    /// What values mean, and the type in which they are written.
+    Logical(Logical, Box<Self>),
+}
+
+impl DataType {
+    /// As in Avro, a logical type does not count on a type that cannot hold it.
+    fn meaning(self, logical: Option<Logical>) -> Self {
+        let suits = |logical: &Logical| match logical {
+            Logical::Json => self == Self::Text,
+            Logical::VariableDecimal => matches!(self, Self::Record(_)),
+            _ => matches!(self, Self::Int | Self::Long | Self::Text),
+        };
+        match logical.filter(suits) {
+            Some(logical) => Self::Logical(logical, Box::new(self)),
+            None => self,
+        }
+    }
 }
 
 /// Types in one schema. Records that contain others several times can grow exponentially when they are expanded.

@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use indexmap::IndexMap;
-use ottla_decimal::{PRECISION_MAX, twos_complement};
+use ottla_decimal::{Decimal, PRECISION_MAX, twos_complement};
 use ottla_java::date::{civil_date, day_of};
 
 use super::decimal::{from_bytes, to_digits};
@@ -53,7 +53,7 @@ pub(super) fn encode(name: &str, json: &Json, form: Form) -> Result<Vec<u8>> {
     Ok(out)
 }
 
-pub(super) fn decode(name: &str, raw: Raw<'_>, form: Form) -> Result<Json> {
+pub(super) fn decode(name: &str, raw: Raw<'_>, form: Form, is_exact: bool) -> Result<Json> {
     let mut values: IndexMap<u32, Raw<'_>> = IndexMap::new();
     let mut bytes = raw.bytes();
     while !bytes.is_empty() {
@@ -62,7 +62,7 @@ pub(super) fn decode(name: &str, raw: Raw<'_>, form: Form) -> Result<Json> {
     }
     let number = |field: u32| values.get(&field).map_or(0, |value| value.number());
     if form == Form::Plain
-        && let Some(plain) = plain_number(name, &values)?
+        && let Some(plain) = plain_number(name, &values, is_exact)?
     {
         return Ok(Json::Number(plain));
     }
@@ -133,12 +133,17 @@ fn put_number(name: &str, json: &Json, out: &mut Vec<u8>) -> Result<bool> {
 }
 
 /// Reads what [`put_number`] writes.
-fn plain_number(name: &str, values: &IndexMap<u32, Raw<'_>>) -> Result<Option<String>> {
+fn plain_number(name: &str, values: &IndexMap<u32, Raw<'_>>, is_exact: bool) -> Result<Option<String>> {
     let number = |field: u32| values.get(&field).map_or(0, |value| value.number() as i64);
-    Ok(Some(match name {
-        "google.protobuf.Timestamp" => {
-            number(1).saturating_mul(1000).saturating_add(number(2) / 1_000_000).to_string()
+    let millis = |seconds: i64, nanos: i64| {
+        if is_exact && nanos % 1_000_000 != 0 {
+            return Decimal { digits: i128::from(seconds) * 1_000_000_000 + i128::from(nanos), scale: 6 }
+                .to_string();
         }
+        seconds.saturating_mul(1000).saturating_add(nanos / 1_000_000).to_string()
+    };
+    Ok(Some(match name {
+        "google.protobuf.Timestamp" => millis(number(1), number(2)),
         "google.type.Date" => {
             let year = Some(number(1)).filter(|year| (1..=9999).contains(year));
             let day = year.and_then(|year| day_of(year, number(2), number(3).max(1)));
@@ -146,7 +151,7 @@ fn plain_number(name: &str, values: &IndexMap<u32, Raw<'_>>) -> Result<Option<St
         }
         "google.type.TimeOfDay" => {
             let [hours, minutes, seconds, nanos] = [1, 2, 3, 4].map(|field| number(field) % (1 << 32));
-            (((hours * 60 + minutes) * 60 + seconds) * 1000 + nanos / 1_000_000).to_string()
+            millis((hours * 60 + minutes) * 60 + seconds, nanos)
         }
         "confluent.type.Decimal" => {
             let scale = u32::try_from(number(3)).ok().filter(|scale| *scale <= PRECISION_MAX);

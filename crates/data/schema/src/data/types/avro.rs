@@ -11,6 +11,10 @@ pub(super) fn data_type(schema: &Avro) -> Result {
 }
 
 fn of(schema: &Avro, id: usize, walk: &mut Walk<usize>) -> Result {
+    Ok(written(schema, id, walk)?.map(|ty| ty.meaning(schema.logicals[id])))
+}
+
+fn written(schema: &Avro, id: usize, walk: &mut Walk<usize>) -> Result {
     walk.count()?;
     let ty = &schema.types[id];
     let logical = ty.own.get("logicalType").and_then(Json::as_str).unwrap_or_default();
@@ -48,6 +52,12 @@ fn of(schema: &Avro, id: usize, walk: &mut Walk<usize>) -> Result {
                 let mut found = Vec::new();
                 for field in fields {
                     found.extend(of(schema, field.schema, walk)?.map(|ty| (field.name.clone(), ty)));
+                }
+                for (reader, added) in schema.added_fields(id) {
+                    // The reader numbers its types in its own way.
+                    let mut own = Walk { left: walk.left, open: Vec::new() };
+                    found.extend(of(reader, added.schema, &mut own)?.map(|ty| (added.name.clone(), ty)));
+                    walk.left = own.left;
                 }
                 Ok(Some(DataType::Record(found)))
             });

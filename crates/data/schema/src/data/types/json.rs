@@ -1,4 +1,4 @@
-use super::{DataType, Walk};
+use super::{DataType, Logical, Walk};
 use crate::json::Json;
 use crate::json_schema::{Documents, JsonSchema, Target};
 use crate::schema::InvalidSchema;
@@ -39,7 +39,9 @@ fn of(documents: &Documents<'_>, json: &Json, document: usize, walk: &mut Walk<S
         _ if json.get("enum").is_some() => "string",
         _ => word("type"),
     };
-    Ok(Some(match (kind, title, word("connect.type")) {
+    let format = (kind == "string").then(|| word("format"));
+    let logical = Logical::short_name(word("title")).or(format).and_then(Logical::named);
+    let written = match (kind, title, word("connect.type")) {
         ("boolean", ..) => DataType::Boolean,
         ("integer", "Date", _) => DataType::Date,
         ("integer", "Time", _) => DataType::Time,
@@ -68,9 +70,10 @@ fn of(documents: &Documents<'_>, json: &Json, document: usize, walk: &mut Walk<S
                 items => items.map(|items| DataType::List(Box::new(items))),
             });
         }
-        ("object", ..) => return object(documents, json, document, walk),
+        ("object", ..) => return Ok(object(documents, json, document, walk)?.map(|ty| ty.meaning(logical))),
         _ => return Ok(None),
-    }))
+    };
+    Ok(Some(written.meaning(logical)))
 }
 
 /// An object with properties is a record. An object with only `additionalProperties` is a map.

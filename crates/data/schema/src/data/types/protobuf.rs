@@ -1,4 +1,4 @@
-use super::{DataType, Walk};
+use super::{DataType, Logical, Walk};
 use crate::protobuf::{
     Declaration, Field, FieldType, Label, Message, Protobuf, TypeRef, Types, Value, scope_of,
 };
@@ -29,7 +29,9 @@ fn of_message(types: &Types<'_>, message: &Message, scope: &str, walk: &mut Walk
         for (field, _) in message.all_fields() {
             found.extend(of_field(types, field, &scope, walk)?.map(|ty| (field.name.clone(), ty)));
         }
-        Ok(Some(DataType::Record(found)))
+        // Of Debezium's types, the converter keeps only the names of structs.
+        let is_decimal = found.iter().map(|(name, _)| name).eq(["scale", "value"]);
+        Ok(Some(DataType::Record(found).meaning(Logical::named(&message.name).filter(|_| is_decimal))))
     })
 }
 
