@@ -109,6 +109,11 @@ impl Numbers {
         }
     }
 
+    /// The most places that one of them has, as far as a decimal has room for them beside the longest whole part.
+    pub fn places(&self) -> u32 {
+        self.scale_max.min((PRECISION_MAX as usize).saturating_sub(self.whole_digits_max)) as u32
+    }
+
     /// Whether a double holds each of them with all its digits.
     pub const fn are_doubles(&self) -> bool {
         self.are_doubles

@@ -65,9 +65,16 @@ impl Shape {
             },
             Some(_) => Self::Number(Numbers::of(json)),
         };
+        self.add_shape(own);
+    }
+
+    /// Widens the shape, so that it holds the values of another one, too. The content of arrays and objects is not looked at.
+    #[inline]
+    pub fn add_shape(&mut self, own: Self) {
         let mixture = |known: &Self, own: &Self| Mixture::of(known).widened(Mixture::of(own));
         *self = match (std::mem::take(self), own) {
-            (Self::Unknown, own) => own,
+            (Self::Unknown, only) | (only, Self::Unknown) => only,
+            (known @ Self::Mixed(_), own) => Self::Mixed(mixture(&known, &own)),
             (Self::Number(known), Self::Number(own)) => Self::Number(known.widened(own)),
             (known @ Self::Text(_), own @ Self::Text(_)) => Self::Text(mixture(&known, &own)),
             (known, own) if std::mem::discriminant(&known) == std::mem::discriminant(&own) => known,
@@ -152,5 +159,19 @@ mod tests {
         assert_eq!(wide, mixed);
         let deep = Shape::of(&("[".repeat(10_000) + &"]".repeat(10_000)));
         assert_eq!(deep, (0..DEPTH_MAX).fold(mixed, |item, _| Shape::Array(Box::new(item))));
+    }
+
+    #[test]
+    fn shapes_add_up_like_their_values() {
+        let shape = |values: &str| {
+            let mut shape = Shape::Unknown;
+            values.split(' ').for_each(|json| shape.add_flat(json));
+            shape
+        };
+        for (one, other) in [("1", "null"), ("1", "2.5"), (r#"1 "2""#, r#"3 "4.5""#)] {
+            let mut sum = shape(one);
+            sum.add_shape(shape(other));
+            assert_eq!(sum, shape(&format!("{one} {other}")));
+        }
     }
 }
