@@ -162,7 +162,7 @@ fn kind(schema: &Value, seen: Option<&Shape>) -> Kind {
         "BYTES" => Kind::Bytes,
         "DATE" => Kind::Date,
         "TIME" => Kind::Time { unit: MILLIS },
-        "TIMESTAMP" => Kind::UtcInstant,
+        "TIMESTAMP" => Kind::INSTANT,
         "ARRAY" | "MAP" | "STRUCT" => Kind::Json,
         _ => Kind::Text,
     }

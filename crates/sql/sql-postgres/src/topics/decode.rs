@@ -11,10 +11,12 @@ use ottla_json::members::{self, member};
 use serde_json::Value;
 
 use super::declared::Window;
+use super::guess::Guess;
 use super::layout::{Column, KeyFormat, Layout, Origin};
-use super::sample::{envelope_kinds, open_envelope};
+use super::sample::{open_envelope, row_after};
 use super::schemas::{Part, WriterSchemas};
-use super::values::ColumnBuilder;
+use super::typing::{Typing, Typings, types_header};
+use super::values::{ColumnBuilder, Kind, is_valid_json};
 use crate::cells::{postgres_type, write_hex};
 use crate::error::{QueryError, Result, code};
 use crate::notices::{Notices, Tally};
@@ -37,14 +39,15 @@ pub(super) struct Decoder {
     rows: usize,
     unreadable: Tally,
     unavailable: Tally,
-    /// The schema in the envelope of the last record.
-    envelope: String,
+    /// The kinds in which records have the `members`.
+    typings: Typings<Vec<Option<Kind>>>,
 }
 
 struct Output {
     column: Column,
     values: ColumnBuilder,
     misfits: Tally,
+    guess: Option<Guess>,
 }
 
 /// The key of a record, without its window.
@@ -71,11 +74,16 @@ impl Decoder {
             column: column.clone(),
             values: ColumnBuilder::new(column.kind),
             misfits: Tally::default(),
+            guess: match &column.origin {
+                Origin::Field(name) => layout.guesses.get(name).cloned(),
+                _ => None,
+            },
         };
+        let outputs = columns.iter().map(output).collect();
         Self {
             layout,
             schema,
-            outputs: columns.iter().map(output).collect(),
+            outputs,
             members: columns.iter().enumerate().filter_map(member).collect(),
             needs_key: uses(|origin| {
                 matches!(
@@ -95,7 +103,7 @@ impl Decoder {
             rows: 0,
             unreadable: Tally::default(),
             unavailable: Tally::default(),
-            envelope: String::new(),
+            typings: Typings::default(),
         }
     }
 
@@ -113,7 +121,7 @@ impl Decoder {
                 self.layout.has_value_schemas.then(|| self.schemas.json(record, Part::Value)).flatten();
             decoded.map_or_else(|| text(bytes), Cow::Owned)
         });
-        let row = value.as_deref().and_then(|value| self.row(value));
+        let row = value.as_deref().and_then(|value| self.row(record, value));
         let place = || format!("partition {} at offset {}", record.partition(), record.offset().0);
 
         // Most questions use a few columns, which need no allocation.
@@ -130,7 +138,7 @@ impl Decoder {
         }
 
         let time = (record.timestamp().0 >= 0).then(|| record.timestamp().0.saturating_mul(1000));
-        for (Output { column, values, misfits }, found) in self.outputs.iter_mut().zip(found) {
+        for (Output { column, values, misfits, guess }, found) in self.outputs.iter_mut().zip(found) {
             let json = match &column.origin {
                 Origin::Field(_) => *found,
                 Origin::KeyField(name) => key.text.as_deref().and_then(|key| member_of_any_case(key, name)),
@@ -173,10 +181,23 @@ impl Decoder {
                     self.unavailable.add(|| format!("{} in {}", column.name, place()));
                     values.push_null();
                 }
-                Some(json) if !values.push_json(json) => {
-                    misfits.add(|| format!("{} in {}", json.chars().take(40).collect::<String>(), place()));
+                Some(json) => {
+                    let fits = match guess {
+                        Some(guess) => guess.push(json, values),
+                        None if column.kind == Kind::Json
+                            && column.origin == Origin::KeyColumn
+                            && !is_valid_json(json) =>
+                        {
+                            values.push_null();
+                            false
+                        }
+                        None => values.push_json(json),
+                    };
+                    if !fits {
+                        misfits
+                            .add(|| format!("{} in {}", json.chars().take(40).collect::<String>(), place()));
+                    }
                 }
-                Some(_) => {}
                 None => values.push_null(),
             }
         }
@@ -206,7 +227,12 @@ impl Decoder {
             format!("change events of {topic} lack large values, which count as null; REPLICA IDENTITY FULL on their table prevents that")
         });
         let mut arrays = Vec::new();
-        for (Output { column, values, misfits }, field) in self.outputs.iter_mut().zip(self.schema.fields()) {
+        for (Output { column, values, misfits, guess }, field) in
+            self.outputs.iter_mut().zip(self.schema.fields())
+        {
+            if let (Origin::Field(name), Some(guess)) = (&column.origin, guess) {
+                self.layout.learn_guess(name, guess);
+            }
             arrays.push(values.finish(field.data_type())?);
             notices.count(misfits, || {
                 let (name, data_type) = (&column.name, postgres_type(field.data_type()));
@@ -218,27 +244,31 @@ impl Decoder {
     }
 
     /// The object that has the fields; `None` if the value says that its row is deleted.
-    fn row<'a>(&mut self, mut value: &'a str) -> Option<&'a str> {
-        if self.layout.is_enveloped {
-            let (schema, payload) = open_envelope(value).unwrap_or(("", value));
-            self.follow_schema(schema);
-            value = payload;
+    fn row<'a>(&mut self, record: &ConsumerRecord<'_>, value: &'a str) -> Option<&'a str> {
+        let Layout { is_enveloped, has_value_schemas, has_type_headers, unwraps_changes, .. } = *self.layout;
+        let opened = if is_enveloped { open_envelope(value) } else { None };
+        let (envelope, mut value) = opened.unwrap_or(("", value));
+        if is_enveloped || has_value_schemas || has_type_headers {
+            let id = if has_value_schemas { self.schemas.value_id(record) } else { None };
+            let header = if has_type_headers { types_header(record) } else { &[] };
+            self.follow(Typing { id, envelope, header });
         }
-        if self.layout.unwraps_changes {
-            value = member(value, "after").unwrap_or(value);
+        if unwraps_changes {
+            value = row_after(value).unwrap_or(value);
         }
         (value != "null").then_some(value)
     }
 
-    fn follow_schema(&mut self, schema: &str) {
-        if self.envelope == schema {
-            return;
-        }
-        schema.clone_into(&mut self.envelope);
-        let kinds = envelope_kinds(schema, self.layout.unwraps_changes);
-        for (name, index) in &self.members {
-            self.outputs[*index].values.written_kind =
-                kinds.iter().find(|(field, _)| field == name).map(|(_, kind)| *kind);
+    fn follow(&mut self, typing: Typing<'_>) {
+        let (layout, members, schemas) = (&self.layout, &self.members, &self.schemas);
+        let find = || -> Vec<Option<Kind>> {
+            let kinds = typing.kinds(schemas, layout.unwraps_changes);
+            layout.learn_kinds(&kinds, |name| members.iter().any(|(member, _)| member == name));
+            members.iter().map(|(name, _)| kinds.get(name).copied()).collect()
+        };
+        let Some(kinds) = self.typings.follow(typing, find) else { return };
+        for ((_, index), kind) in members.iter().zip(kinds) {
+            self.outputs[*index].values.written_kind = *kind;
         }
     }
 

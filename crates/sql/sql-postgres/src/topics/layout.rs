@@ -1,9 +1,16 @@
 //! The columns of a topic, and where a record has their values.
 
-use ottla_columns::FIELDS_MAX;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use ottla_columns::{FIELDS_MAX, Shape};
+use ottla_schema::Schema;
 
 use super::declared::{DeclaredColumns, Window, of_any_case};
-use super::sample::{Fields, Sample};
+use super::guess::Guess;
+use super::sample::{Fields, Learnt, Sample};
+use super::typing::Kinds;
 use super::values::Kind;
 
 /// The columns that a table has only for questions that name them, so that `SELECT *` leaves them out.
@@ -69,6 +76,9 @@ pub(super) struct Layout {
     pub(super) window: Option<Window>,
     pub(super) has_value_schemas: bool,
     pub(super) is_enveloped: bool,
+    pub(super) has_type_headers: bool,
+    /// The schema whose aliases and defaults apply to values.
+    pub(super) reader: Option<Arc<Schema>>,
     /// Whether values are Debezium's change events, and the fields are those of the changed row.
     pub(super) unwraps_changes: bool,
     /// Streaming SQL reads and writes names in upper case, whatever case their members have.
@@ -79,6 +89,13 @@ pub(super) struct Layout {
     pub(super) problems: Vec<String>,
     /// The columns of texts whose order is not that of their values, each with what it holds.
     pub(super) misordered: Vec<(String, &'static str)>,
+    /// The fields whose kinds come from schemas.
+    stated: Kinds,
+    /// The fields whose kinds come from their values.
+    pub(super) guesses: HashMap<String, Guess>,
+    pub(super) learnt: Arc<Learnt>,
+    /// Whether a scan has learnt that a column in use needs another kind.
+    pub(super) has_widened: AtomicBool,
 }
 
 impl Extras {
@@ -96,6 +113,7 @@ impl Layout {
         let declared = declared.filter(|declared| !declared.is_plain_guess || sample.fields.seen.is_empty());
         let is_of_changes = declared.is_some_and(|declared| declared.value_format == "DEBEZIUM");
         let changed = sample.changed_fields.as_ref().filter(|_| is_state || is_of_changes);
+        let fields = changed.unwrap_or(&sample.fields);
         let mut layout = Self {
             fields: Vec::new(),
             key_format: if sample.has_key_schemas { KeyFormat::Registered } else { KeyFormat::Plain },
@@ -108,13 +126,22 @@ impl Layout {
             record_bytes: sample.record_bytes,
             problems: sample.problem.iter().cloned().collect(),
             misordered: Vec::new(),
+            has_type_headers: fields.has_type_headers,
+            reader: sample.reader.clone(),
+            stated: fields.stated.clone(),
+            guesses: HashMap::new(),
+            learnt: Arc::clone(&sample.learnt),
+            has_widened: AtomicBool::new(false),
         };
-        let fields = changed.unwrap_or(&sample.fields);
         if let Some(declared) = declared {
             layout.add_keys(declared);
         }
         for (name, kind) in &fields.stated {
-            layout.add(name, *kind, Origin::Field(name.clone()));
+            if *kind == Kind::Numeric {
+                layout.add_guess(name, Guess::of_decimals(fields.seen.get(name).unwrap_or(&Shape::Unknown)));
+            } else {
+                layout.add(name, *kind, Origin::Field(name.clone()));
+            }
         }
         if declared.is_some_and(|declared| declared.is_guessed) {
             // The sample is newer than the guess.
@@ -160,7 +187,7 @@ impl Layout {
             .into_iter()
             .zip(extras.0)
             .filter(|((_, _, origin), is_named)| *is_named || *origin == Origin::Value && !has_fields);
-        let own = [(KEY, Kind::Text, Origin::Key), (TIME, Kind::Instant, Origin::Time)]
+        let own = [(KEY, Kind::Text, Origin::Key), (TIME, Kind::INSTANT, Origin::Time)]
             .into_iter()
             .chain(wanted.map(|(extra, _)| extra));
         self.fields
@@ -170,9 +197,50 @@ impl Layout {
             .collect()
     }
 
+    /// Keeps for later questions what these kinds of a record add to the stated ones.
+    pub(super) fn learn_kinds(&self, kinds: &Kinds, is_in_use: impl Fn(&str) -> bool) {
+        let mut news = Fields::default();
+        for (name, kind) in kinds {
+            let known = self.stated.get(name).copied();
+            let wider = known.map_or(*kind, |known| kind.widened(known));
+            if known != Some(wider) {
+                news.stated.insert(name.clone(), wider);
+            }
+        }
+        let is_changed = |column: &Column| match &column.origin {
+            Origin::Field(name) => {
+                is_in_use(name) && news.stated.get(name).is_some_and(|kind| *kind != column.kind)
+            }
+            _ => false,
+        };
+        let has_widened = self.fields.iter().any(is_changed);
+        self.learn(news, has_widened);
+    }
+
+    /// Keeps for later questions what a scan has met in a guessed field.
+    pub(super) fn learn_guess(&self, name: &str, guess: &mut Guess) {
+        if let Some(shape) = guess.take_learnt() {
+            let news = Fields { seen: [(name.to_owned(), shape)].into(), ..Fields::default() };
+            self.learn(news, guess.needed() != guess.kind);
+        }
+    }
+
+    fn learn(&self, news: Fields, has_widened: bool) {
+        self.learnt.lock()[usize::from(self.unwraps_changes)].learn(news);
+        self.has_widened.fetch_or(has_widened, Ordering::SeqCst);
+    }
+
     fn add_seen(&mut self, fields: &Fields) {
         for (name, shape) in &fields.seen {
-            self.add(name, shape.into(), Origin::Field(name.clone()));
+            self.add_guess(name, Guess::of(shape));
+        }
+    }
+
+    fn add_guess(&mut self, name: &str, guess: Guess) {
+        let count = self.fields.len();
+        self.add(name, guess.kind, Origin::Field(name.to_owned()));
+        if self.fields.len() > count {
+            self.guesses.insert(name.to_owned(), guess);
         }
     }
 
@@ -204,10 +272,10 @@ impl Layout {
                 .push(format!("keys in the format {} are only in the column _key", declared.key_format)),
         }
         if self.window.is_some() {
-            self.add("windowstart", Kind::Instant, Origin::WindowStart);
+            self.add("windowstart", Kind::INSTANT, Origin::WindowStart);
         }
         if self.window == Some(Window::Session) {
-            self.add("windowend", Kind::Instant, Origin::WindowEnd);
+            self.add("windowend", Kind::INSTANT, Origin::WindowEnd);
         }
     }
 
@@ -231,8 +299,6 @@ impl Layout {
 
 #[cfg(test)]
 mod tests {
-    use ottla_columns::Shape;
-
     use super::*;
 
     #[test]
@@ -253,6 +319,23 @@ mod tests {
                 Layout::new(&sample, Some(&guessed), false).fields,
                 Layout::new(&sample, None, false).fields
             );
+        }
+    }
+
+    #[test]
+    fn schema_outside_the_sample_widens_its_column() {
+        let mut sample = Sample::default();
+        sample.fields.stated.insert("n".to_owned(), Kind::Int);
+        let kinds = Kinds::from([("n".to_owned(), Kind::Long)]);
+        for (kind, has_widened) in [(Kind::Int, true), (Kind::Long, false)] {
+            let layout = Layout::new(&sample, None, false);
+            layout.learn_kinds(&kinds, |_| true);
+            assert_eq!(
+                (layout.fields[0].kind, layout.has_widened.load(Ordering::SeqCst)),
+                (kind, has_widened)
+            );
+            let learnt = sample.learnt.lock()[0].clone();
+            sample.fields.learn(learnt);
         }
     }
 }

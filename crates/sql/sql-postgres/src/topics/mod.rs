@@ -6,16 +6,19 @@
 mod cluster;
 mod declared;
 mod decode;
+mod guess;
 mod layout;
 mod read;
 mod sample;
 mod schemas;
 mod seek;
 mod table;
+mod typing;
 mod values;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use datafusion::catalog::TableProvider;
 use parking_lot::Mutex;
@@ -92,6 +95,30 @@ impl Moment {
     /// The usual size of the records of the widest table so far.
     pub(crate) fn record_bytes(&self) -> usize {
         self.topics.lock().values().map(|(_, layout, _)| layout.record_bytes).max().unwrap_or(0)
+    }
+
+    /// Whether a scan has met a value or schema for which a column in use is too narrow. The next moment has the wider column.
+    pub(crate) fn has_widened(&self) -> bool {
+        let topics = self.topics.lock();
+        let mut layouts = topics.values().flat_map(|(_, records, state)| [records, state]);
+        layouts.any(|layout| layout.has_widened.load(Ordering::SeqCst))
+    }
+
+    /// Looks beyond the samples of the topics so far for a field with this name, in any case. If one has it, the next moment has its column.
+    pub(crate) async fn search_field(&self, name: &str) -> Result<bool> {
+        let topics: Vec<SampledTopic> = self.topics.lock().values().cloned().collect();
+        let mut is_found = false;
+        for (topic, records, state) in topics {
+            if !records
+                .fields
+                .iter()
+                .chain(&state.fields)
+                .any(|column| column.name.eq_ignore_ascii_case(name))
+            {
+                is_found |= Box::pin(sample::search(&self.cluster, &topic, &state, name)).await?;
+            }
+        }
+        Ok(is_found)
     }
 
     /// Warns of each column that a question orders as text, although it has numbers or times.

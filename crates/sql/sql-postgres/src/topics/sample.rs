@@ -6,20 +6,21 @@ use std::time::Duration;
 
 use indexmap::IndexMap;
 use ottla_client::consumer::ConsumerRecord;
-use ottla_client::schema_registry::SchemaId;
 use ottla_columns::{FIELDS_MAX, Shape};
 use ottla_json::members::{self, member};
 use ottla_json::{Dialect, Tokenizer};
-use ottla_schema::DataType;
+use ottla_schema::Schema;
 use ottla_wire::Uuid;
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::Instant;
 
 use super::cluster::{Cluster, Offsets, Topic};
+use super::layout::Layout;
 use super::read::RangeReader;
 use super::schemas::{Part, WriterSchemas};
-use super::values::{Kind, MILLIS};
+use super::typing::{Kinds, Typing, Typings, registered_kinds, types_header};
+use super::values::{Kind, variable_decimal};
 use crate::error::Result;
 
 /// Records at each end of a partition. Topics with many partitions have fewer.
@@ -33,8 +34,12 @@ const AGE_MAX: Duration = Duration::from_secs(10);
 
 const CACHED_MAX: usize = 10_000;
 
+/// How many records, and how many bytes, the search for a field reads of a topic. A typo must fail within seconds.
+const SEARCHED_MAX: i64 = 3_000_000;
+const SEARCHED_BYTES_MAX: usize = 1 << 30;
+
 /// What the records of a topic have.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Sample {
     pub(super) fields: Fields,
     /// The keys that are JSON, without their windows.
@@ -54,20 +59,31 @@ pub(super) struct Sample {
     pub(super) record_bytes: usize,
     /// Why the schemas of values are not known.
     pub(super) problem: Option<String>,
+    /// The latest registered schema of its values.
+    pub(super) reader: Option<Arc<Schema>>,
+    pub(super) learnt: Arc<Learnt>,
 }
 
 /// The fields of objects, in the order in which they were first seen.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Fields {
-    /// The types that schemas give. The newest schema counts.
-    pub(super) stated: IndexMap<String, Kind>,
+    /// The types that schemas give. See [`Kind::widened`].
+    pub(super) stated: Kinds,
     /// What the values have in common.
     pub(super) seen: IndexMap<String, Shape>,
+    /// Whether headers state their types.
+    pub(super) has_type_headers: bool,
 }
+
+/// What questions have met outside the sample: the fields of values, and those of changed rows.
+pub(super) type Learnt = Mutex<[Fields; 2]>;
 
 /// The samples of all users. Each has its own, since the names of fields are for those who may read.
 #[derive(Debug, Default)]
-pub(crate) struct SampleCache(Mutex<HashMap<(String, Uuid), TakenSample>>);
+pub(crate) struct SampleCache {
+    samples: Mutex<HashMap<(String, Uuid), TakenSample>>,
+    learnt: Mutex<HashMap<(String, Uuid), Arc<Learnt>>>,
+}
 
 /// A sample with the offsets that its topic had, and its time.
 type TakenSample = (Offsets, Instant, Arc<Sample>);
@@ -76,8 +92,8 @@ type TakenSample = (Offsets, Instant, Arc<Sample>);
 struct Sampler {
     sample: Sample,
     changed_fields: Fields,
-    schema_ids: HashSet<SchemaId>,
-    last_envelope: String,
+    /// The kinds of a value's fields, and those of its changed row.
+    typings: Typings<[Kinds; 2]>,
     records: usize,
     keys: usize,
     keys_with_schema: usize,
@@ -87,9 +103,26 @@ struct Sampler {
 }
 
 impl SampleCache {
-    pub(super) async fn get(&self, cluster: &Arc<Cluster>, topic: &Arc<Topic>) -> Result<Arc<Sample>> {
+    /// The sample, with what earlier questions have learnt.
+    pub(super) async fn get(&self, cluster: &Arc<Cluster>, topic: &Arc<Topic>) -> Result<Sample> {
+        let mut sample = Arc::unwrap_or_clone(self.taken(cluster, topic).await?);
+        let mut all = self.learnt.lock();
+        if all.len() >= CACHED_MAX {
+            all.clear();
+        }
+        let learnt = all.entry((cluster.source.user.clone(), topic.id)).or_default();
+        sample.learnt = Arc::clone(learnt);
+        let [fields, changed] = learnt.lock().clone();
+        sample.fields.learn(fields);
+        if let Some(known) = &mut sample.changed_fields {
+            known.learn(changed);
+        }
+        Ok(sample)
+    }
+
+    async fn taken(&self, cluster: &Arc<Cluster>, topic: &Arc<Topic>) -> Result<Arc<Sample>> {
         let key = (cluster.source.user.clone(), topic.id);
-        if let Some((offsets, taken, sample)) = self.0.lock().get(&key)
+        if let Some((offsets, taken, sample)) = self.samples.lock().get(&key)
             && (*offsets == topic.offsets && taken.elapsed() < 6 * AGE_MAX
                 || topic.size() > WHOLE_MAX && taken.elapsed() < AGE_MAX)
         {
@@ -97,7 +130,7 @@ impl SampleCache {
         }
         let sample = Arc::new(take(cluster, topic).await?);
         if sample.problem.is_none() && !sample.fields.seen.is_empty() {
-            let mut samples = self.0.lock();
+            let mut samples = self.samples.lock();
             if samples.len() >= CACHED_MAX {
                 samples.clear();
             }
@@ -118,14 +151,17 @@ async fn take(cluster: &Arc<Cluster>, topic: &Arc<Topic>) -> Result<Sample> {
     first.values_mut().for_each(|range| range.end = range.end.min(range.start + count));
     last.values_mut().for_each(|range| range.start = (range.end - count).max(range.start + count));
 
-    let (mut sampler, mut schemas) =
-        (Sampler::default(), WriterSchemas::new(cluster.source.registry.clone()));
-    let mut key_schemas = WriterSchemas::new(cluster.source.registry.clone());
+    let (mut sampler, mut has_asked) = (Sampler::default(), false);
+    let [mut key_schemas, mut schemas] =
+        [(); 2].map(|()| WriterSchemas::new(cluster.source.registry.clone(), None));
     for offsets in [first, last] {
         let mut reader = RangeReader::open(cluster, topic, offsets, RECORDS_AT_END as usize).await?;
         while let Some(records) = reader.next().await? {
             if sampler.sample.problem.is_none() {
                 let ids = schemas.missing(reader.within(&records), Part::Value);
+                if !ids.is_empty() && !std::mem::replace(&mut has_asked, true) {
+                    schemas.reader = schemas.latest(&topic.name).await;
+                }
                 sampler.sample.problem = schemas.fetch(ids).await.err().map(|error| error.message);
             }
             if sampler.keys == sampler.keys_with_schema {
@@ -136,10 +172,20 @@ async fn take(cluster: &Arc<Cluster>, topic: &Arc<Topic>) -> Result<Sample> {
             reader.within(&records).for_each(|record| sampler.add(&record, &key_schemas, &schemas));
         }
     }
-    if sampler.values == 0
-        && let Some(data_type) = schemas.registered_type(&topic.name).await
-    {
-        sampler.add_type(&data_type);
+    if sampler.values == 0 {
+        schemas.reader = schemas.latest(&topic.name).await;
+    }
+    // The last record may be an old producer's. A header says more than the schema beside it.
+    if let Some(data_type) = schemas.reader.as_ref().and_then(|reader| reader.data_type(None).ok()) {
+        for (fields, is_of_changes) in
+            [(&mut sampler.sample.fields, false), (&mut sampler.changed_fields, true)]
+        {
+            let mut kinds = registered_kinds(&data_type, is_of_changes);
+            kinds.retain(|name, _| {
+                sampler.values == 0 || !fields.has_type_headers && fields.stated.contains_key(name)
+            });
+            fields.state(&kinds);
+        }
     }
     Ok(Sample {
         changed_fields: (sampler.changes > 0 && sampler.changes == sampler.values)
@@ -147,8 +193,69 @@ async fn take(cluster: &Arc<Cluster>, topic: &Arc<Topic>) -> Result<Sample> {
         has_key_schemas: sampler.keys > 0 && sampler.keys == sampler.keys_with_schema,
         lacks_keys: sampler.records > 0 && sampler.keys == 0,
         record_bytes: sampler.bytes / sampler.values.max(1),
+        reader: schemas.reader,
         ..sampler.sample
     })
+}
+
+/// Looks for a field in the newest records of a topic, and learns it. `state` is the layout of the topic's state.
+pub(super) async fn search(
+    cluster: &Arc<Cluster>,
+    topic: &Arc<Topic>,
+    state: &Layout,
+    name: &str,
+) -> Result<bool> {
+    if topic.size() <= WHOLE_MAX {
+        return Ok(false);
+    }
+    let (mut offsets, mut left) = (topic.offsets.clone(), SEARCHED_MAX);
+    // Short partitions leave their share to the long ones.
+    let mut ranges: Vec<_> = offsets.values_mut().collect();
+    ranges.sort_by_key(|range| range.start - range.end);
+    while let Some(range) = ranges.pop() {
+        range.start = range.start.max(range.end - left / (ranges.len() as i64 + 1));
+        left -= range.end - range.start;
+    }
+    let quoted = format!("\"{name}\"");
+    let is_name = |text: &[u8]| text[0] == b'"' && text.eq_ignore_ascii_case(quoted.as_bytes());
+    let (mut sampler, mut ids, mut bytes) = (Sampler::default(), HashSet::new(), 0);
+    let mut schemas = WriterSchemas::new(cluster.source.registry.clone(), state.reader.clone());
+    let key_schemas = WriterSchemas::new(None, None);
+    let mut reader = Box::pin(RangeReader::open(cluster, topic, offsets, 10_000)).await?;
+    while bytes < SEARCHED_BYTES_MAX {
+        let Some(records) = reader.next().await? else { break };
+        if state.has_value_schemas {
+            let missing = schemas.missing(reader.within(&records), Part::Value);
+            schemas.fetch(missing).await?;
+        }
+        for record in reader.within(&records) {
+            let value = record.value().unwrap_or_default();
+            bytes += value.len();
+            // Avro and Protobuf have the names in their schemas only.
+            let has_new_schema =
+                state.has_value_schemas && schemas.value_id(&record).is_some_and(|id| ids.insert(id));
+            if has_new_schema || value.windows(quoted.len()).any(is_name) {
+                sampler.add(&record, &key_schemas, &schemas);
+            }
+        }
+        let mut is_found = false;
+        let all = [&mut sampler.sample.fields, &mut sampler.changed_fields];
+        for (index, fields) in all.into_iter().enumerate().take(1 + usize::from(state.unwraps_changes)) {
+            fields.stated.retain(|other, _| other.eq_ignore_ascii_case(name));
+            fields.seen.retain(|other, _| other.eq_ignore_ascii_case(name));
+            is_found |= !fields.stated.is_empty() || !fields.seen.is_empty();
+            state.learnt.lock()[index].learn(fields.clone());
+        }
+        if is_found {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// The row after a change, if the text is one of Debezium's events. Protobuf leaves out a row that is null.
+pub(super) fn row_after(event: &str) -> Option<&str> {
+    member(event, "after").or_else(|| matches!(member(event, "op")?, "\"d\"" | "\"t\"").then_some("null"))
 }
 
 /// The schema and the payload, if the text is an envelope of Kafka Connect.
@@ -178,126 +285,75 @@ impl Sampler {
         let Some(bytes) = record.value() else { return };
         let decoded = schemas.json(record, Part::Value);
         self.sample.has_value_schemas |= decoded.is_some();
-        if let Some((id, schema)) = schemas.schema(record, Part::Value).filter(|_| decoded.is_some())
-            && self.schema_ids.insert(id)
-            && let Ok(data_type) = schema.data_type(None)
-        {
-            self.add_type(&data_type);
+        let Some(json) = decoded.as_deref().or_else(|| std::str::from_utf8(bytes).ok()) else { return };
+        let (envelope, json) = open_envelope(json).unwrap_or(("", json));
+        self.sample.is_enveloped |= !envelope.is_empty();
+        let after =
+            row_after(json).filter(|_| member(json, "op").is_some() && member(json, "source").is_some());
+        let id = schemas.value_id(record).filter(|_| decoded.is_some());
+        let typing = Typing { id, envelope, header: types_header(record) };
+        // The header is about the row, whether or not an event is around it.
+        let of_value = if after.is_some() { Typing { header: &[], ..typing } } else { typing };
+        let find = || [of_value.kinds(schemas, false), typing.kinds(schemas, true)];
+        if let Some([kinds, changed]) = self.typings.follow(typing, find) {
+            self.sample.fields.state(kinds);
+            self.changed_fields.state(changed);
         }
-        let Some(mut json) = decoded.as_deref().or_else(|| std::str::from_utf8(bytes).ok()) else { return };
-        if let Some((schema, payload)) = open_envelope(json) {
-            self.add_envelope(schema);
-            json = payload;
-        }
+        self.sample.fields.has_type_headers |= !of_value.header.is_empty();
+        self.changed_fields.has_type_headers |= !typing.header.is_empty();
         if json == "null" {
             return;
         }
         self.values += 1;
         self.bytes += json.len();
         self.sample.fields.add(json);
-        if let (Some(after), Some(_), Some(_)) =
-            (member(json, "after"), member(json, "op"), member(json, "source"))
-        {
+        if let Some(after) = after {
             // MongoDB's rows are texts.
             self.changes += usize::from(after == "null" || after.starts_with('{'));
             self.changed_fields.add(after);
         }
     }
-
-    fn add_type(&mut self, data_type: &DataType) {
-        let DataType::Record(fields) = data_type else { return };
-        let kinds = |fields: &[(String, DataType)]| {
-            fields.iter().map(|(name, of)| (name.clone(), Kind::from(of))).collect::<Vec<_>>()
-        };
-        self.sample.fields.stated.extend(kinds(fields));
-        if let Some((_, DataType::Record(fields))) = fields.iter().find(|(name, _)| name == "after") {
-            self.changed_fields.stated.extend(kinds(fields));
-        }
-    }
-
-    fn add_envelope(&mut self, schema: &str) {
-        self.sample.is_enveloped = true;
-        if self.last_envelope == schema {
-            return;
-        }
-        schema.clone_into(&mut self.last_envelope);
-        for (fields, is_of_changes) in [(&mut self.sample.fields, false), (&mut self.changed_fields, true)] {
-            for (name, kind) in envelope_kinds(schema, is_of_changes) {
-                let known = fields.stated.entry(name).or_insert(kind);
-                *known = match (*known, kind) {
-                    (Kind::Decimal { scale: old, .. }, Kind::Decimal { scale: new, .. })
-                        if *known != kind =>
-                    {
-                        Kind::Decimal { precision: 38, scale: old.max(new), is_base64: true }
-                    }
-                    (Kind::Long, Kind::Int) => Kind::Long,
-                    _ => kind,
-                };
-            }
-        }
-    }
-}
-
-/// The fields that the schema of an envelope has, or those of the changed row in it.
-pub(super) fn envelope_kinds(schema: &str, is_of_changes: bool) -> Vec<(String, Kind)> {
-    let schema: Value = serde_json::from_str(schema).unwrap_or_default();
-    let mut fields = schema["fields"].as_array();
-    if is_of_changes {
-        fields = fields
-            .and_then(|fields| fields.iter().find(|field| field["field"] == "after")?["fields"].as_array());
-    }
-    fields
-        .into_iter()
-        .flatten()
-        .filter_map(|field| Some((field["field"].as_str()?.to_owned(), connect_kind(field))))
-        .collect()
 }
 
 impl Fields {
+    /// Adds what was met outside the sample. Where two schemas disagree, the known one counts as the newer.
+    pub(super) fn learn(&mut self, learnt: Self) {
+        for (name, kind) in learnt.stated {
+            if let Some(known) = self.stated.get_mut(&name) {
+                *known = kind.widened(*known);
+            } else if self.stated.len() <= FIELDS_MAX {
+                self.stated.insert(name, kind);
+            }
+        }
+        for (name, shape) in learnt.seen {
+            if self.seen.len() <= FIELDS_MAX || self.seen.contains_key(&name) {
+                self.seen.entry(name).or_default().add_shape(shape);
+            }
+        }
+    }
+
+    fn state(&mut self, kinds: &Kinds) {
+        for (name, kind) in kinds {
+            let known = self.stated.entry(name.clone()).or_insert(*kind);
+            *known = known.widened(*kind);
+        }
+    }
+
     fn add(&mut self, json: &str) {
         let mut found = Vec::new();
         if members::each(json, |name, value| found.push((name, value))).is_none() {
             return;
         }
         for (name, value) in found {
+            let is_numeric = value.starts_with('{') && self.stated.get(&*name) == Some(&Kind::Numeric);
+            let decimal = if is_numeric { variable_decimal(value) } else { None };
+            // A decimal that cannot be read says nothing about the scale.
+            let value = decimal.as_deref().unwrap_or(if is_numeric { "null" } else { value });
             if let Some(known) = self.seen.get_mut(&*name) {
                 known.add_flat(value);
             } else if self.seen.len() <= FIELDS_MAX {
                 self.seen.entry(name.into_owned()).or_default().add_flat(value);
             }
         }
-    }
-}
-
-/// The kind of a field in a schema of Kafka Connect's JSON converter.
-fn connect_kind(field: &Value) -> Kind {
-    let name = field["name"].as_str().unwrap_or_default();
-    let name =
-        name.trim_start_matches("org.apache.kafka.connect.data.").trim_start_matches("io.debezium.time.");
-    let parameter = |name: &str| field["parameters"][name].as_str()?.parse().ok();
-    let unit = if name.starts_with("Micro") {
-        1000
-    } else if name.starts_with("Nano") {
-        1
-    } else {
-        MILLIS
-    };
-    match (name, field["type"].as_str().unwrap_or_default()) {
-        ("Decimal", _) => Kind::decimal(
-            parameter("connect.decimal.precision").unwrap_or(38),
-            parameter("scale").unwrap_or(0),
-            true,
-        ),
-        ("Date", _) => Kind::Date,
-        ("Time" | "MicroTime" | "NanoTime", _) => Kind::Time { unit },
-        ("Timestamp" | "MicroTimestamp" | "NanoTimestamp", _) => Kind::Timestamp { unit },
-        ("ZonedTimestamp", _) => Kind::Instant,
-        (_, "boolean") => Kind::Bool,
-        (_, "int8" | "int16" | "int32") => Kind::Int,
-        (_, "int64") => Kind::Long,
-        (_, "float" | "double") => Kind::Double,
-        (_, "bytes") => Kind::Bytes,
-        (_, "string") => Kind::Text,
-        _ => Kind::Json,
     }
 }

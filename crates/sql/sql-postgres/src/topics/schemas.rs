@@ -25,8 +25,16 @@ pub(super) enum Part {
 /// The schemas that records were written with.
 pub(super) struct WriterSchemas {
     registry: Option<ServiceClient>,
-    known: HashMap<SchemaId, Option<Arc<Schema>>>,
+    /// The schema whose aliases and defaults apply to values. It must be set before a schema is fetched.
+    pub(super) reader: Option<Arc<Schema>>,
+    known: HashMap<SchemaId, Option<KnownSchema>>,
     unknown_count: usize,
+}
+
+struct KnownSchema {
+    written: Arc<Schema>,
+    /// As the reader sees it, if that differs.
+    resolved: Option<Schema>,
 }
 
 impl Part {
@@ -42,8 +50,8 @@ impl Part {
 }
 
 impl WriterSchemas {
-    pub(super) fn new(registry: Option<ServiceClient>) -> Self {
-        Self { registry, known: HashMap::new(), unknown_count: 0 }
+    pub(super) fn new(registry: Option<ServiceClient>, reader: Option<Arc<Schema>>) -> Self {
+        Self { registry, reader, known: HashMap::new(), unknown_count: 0 }
     }
 
     /// The ids in these records that have not been [fetched](Self::fetch).
@@ -68,7 +76,10 @@ impl WriterSchemas {
                 break;
             }
             let schema = match self.schemas().await?.get(id).await {
-                Ok(schema) => Some(schema),
+                Ok(written) => {
+                    let resolved = self.reader.as_ref().and_then(|reader| written.read_as(reader, |_| false));
+                    Some(KnownSchema { written, resolved })
+                }
                 Err(FetchError::Registry(RegistryError::Refused { code: 404 | 40_400..40_500, .. })) => None,
                 Err(error) => return Err(unavailable(&error)),
             };
@@ -78,11 +89,11 @@ impl WriterSchemas {
         Ok(())
     }
 
-    /// The type of the latest schema for a topic's values.
-    pub(super) async fn registered_type(&self, topic: &str) -> Option<DataType> {
+    /// The latest schema for a topic's values.
+    pub(super) async fn latest(&self, topic: &str) -> Option<Arc<Schema>> {
         let schemas = self.schemas().await.ok()?;
         let latest = schemas.registry().version(&format!("{topic}-value"), "latest").await.ok()?;
-        schemas.read(&latest.schema).await.ok()?.data_type(None).ok()
+        schemas.read(&latest.schema).await.ok().map(Arc::new)
     }
 
     /// `None` if the bytes have no known schema, or do not fit it.
@@ -99,18 +110,29 @@ impl WriterSchemas {
     ) -> Option<String> {
         let (id, payload) = part.unframe(record)?;
         let payload = &payload[..payload.len().checked_sub(part.of(record)?.len() - length)?];
-        match &**self.known.get(&id)?.as_ref()? {
+        match self.schema(id, part)? {
             Schema::Json(_) => String::from_utf8(payload.to_vec()).ok(),
-            schema => schema.decode(payload, Form::Plain).ok(),
+            // Questions compare the texts of keys.
+            schema if part == Part::Key => schema.decode(payload, Form::Plain).ok(),
+            schema => schema.decode_exactly(payload).ok(),
         }
     }
 
-    /// The schema of a key or value, unless its data is another message of Protobuf than the first.
-    pub(super) fn schema(&self, record: &ConsumerRecord<'_>, part: Part) -> Option<(SchemaId, &Schema)> {
-        let (id, payload) = part.unframe(record)?;
-        let schema = &**self.known.get(&id)?.as_ref()?;
-        let is_first = !matches!(schema, Schema::Protobuf(_)) || split_message_index(&payload)?.0 == [0];
-        is_first.then_some((id, schema))
+    /// The id of a value's schema, if that is known, and its data is not another message of Protobuf than the first.
+    pub(super) fn value_id(&self, record: &ConsumerRecord<'_>) -> Option<SchemaId> {
+        let (id, payload) = Part::Value.unframe(record)?;
+        let is_protobuf = matches!(self.schema(id, Part::Value)?, Schema::Protobuf(_));
+        (!is_protobuf || split_message_index(&payload)?.0 == [0]).then_some(id)
+    }
+
+    /// The type of the values with this schema.
+    pub(super) fn data_type(&self, id: SchemaId) -> Option<DataType> {
+        self.schema(id, Part::Value)?.data_type(None).ok()
+    }
+
+    fn schema(&self, id: SchemaId, part: Part) -> Option<&Schema> {
+        let known = self.known.get(&id)?.as_ref()?;
+        Some(known.resolved.as_ref().filter(|_| part == Part::Value).unwrap_or_else(|| &*known.written))
     }
 
     async fn schemas(&self) -> Result<Schemas> {

@@ -323,7 +323,7 @@ impl ExecutionPlan for TopicScan {
             let TopicTable { cluster, topic, layout, columns, schema, .. } = &scan.table;
             let records =
                 Box::pin(RangeReader::open(cluster, topic, scan.parts[part].clone(), rows_max)).await?;
-            let schemas = WriterSchemas::new(cluster.source.registry.clone());
+            let schemas = WriterSchemas::new(cluster.source.registry.clone(), layout.reader.clone());
             let decoder = Decoder::new(Arc::clone(layout), columns, Arc::clone(schema), schemas);
             let next = |mut reader: Box<Reader>| async move {
                 Ok::<_, QueryError>(reader.next().await?.map(|batch| (batch, reader)))

@@ -1,22 +1,23 @@
 //! The types of a topic's columns, and how JSON values get into Arrow's arrays.
 
-use std::borrow::Cow;
+use std::mem::discriminant;
 use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use datafusion::arrow::array::{
     ArrayRef, BinaryBuilder, BooleanBuilder, Decimal128Builder, Float64Builder, Int32Builder, Int64Builder,
-    StringBuilder,
+    IntervalMonthDayNanoBuilder, StringBuilder,
 };
-use datafusion::arrow::compute::kernels::cast_utils::parse_decimal;
-use datafusion::arrow::datatypes::{DataType, Decimal128Type, TimeUnit};
+use datafusion::arrow::datatypes::{DataType, IntervalMonthDayNanoType, IntervalUnit, TimeUnit};
 use datafusion::arrow::error::ArrowError;
 use ottla_columns::{IsoTime, NumberType, Shape, time_of_day};
-use ottla_decimal::twos_complement;
-use ottla_json::members::text_of;
+use ottla_decimal::{Decimal, twos_complement};
+use ottla_json::members::{member, text_of};
+use ottla_json::{Dialect, Tokenizer};
+use ottla_schema::Logical;
 
-use crate::cells::{Cell, convert};
+use crate::cells::{JSONB, convert};
 use crate::times::{DAY, LOCAL, Zone};
 
 /// Nanoseconds in one step of a time that is written as a number.
@@ -35,10 +36,14 @@ pub(super) enum Kind {
         scale: i8,
         is_base64: bool,
     },
+    /// Decimals of which each has its own scale. Their column gets the scale that its values need.
+    Numeric,
     /// Takes any value.
     Text,
     /// Objects and arrays, as their JSON text.
     Json,
+    /// Texts whose content is JSON.
+    JsonText,
     Bytes,
     Date,
     Time {
@@ -47,10 +52,11 @@ pub(super) enum Kind {
     Timestamp {
         unit: i64,
     },
-    /// A timestamp with time zone.
-    Instant,
-    /// A `TIMESTAMP` of streaming SQL, or a guessed time: an instant, in UTC if its text has no offset.
-    UtcInstant,
+    /// A timestamp with time zone, in UTC if its text has no offset.
+    Instant {
+        unit: i64,
+    },
+    Interval,
 }
 
 /// Collects the values of one column.
@@ -70,9 +76,12 @@ enum Values {
     Decimal(Decimal128Builder),
     Text(StringBuilder),
     Bytes(BinaryBuilder),
+    Interval(IntervalMonthDayNanoBuilder),
 }
 
 impl Kind {
+    pub(super) const INSTANT: Self = Self::Instant { unit: MILLIS };
+
     pub(super) fn decimal(precision: u32, scale: u32, is_base64: bool) -> Self {
         match (u8::try_from(precision.clamp(1, 38)), i8::try_from(scale)) {
             (Ok(precision), Ok(scale)) if scale.unsigned_abs() <= precision => {
@@ -82,6 +91,32 @@ impl Kind {
         }
     }
 
+    /// The kind for the values of two schemas: the wider one of two numbers, since old producers may still write; else the newer one.
+    pub(super) fn widened(self, newer: Self) -> Self {
+        match (self, newer) {
+            _ if self == newer => self,
+            (Self::Decimal { scale: old, .. }, Self::Decimal { scale: new, .. }) => {
+                Self::Decimal { precision: 38, scale: old.max(new), is_base64: true }
+            }
+            (Self::Decimal { scale, .. }, Self::Int | Self::Long)
+            | (Self::Int | Self::Long, Self::Decimal { scale, .. }) => {
+                Self::Decimal { precision: 38, scale, is_base64: true }
+            }
+            (Self::Long, Self::Int)
+            | (Self::Double, Self::Int | Self::Long)
+            | (Self::Numeric, Self::Int | Self::Long | Self::Decimal { .. }) => self,
+            _ => newer,
+        }
+    }
+
+    /// Whether its numbers count days or other steps of time.
+    const fn is_time(self) -> bool {
+        matches!(
+            self,
+            Self::Date | Self::Time { .. } | Self::Timestamp { .. } | Self::Instant { .. } | Self::Interval
+        )
+    }
+
     pub(super) fn data_type(self, zone: &Zone) -> DataType {
         match self {
             Self::Bool => DataType::Boolean,
@@ -89,12 +124,14 @@ impl Kind {
             Self::Long => DataType::Int64,
             Self::Double => DataType::Float64,
             Self::Decimal { precision, scale, .. } => DataType::Decimal128(precision, scale),
-            Self::Text | Self::Json => DataType::Utf8,
+            Self::Text | Self::Numeric => DataType::Utf8,
+            Self::Json | Self::JsonText => JSONB,
             Self::Bytes => DataType::Binary,
             Self::Date => DataType::Date32,
             Self::Time { .. } => DataType::Time64(TimeUnit::Microsecond),
             Self::Timestamp { .. } => LOCAL,
-            Self::Instant | Self::UtcInstant => zone.data_type(),
+            Self::Instant { .. } => zone.data_type(),
+            Self::Interval => DataType::Interval(IntervalUnit::MonthDayNano),
         }
     }
 }
@@ -115,7 +152,7 @@ impl From<&Shape> for Kind {
             },
             Shape::Date => Self::Date,
             Shape::DateTime => Self::Timestamp { unit: MILLIS },
-            Shape::Instant => Self::UtcInstant,
+            Shape::Instant => Self::INSTANT,
             Shape::Array(_) | Shape::Object(_) => Self::Json,
             Shape::Unknown | Shape::Text(_) | Shape::Mixed(_) => Self::Text,
         }
@@ -132,11 +169,26 @@ impl From<&ottla_schema::DataType> for Kind {
             T::Double => Self::Double,
             T::Text => Self::Text,
             T::Bytes => Self::Bytes,
-            T::Decimal { precision, scale } => Self::decimal(*precision, *scale, false),
+            T::Decimal { precision, scale } => Self::decimal(*precision, *scale, true),
             T::Date => Self::Date,
             T::Time => Self::Time { unit: MILLIS },
-            T::Timestamp => Self::Instant,
+            T::Timestamp => Self::INSTANT,
             T::List(_) | T::Map(_) | T::Record(_) => Self::Json,
+            T::Logical(logical, _) => Self::from(*logical),
+        }
+    }
+}
+
+impl From<Logical> for Kind {
+    fn from(logical: Logical) -> Self {
+        match logical {
+            Logical::Date => Self::Date,
+            Logical::Time { unit } => Self::Time { unit },
+            Logical::Timestamp { unit } => Self::Timestamp { unit },
+            Logical::Instant { unit } => Self::Instant { unit },
+            Logical::Interval => Self::Interval,
+            Logical::Json => Self::JsonText,
+            Logical::VariableDecimal => Self::Numeric,
         }
     }
 }
@@ -146,12 +198,13 @@ impl ColumnBuilder {
         let values = match kind {
             Kind::Bool => Values::Bool(BooleanBuilder::new()),
             Kind::Int | Kind::Date => Values::Int(Int32Builder::new()),
-            Kind::Long | Kind::Time { .. } | Kind::Timestamp { .. } | Kind::Instant | Kind::UtcInstant => {
+            Kind::Long | Kind::Time { .. } | Kind::Timestamp { .. } | Kind::Instant { .. } => {
                 Values::Long(Int64Builder::new())
             }
             Kind::Double => Values::Double(Float64Builder::new()),
             Kind::Decimal { .. } => Values::Decimal(Decimal128Builder::new()),
-            Kind::Text | Kind::Json => Values::Text(StringBuilder::new()),
+            Kind::Text | Kind::Json | Kind::JsonText | Kind::Numeric => Values::Text(StringBuilder::new()),
+            Kind::Interval => Values::Interval(IntervalMonthDayNanoBuilder::new()),
             Kind::Bytes => Values::Bytes(BinaryBuilder::new()),
         };
         Self { kind, written_kind: None, values }
@@ -166,6 +219,7 @@ impl ColumnBuilder {
             Values::Decimal(values) => values.append_null(),
             Values::Text(values) => values.append_null(),
             Values::Bytes(values) => values.append_null(),
+            Values::Interval(values) => values.append_null(),
         }
     }
 
@@ -194,32 +248,60 @@ impl ColumnBuilder {
             self.push_null();
             return true;
         }
-        let is_quoted = json.starts_with('"') && self.kind != Kind::Json;
-        let text = if is_quoted { text_of(json) } else { Some(Cow::Borrowed(json)) };
-        let appended = match (self.written_kind.unwrap_or(self.kind), text) {
-            (Kind::Decimal { is_base64: true, scale, .. }, Some(text)) if is_quoted => {
-                let decimal = base64_digits(&text).map(|digits| Cell::Decimal(digits, scale.unsigned_abs()));
-                decimal.and_then(|decimal| self.append(&decimal.text(&Zone::default())?))
-            }
-            (_, text) => text.and_then(|text| self.append(&text)),
-        };
-        if appended.is_none() {
+        let fits = self.append_json(json).is_some();
+        if !fits {
             self.push_null();
         }
-        appended.is_some()
+        fits
+    }
+
+    fn append_json(&mut self, json: &str) -> Option<()> {
+        let written = self.written_kind.unwrap_or(self.kind);
+        let is_json = matches!(self.kind, Kind::Json | Kind::JsonText);
+        if !json.starts_with('"') || is_json && written != Kind::JsonText {
+            return match written {
+                Kind::Numeric | Kind::Decimal { .. } if json.starts_with('{') => {
+                    self.append(&variable_decimal(json)?)
+                }
+                // The number of a day is no time, and the reverse.
+                _ if discriminant(&written) != discriminant(&self.kind)
+                    && (written.is_time() || self.kind.is_time()) =>
+                {
+                    None
+                }
+                _ => self.append(json),
+            };
+        }
+        let text = text_of(json)?;
+        match (written, self.kind) {
+            (Kind::Decimal { is_base64: true, scale, .. }, _) => {
+                self.append(&base64_decimal(&text, scale.into())?)
+            }
+            (Kind::JsonText, _) if !is_valid_json(&text) => None,
+            // Avro promotes bytes to strings, and the reverse.
+            (Kind::Bytes, Kind::Text) => {
+                self.append(&String::from_utf8(BASE64_STANDARD.decode(&*text).ok()?).ok()?)
+            }
+            (Kind::Text, Kind::Bytes) => self.append(&BASE64_STANDARD.encode(&*text)),
+            // Debezium's texts end with a Z, even if they have no zone.
+            (Kind::Date | Kind::Timestamp { .. }, _) if self.written_kind.is_some() => {
+                self.append(text.trim_end_matches('Z'))
+            }
+            _ => self.append(&text),
+        }
     }
 
     fn append(&mut self, text: &str) -> Option<()> {
-        let kind = match (self.kind, self.written_kind) {
-            (Kind::Time { .. }, Some(written @ Kind::Time { .. }))
-            | (Kind::Timestamp { .. }, Some(written @ Kind::Timestamp { .. })) => written,
-            // The number of a day is no time, and the reverse.
-            (Kind::Date | Kind::Time { .. } | Kind::Timestamp { .. }, Some(written))
-                if written != self.kind =>
-            {
-                return None;
-            }
-            (kind, _) => kind,
+        let has_own_unit =
+            |written: &Kind| written.is_time() && discriminant(written) == discriminant(&self.kind);
+        let (kind, has_schema) =
+            (self.written_kind.filter(has_own_unit).unwrap_or(self.kind), self.written_kind.is_some());
+        // Protobuf's times have fractions of milliseconds. Without a schema, a fraction suggests seconds.
+        let micros = |unit: i64| {
+            let steps =
+                whole(text).map(Decimal::from).or_else(|| Decimal::parse(text).filter(|_| has_schema))?;
+            let nanos = steps.digits.checked_mul(unit.into())?;
+            i64::try_from(nanos.div_euclid(10_i128.checked_pow(steps.scale + 3)?)).ok()
         };
         match (&mut self.values, kind) {
             (Values::Text(values), _) => values.append_value(text),
@@ -233,26 +315,26 @@ impl ColumnBuilder {
             }
             (Values::Int(values), _) => values.append_value(whole(text)?.try_into().ok()?),
             (Values::Long(values), Kind::Time { unit }) => {
-                values.append_value(micros(text, unit).or_else(|| time_of_day(text))?)
+                values.append_value(micros(unit).filter(|time| *time >= 0).or_else(|| time_of_day(text))?)
             }
             (Values::Long(values), Kind::Timestamp { unit }) => {
                 let written = IsoTime::parse(text).filter(|time| time.offset.is_none());
-                values.append_value(written.map(|time| time.local).or_else(|| micros(text, unit))?);
+                values.append_value(written.map(|time| time.local).or_else(|| micros(unit))?);
             }
-            (Values::Long(values), Kind::Instant | Kind::UtcInstant) => {
-                let written =
-                    IsoTime::parse(text).filter(|time| time.offset.is_some() || kind == Kind::UtcInstant);
-                values.append_value(written.map(IsoTime::micros).or_else(|| micros(text, MILLIS))?);
+            (Values::Long(values), Kind::Instant { unit }) => {
+                values.append_value(IsoTime::parse(text).map(IsoTime::micros).or_else(|| micros(unit))?);
             }
             (Values::Long(values), _) => values.append_value(whole(text)?),
             (Values::Decimal(values), Kind::Decimal { precision, scale, .. }) => {
-                // Arrow would cut off digits that the scale has no room for.
-                let fraction =
-                    text.split_once('.').map_or("", |(_, fraction)| fraction.trim_end_matches('0'));
-                let fits = text.contains(['e', 'E']) || fraction.len() <= usize::from(scale.unsigned_abs());
-                values.append_value(
-                    parse_decimal::<Decimal128Type>(text, precision, scale).ok().filter(|_| fits)?,
-                );
+                let number = Decimal::parse(text)?;
+                let fitted = number.rescaled(precision.into(), scale.unsigned_abs().into())?;
+                let is_exact = number.scale <= fitted.scale || fitted.compare(&number).is_eq();
+                values.append_value(is_exact.then_some(fitted.digits)?);
+            }
+            (Values::Interval(values), _) => {
+                let counted = whole(text).map(|micros| (0, (micros / DAY) as i32, micros % DAY * 1000));
+                let (months, days, nanos) = counted.or_else(|| iso_interval(text))?;
+                values.append_value(IntervalMonthDayNanoType::make_value(months, days, nanos));
             }
             (Values::Decimal(_), _) => return None,
         }
@@ -269,6 +351,7 @@ impl ColumnBuilder {
             Values::Decimal(values) => Arc::new(values.finish().with_data_type(data_type.clone())),
             Values::Text(values) => Arc::new(values.finish()),
             Values::Bytes(values) => Arc::new(values.finish()),
+            Values::Interval(values) => Arc::new(values.finish()),
         };
         if array.data_type() == data_type || !data_type.is_temporal() {
             return convert(&array, data_type);
@@ -286,13 +369,43 @@ fn whole(text: &str) -> Option<i64> {
     text.parse().ok().or_else(|| text.parse().ok().filter(exact).map(|number| number as i64))
 }
 
-fn micros(text: &str, unit: i64) -> Option<i64> {
-    (i128::from(whole(text)?) * i128::from(unit)).div_euclid(1000).try_into().ok()
+/// The text of a decimal whose digits are in two's complement, most significant byte first.
+fn base64_decimal(text: &str, scale: i32) -> Option<String> {
+    Some(Decimal::new(twos_complement::decode(&BASE64_STANDARD.decode(text).ok()?)?, scale)?.to_string())
 }
 
-/// An integer in two's complement, most significant byte first.
-fn base64_digits(text: &str) -> Option<i128> {
-    twos_complement::decode(&BASE64_STANDARD.decode(text).ok()?)
+/// The text of a decimal such as `{"scale":2,"value":"/2o="}`.
+pub(super) fn variable_decimal(json: &str) -> Option<String> {
+    base64_decimal(&text_of(member(json, "value")?)?, member(json, "scale")?.parse().ok()?)
+}
+
+/// The months, days and nanoseconds of `P1Y2M3DT4H5M6.7S`, in which each part may have a sign.
+fn iso_interval(text: &str) -> Option<(i32, i32, i64)> {
+    let parts = text.strip_prefix('P').filter(|parts| !parts.is_empty())?;
+    let (date, time) = parts.split_once('T').unwrap_or((parts, ""));
+    let amounts = |mut rest: &str, units: &str, scale: u32| {
+        let mut amounts = [0_i128; 4];
+        for (amount, unit) in amounts.iter_mut().zip(units.chars()) {
+            if let Some((number, after)) = rest.split_once(unit) {
+                (*amount, rest) =
+                    (i64::try_from(Decimal::parse_exact(number, scale)?.digits).ok()?.into(), after);
+            }
+        }
+        rest.is_empty().then_some(amounts)
+    };
+    let ([years, months, weeks, days], [hours, minutes, seconds, _]) =
+        (amounts(date, "YMWD", 0)?, amounts(time, "HMS", 9)?);
+    let nanos = (hours * 60 + minutes) * 60 + seconds;
+    Some((
+        (years * 12 + months).try_into().ok()?,
+        (weeks * 7 + days).try_into().ok()?,
+        nanos.try_into().ok()?,
+    ))
+}
+
+pub(super) fn is_valid_json(text: &str) -> bool {
+    let mut tokens = Tokenizer::new(text, Dialect::Strict);
+    tokens.skip_value().is_ok() && tokens.end().is_ok()
 }
 
 #[cfg(test)]
@@ -320,14 +433,20 @@ mod tests {
             (money, "-1.500", Some("-1.50")),
             (money, "1.505", None),
             (connect, "\"/2o=\"", Some("-1.50")),
-            (Kind::Instant, "\"2026-12-22T10:00:00Z\"", Some("2026-12-22 11:00:00+01")),
-            (Kind::Instant, "1000", Some("1970-01-01 01:00:01+01")),
-            (Kind::Instant, "\"2026-12-22T10:00:00\"", None),
-            (Kind::UtcInstant, "\"2026-12-22T10:00:00\"", Some("2026-12-22 11:00:00+01")),
+            (Kind::INSTANT, "\"2026-12-22T10:00:00Z\"", Some("2026-12-22 11:00:00+01")),
+            (Kind::INSTANT, "1000", Some("1970-01-01 01:00:01+01")),
+            (Kind::INSTANT, "\"2026-12-22T10:00:00\"", Some("2026-12-22 11:00:00+01")),
             (Kind::Time { unit: MILLIS }, "\"10:05\"", Some("10:05:00")),
             (Kind::Timestamp { unit: 1000 }, "1500000", Some("1970-01-01 00:00:01.5")),
             (Kind::Date, "\"2026-12-22T10:00:00\"", None),
             (Kind::Text, "{\"a\": 1}", Some("{\"a\": 1}")),
+            (money, "1505e-3", None),
+            (money, r#"{"scale":1,"value":"/w=="}"#, Some("-0.10")),
+            (Kind::Interval, "90000000000", Some("1 day 01:00:00")),
+            (Kind::Interval, "\"P1Y2M3DT-4H-5M-6.5S\"", Some("1 year 2 mons 3 days -04:05:06.5")),
+            (Kind::Interval, "\"P1X\"", None),
+            (Kind::JsonText, "\"[1]\"", Some("[1]")),
+            (Kind::JsonText, "\"[1\"", None),
             (Kind::Json, "\"a\"", Some("\"a\"")),
         ] {
             assert_eq!(read(kind, json).as_deref(), expected, "{json}");
@@ -348,5 +467,14 @@ mod tests {
         assert_eq!(kind(&["1", "18446744073709551616"]), Kind::decimal(38, 0, false));
         assert_eq!(kind(&["1", "\"007\""]), Kind::Text);
         assert_eq!(kind(&["\"2026-12-22\"", "\"soon\""]), Kind::Text);
+    }
+
+    #[test]
+    fn old_producer_does_not_narrow_a_column() {
+        for (wide, narrow) in
+            [(Kind::Long, Kind::Int), (Kind::Double, Kind::Long), (Kind::Numeric, Kind::Int)]
+        {
+            assert_eq!([wide.widened(narrow), narrow.widened(wide)], [wide; 2]);
+        }
     }
 }
