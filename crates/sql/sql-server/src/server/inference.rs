@@ -76,7 +76,11 @@ async fn registered_columns(
     let data_type = schemas.data_type(topic, part, layout).await?;
     // If the statement names a schema by its id, the columns have exactly the names of its fields.
     let keeps_names = layout.options.id.is_some();
-    let sql_type = renamed(SqlType::from(&data_type), keeps_names);
+    // Such a schema is also written. And two keys must not become one, as they would without their microseconds.
+    let is_as_written = keeps_names || part == Part::Key;
+    let sql_type =
+        if is_as_written { SqlType::from(&data_type) } else { layout.format.meant_type(&data_type) };
+    let sql_type = renamed(sql_type, keeps_names);
     let column = |name: &str, sql_type: &SqlType| column_text(name, sql_type, role);
     match (sql_type, is_single) {
         (sql_type, true) => Ok(vec![column(if part == Part::Key { KEY } else { VALUE }, &sql_type)]),

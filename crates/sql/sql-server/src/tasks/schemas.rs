@@ -10,9 +10,10 @@ use ottla_client::schema_registry::{
 use ottla_forget_client::ReadRecord;
 use ottla_registry::{FetchError, Schemas};
 use ottla_schema::{DataType, Schema};
-use ottla_sql::formats::{Format, FormatError, Layout, RecordSchema, WriterSchema, schema};
+use ottla_sql::formats::{Column, Format, FormatError, Layout, RecordSchema, WriterSchema, schema};
 use ottla_sql::operators::Row;
 use ottla_sql::plan::Source;
+use parking_lot::RwLock;
 
 use super::task::QueuedRecord;
 
@@ -25,10 +26,23 @@ const INCOMPATIBLE: [i64; 2] = [409, 40901];
 /// The namespace of ksqlDB's Avro schemas.
 const NAMESPACE: &str = "io.confluent.ksql.avro_schemas";
 
+const RESOLVED_MAX: usize = 1000;
+
 /// A client of the schema registry, if the server has one. Clones share the cached schemas.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SchemaStore {
     schemas: Option<Schemas>,
+    resolved: Arc<RwLock<Vec<ResolvedSchema>>>,
+}
+
+/// How a source reads the values of one Avro schema.
+#[derive(Debug)]
+struct ResolvedSchema {
+    written: Arc<Schema>,
+    topic: String,
+    /// A source with other columns may be newer than the schema that was the latest for this one.
+    columns: Vec<Column>,
+    resolved: Arc<Schema>,
 }
 
 /// Why a schema is not available.
@@ -73,7 +87,7 @@ fn subject(topic: &str, part: Part) -> String {
 
 impl SchemaStore {
     pub(crate) fn new(registry: SchemaRegistry) -> Self {
-        Self { schemas: Some(Schemas::new(registry)) }
+        Self { schemas: Some(Schemas::new(registry)), resolved: Arc::default() }
     }
 
     pub(crate) fn registry(&self) -> Option<&SchemaRegistry> {
@@ -120,10 +134,58 @@ impl SchemaStore {
         };
         let (key, key_schema) =
             self.read_part(&source.key, queued.key.take(), header(b"__key_schema_id")).await?;
-        let (value, value_schema) =
+        let (value, mut value_schema) =
             self.read_part(&source.value, queued.value.take(), header(b"__value_schema_id")).await?;
+        if let (Format::Avro, Some(Ok(schema))) = (source.value.format, &mut value_schema) {
+            *schema = match self.known_resolved(source, schema) {
+                Some(resolved) => resolved,
+                None => Box::pin(self.resolve(source, schema)).await?,
+            };
+        }
         (queued.key, queued.value, queued.schemas) = (key, value, [key_schema, value_schema]);
         Ok(queued)
+    }
+
+    fn known_resolved(&self, source: &Source, written: &Arc<Schema>) -> Option<Arc<Schema>> {
+        let is_it = |known: &&ResolvedSchema| {
+            Arc::ptr_eq(&known.written, written)
+                && known.topic == source.topic
+                && known.columns == source.value.columns
+        };
+        self.resolved.read().iter().find(is_it).map(|known| Arc::clone(&known.resolved))
+    }
+
+    /// The schema of a value with the aliases and defaults of the schema that the source names, or else of the topic's latest.
+    async fn resolve(&self, source: &Source, written: &Arc<Schema>) -> Result<Arc<Schema>, SchemaError> {
+        let (topic, layout) = (&source.topic, &source.value);
+        let reader = match layout.options.id {
+            Some(id) => {
+                let found = self.schemas(layout.format)?.get(SchemaId::Id(id)).await;
+                found.map(Some).map_err(|error| SchemaError::Fetch { subject: format!("id {id}"), error })
+            }
+            None => self
+                .latest(topic, Part::Value, layout.format)
+                .await
+                .map(|found| found.map(|latest| latest.schema)),
+        };
+        let reader = match reader {
+            Err(error) if error.is_temporary() && !error.is_denial() => return Err(error),
+            // A query that may read only the schemas of its records must go on.
+            reader => reader.unwrap_or_default(),
+        };
+        let resolved = reader.and_then(|reader| written.read_as(&reader, |name| layout.reads_name(name)));
+        let resolved = resolved.map_or_else(|| Arc::clone(written), Arc::new);
+        let mut known = self.resolved.write();
+        if known.len() >= RESOLVED_MAX {
+            known.clear();
+        }
+        known.push(ResolvedSchema {
+            written: Arc::clone(written),
+            topic: topic.clone(),
+            columns: layout.columns.clone(),
+            resolved: Arc::clone(&resolved),
+        });
+        Ok(resolved)
     }
 
     /// A key or value with its schema. If a header has the id of the schema, the id is moved to the start of the bytes.
@@ -345,6 +407,24 @@ mod tests {
         let (bytes, schema) = store.read_part(&new.value, bytes.map(Bytes::from), None).await.unwrap();
         let read = new.value.decode(bytes.as_deref(), schema.as_ref());
         assert_eq!(read, Ok(Some(vec![Value::Null, Value::Bigint(7)])));
+    }
+
+    #[tokio::test]
+    async fn latest_schema_gives_names_and_defaults() {
+        let (_server, store) = start();
+        let newer = r#"{"name":"amount","type":"int","aliases":["amt"]},{"name":"unit","type":"string","default":"EUR"}"#;
+        let mut ids = Vec::new();
+        for fields in [r#"{"name":"amt","type":"int"}"#, newer] {
+            let text =
+                SchemaText::new("AVRO", format!(r#"{{"type":"record","name":"R","fields":[{fields}]}}"#));
+            ids.push(store.registry().unwrap().id("t-value", &text, true, false).await.unwrap());
+        }
+        for columns in ["amount INT, unit VARCHAR", "amt INT, unit VARCHAR"] {
+            let source = source(columns, "");
+            let queued = QueuedRecord { value: Some(frame(ids[0], &[20]).into()), ..QueuedRecord::default() };
+            let row = store.with_schemas(&source, queued).await.unwrap().decode(&source).unwrap();
+            assert_eq!(row.new, Some(vec![Value::Integer(10), Value::text("EUR")]), "{columns}");
+        }
     }
 
     #[tokio::test]

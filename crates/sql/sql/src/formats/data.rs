@@ -1,13 +1,15 @@
-//! Converts the data of a schema's record to columns. The result is the same as if the data were JSON text.
+//! Converts the data of a schema's record to columns. The result is the same as if the data were JSON text, but for the logical types that
+//! only the schema explains.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use ottla_decimal::twos_complement;
 use ottla_schema::Data;
 
 use super::members::is_upper_case_of;
 use super::{Column, Excess, FormatError, json};
-use crate::types::{SqlType, Value};
+use crate::types::{Decimal, SqlType, Value};
 
 pub(super) fn columns_of(
     data: &Data<'_>,
@@ -51,13 +53,31 @@ fn value(data: &Data<'_>, sql_type: &SqlType, excess: Excess) -> Option<Value> {
     Some(match (data, sql_type) {
         (Data::Null, _) => Value::Null,
         (Data::Bool(value), SqlType::Boolean) => Value::Boolean(*value),
-        (Data::Integer(number) | Data::Long(number), SqlType::Bigint) => Value::Bigint(*number),
+        (
+            Data::Integer(number) | Data::Long(number) | Data::FineTime { steps: number, .. },
+            SqlType::Bigint,
+        ) => Value::Bigint(*number),
         (Data::Integer(number), SqlType::Integer) if i32::try_from(*number).is_ok() => {
             Value::Integer(*number as i32)
         }
         (Data::Integer(number), SqlType::Timestamp) => Value::Timestamp(*number),
         (Data::Integer(number), SqlType::Time) => Value::Time(*number as i32),
         (Data::Integer(number), SqlType::Date) => Value::Date(*number as i32),
+        (Data::FineTime { steps, per_millisecond }, SqlType::Timestamp) => {
+            Value::Timestamp(steps.div_euclid(*per_millisecond))
+        }
+        (Data::FineTime { steps, per_millisecond }, SqlType::Time) => {
+            Value::Time(steps.div_euclid(*per_millisecond).try_into().ok()?)
+        }
+        (Data::Object(members), _) if sql_type.is_number() => {
+            let (Data::Integer(scale), Data::Bytes(digits)) =
+                (find(members, "scale")?, find(members, "value")?)
+            else {
+                return None;
+            };
+            let number = Decimal::new(twos_complement::decode(digits)?, (*scale).try_into().ok()?)?;
+            return json::value(&number.to_string(), sql_type, excess);
+        }
         (Data::Double(number), SqlType::Double) if number.is_finite() => Value::Double(*number),
         (Data::Text(text), SqlType::Varchar) => Value::text(text),
         (Data::Bytes(bytes), SqlType::Bytes) => Value::Bytes((*bytes).into()),

@@ -3,6 +3,7 @@
 use std::cell::LazyCell;
 
 use ottla_decimal::twos_complement;
+use ottla_schema::Logical;
 use serde_json::Value as Json;
 
 use super::members::{self, is_upper_case_of, text_of};
@@ -121,7 +122,8 @@ fn values(
             decimal_of(raw, decimal).and_then(|number| json::value(&number.to_string(), sql_type, excess))
         } else if is_time
             && let Ok(number) = raw.parse::<i64>()
-            && let Some(unit) = own_schema().and_then(units_per_millisecond)
+            && let Some(unit) =
+                own_schema().and_then(|own| Logical::named(kind(own))?.steps_per_millisecond())
         {
             time_of(number.div_euclid(unit), sql_type)
         } else {
@@ -151,15 +153,6 @@ fn field<'a>(schema: &'a Json, name: &str) -> Option<&'a Json> {
 /// The last part of a schema's name, such as `MicroTime` of `io.debezium.time.MicroTime`.
 fn kind(schema: &Json) -> &str {
     schema["name"].as_str().and_then(|name| name.rsplit('.').next()).unwrap_or_default()
-}
-
-fn units_per_millisecond(schema: &Json) -> Option<i64> {
-    match kind(schema) {
-        "Timestamp" | "Time" => Some(1),
-        "MicroTimestamp" | "MicroTime" => Some(1000),
-        "NanoTimestamp" | "NanoTime" => Some(1_000_000),
-        _ => None,
-    }
 }
 
 fn time_of(milliseconds: i64, sql_type: &SqlType) -> Option<Value> {

@@ -90,6 +90,10 @@ pub(super) fn value(raw: &str, sql_type: &SqlType, excess: Excess) -> Option<Val
             whole_number(raw, sql_type)?
         }
         SqlType::Numeric => parse_value(text()?.trim(), sql_type)?,
+        // Debezium writes `2026-12-22Z`.
+        SqlType::Date if is_text && raw.len() == 13 && raw.ends_with("Z\"") => {
+            parse_value(&raw[1..11], sql_type)?
+        }
         SqlType::Time | SqlType::Date | SqlType::Timestamp if is_text && whole().is_none() => {
             parse_value(&text()?, sql_type)?
         }

@@ -14,7 +14,7 @@ mod spelling;
 use std::fmt;
 use std::sync::Arc;
 
-use ottla_schema::{DataType, SchemaType};
+use ottla_schema::{DataType, Logical, SchemaType};
 
 use crate::types::{SqlType, Value};
 
@@ -158,6 +158,11 @@ impl Layout {
         }
     }
 
+    /// Whether a column, or a field within one, reads members with this name.
+    pub fn reads_name(&self, name: &str) -> bool {
+        self.columns.iter().any(|column| reads_name(&column.name, &column.sql_type, name))
+    }
+
     /// Like [`decode`](Self::decode), for the key of a record.
     pub(crate) fn decode_key(
         &self,
@@ -213,24 +218,58 @@ impl Layout {
     }
 }
 
-/// Keeps the names of fields as they are, although unquoted names in SQL are upper case.
+fn reads_name(own: &str, sql_type: &SqlType, name: &str) -> bool {
+    match sql_type {
+        _ if own.eq_ignore_ascii_case(name) => true,
+        SqlType::Array(inner) | SqlType::Map(_, inner) => reads_name(own, inner, name),
+        SqlType::Struct(fields) => fields.iter().any(|(own, field)| reads_name(own, field, name)),
+        _ => false,
+    }
+}
+
+/// The type in which values are written. Keeps the names of fields as they are, although unquoted names in SQL are upper case.
 impl From<&DataType> for SqlType {
     fn from(data_type: &DataType) -> Self {
-        match data_type {
-            DataType::Boolean => Self::Boolean,
-            DataType::Int => Self::Integer,
-            DataType::Long => Self::Bigint,
-            DataType::Double => Self::Double,
-            DataType::Text => Self::Varchar,
-            DataType::Bytes => Self::Bytes,
-            DataType::Decimal { precision, scale } => Self::Decimal { precision: *precision, scale: *scale },
-            DataType::Date => Self::Date,
-            DataType::Time => Self::Time,
-            DataType::Timestamp => Self::Timestamp,
-            DataType::List(item) => Self::Array(Box::new(Self::from(&**item))),
-            DataType::Map(value) => Self::Map(Box::new(Self::Varchar), Box::new(Self::from(&**value))),
-            DataType::Record(fields) => {
-                Self::Struct(fields.iter().map(|(name, field)| (name.clone(), Self::from(field))).collect())
+        sql_type(data_type, None)
+    }
+}
+
+impl Format {
+    /// The type for what the values of a schema mean: a number of microseconds is a `TIMESTAMP`.
+    pub fn meant_type(self, data_type: &DataType) -> SqlType {
+        sql_type(data_type, Some(self))
+    }
+}
+
+/// Logical types count only for a `reader`.
+fn sql_type(data_type: &DataType, reader: Option<Format>) -> SqlType {
+    match data_type {
+        DataType::Boolean => SqlType::Boolean,
+        DataType::Int => SqlType::Integer,
+        DataType::Long => SqlType::Bigint,
+        DataType::Double => SqlType::Double,
+        DataType::Text => SqlType::Varchar,
+        DataType::Bytes => SqlType::Bytes,
+        DataType::Decimal { precision, scale } => SqlType::Decimal { precision: *precision, scale: *scale },
+        DataType::Date => SqlType::Date,
+        DataType::Time => SqlType::Time,
+        DataType::Timestamp => SqlType::Timestamp,
+        DataType::List(item) => SqlType::Array(Box::new(sql_type(item, reader))),
+        DataType::Map(value) => SqlType::Map(Box::new(SqlType::Varchar), Box::new(sql_type(value, reader))),
+        DataType::Record(fields) => SqlType::Struct(
+            fields.iter().map(|(name, field)| (name.clone(), sql_type(field, reader))).collect(),
+        ),
+        DataType::Logical(logical, written) => {
+            // JSON is read without its schema, so nothing says what its numbers count.
+            let needs_schema =
+                logical.steps_per_millisecond() > Some(1) || *logical == Logical::VariableDecimal;
+            let is_readable = reader.is_some_and(|format| format != Format::JsonSr || !needs_schema);
+            match Some(logical).filter(|_| is_readable) {
+                Some(Logical::Date) => SqlType::Date,
+                Some(Logical::Time { .. }) => SqlType::Time,
+                Some(Logical::Timestamp { .. } | Logical::Instant { .. }) => SqlType::Timestamp,
+                Some(Logical::VariableDecimal) => SqlType::Numeric,
+                Some(Logical::Interval | Logical::Json) | None => sql_type(written, reader),
             }
         }
     }

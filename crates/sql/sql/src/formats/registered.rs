@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use ottla_client::schema_registry::{frame, unframe};
-use ottla_schema::{Form, Schema};
+use ottla_schema::{DataType, Form, Schema};
 
 use super::data::columns_of;
 use super::{Format, FormatError, Layout, json, schema};
@@ -125,10 +125,58 @@ fn all_rounded<'a>(values: &[Value], types: impl Iterator<Item = &'a SqlType>) -
     changed
 }
 
+/// The value with its times as numbers of the steps that its field counts; `None` if one is too large.
+fn in_steps(value: &Value, sql_type: &SqlType, field: &DataType) -> Option<Value> {
+    let steps = |milliseconds: i64| match field {
+        DataType::Logical(logical, _) => {
+            milliseconds.checked_mul(logical.steps_per_millisecond().unwrap_or(1))
+        }
+        _ => Some(milliseconds),
+    };
+    Some(match (value, sql_type, field) {
+        (Value::Timestamp(time), ..) => Value::Bigint(steps(*time)?),
+        (Value::Time(time), ..) => Value::Bigint(steps((*time).into())?),
+        (Value::Array(items), SqlType::Array(item), DataType::List(field)) => {
+            Value::Array(items.iter().map(|value| in_steps(value, item, field)).collect::<Option<_>>()?)
+        }
+        (Value::Map(entries), SqlType::Map(_, inner), DataType::Map(field)) => {
+            let entry = |(key, value): &(Value, Value)| Some((key.clone(), in_steps(value, inner, field)?));
+            Value::Map(entries.iter().map(entry).collect::<Option<_>>()?)
+        }
+        (Value::Struct(values), SqlType::Struct(members), _) => {
+            let members = values.iter().zip(members);
+            Value::Struct(
+                members
+                    .map(|(value, (name, inner))| member_in_steps(value, name, inner, field))
+                    .collect::<Option<_>>()?,
+            )
+        }
+        _ => value.clone(),
+    })
+}
+
+fn member_in_steps(value: &Value, name: &str, sql_type: &SqlType, record: &DataType) -> Option<Value> {
+    let DataType::Record(fields) = record else { return in_steps(value, sql_type, record) };
+    let found = fields.iter().find(|(other, _)| other.eq_ignore_ascii_case(name));
+    in_steps(value, sql_type, found.map_or(record, |(_, field)| field))
+}
+
 pub(super) fn encode(values: &[Value], layout: &Layout) -> Result<Option<Vec<u8>>, FormatError> {
     let types = layout.columns.iter().map(|column| &column.sql_type);
     let changed = if layout.format == Format::JsonSr { None } else { all_rounded(values, types) };
     let values = changed.as_deref().unwrap_or(values);
+    let stepped = match layout.writer.as_ref().map(|writer| &*writer.schema) {
+        Some(schema @ Schema::Avro(avro)) if layout.options.id.is_some() && avro.has_fine_times() => {
+            let record = schema.data_type(None).map_err(|error| FormatError(error.to_string()))?;
+            let all = values.iter().zip(&layout.columns);
+            let all =
+                all.map(|(value, column)| member_in_steps(value, &column.name, &column.sql_type, &record));
+            let too_far = || FormatError("a time is too far from 1970 for the unit of its field".to_owned());
+            Some(all.collect::<Option<Vec<_>>>().ok_or_else(too_far)?)
+        }
+        _ => None,
+    };
+    let values = stepped.as_deref().unwrap_or(values);
     let Some(text) = json::encode(values, &layout.columns, layout.is_wrapped, None) else { return Ok(None) };
     let missing = || FormatError(format!("there is no schema to write {} with", layout.format.name()));
     let RecordSchema { id, schema } = &**layout.writer.as_ref().ok_or_else(missing)?;
@@ -212,5 +260,22 @@ mod tests {
         let written = |text| layout.encode(&[Value::Decimal(Decimal::parse(text).unwrap())]);
         assert_eq!(written("0.30000000000000004").unwrap(), written("0.3").unwrap());
         assert_eq!(written("0.123456789012").ok(), None);
+    }
+
+    #[test]
+    fn microseconds_are_times_unless_the_column_is_a_number() {
+        let text = r#"{"type":"long","logicalType":"timestamp-micros"}"#;
+        let schema = Arc::new(schema::read(ottla_schema::SchemaType::Avro, text).unwrap());
+        assert_eq!(Format::Avro.meant_type(&schema.data_type(None).unwrap()), SqlType::Timestamp);
+        for (sql_type, value) in
+            [(SqlType::Timestamp, Value::Timestamp(5)), (SqlType::Bigint, Value::Bigint(5000))]
+        {
+            let mut layout = Layout::key(Format::Avro, vec![Column::new("AT", sql_type)]);
+            layout.options.id = Some(7);
+            layout.writer = Some(Arc::new(RecordSchema { id: Some(7), schema: Arc::clone(&schema) }));
+            let (bytes, values) = (frame(7, &schema.encode("5000", Form::Plain).unwrap()), vec![value]);
+            assert_eq!(layout.encode(&values), Ok(Some(bytes.clone())));
+            assert_eq!(layout.decode(Some(&bytes), Some(&Ok(Arc::clone(&schema)))), Ok(Some(values)));
+        }
     }
 }
