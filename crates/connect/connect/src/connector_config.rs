@@ -436,6 +436,20 @@ mod tests {
     }
 
     #[test]
+    fn formats_without_types_get_a_header() {
+        let added = |setting: &str| {
+            let mut config = ConnectorConfig::of_kind("shop", "debezium-postgres");
+            config.add(setting).unwrap();
+            config.complete(OURS, "");
+            ["ottla.types.header", "value.converter.optional.for.nullables"]
+                .map(|key| config.settings.contains_key(key))
+        };
+        assert_eq!(added("a="), [true, false]);
+        assert_eq!(added("value.converter=io.confluent.connect.protobuf.ProtobufConverter"), [true, true]);
+        assert_eq!(added("value.converter=io.confluent.connect.avro.AvroConverter"), [false, false]);
+    }
+
+    #[test]
     fn publication_is_the_connectors_own_unless_the_user_chooses_one() {
         let publication = |setting: &str| {
             let mut config = ConnectorConfig::of_kind("shop", "debezium-postgres");

@@ -102,6 +102,21 @@ impl TableSchema {
         Self { topic, columns, row, key, envelope }
     }
 
+    /// The types of a row as JSON, such as `{"id":"int32","born":"int32:Date","price":"bytes:Decimal:2:10"}`: each has Connect's
+    /// type, the end of its schema's name, and for decimals the scale and the precision.
+    pub fn row_types(&self) -> String {
+        let member = |field: &Field| {
+            let schema = &field.schema;
+            let name = schema.name().and_then(|name| name.rsplit('.').next());
+            let (scale, precision) =
+                (schema.parameter("scale"), schema.parameter("connect.decimal.precision"));
+            let words: Vec<&str> =
+                [Some(schema.kind().json_name()), name, scale, precision].into_iter().flatten().collect();
+            (field.name.to_string(), serde_json::Value::from(words.join(":")))
+        };
+        serde_json::Value::Object(self.row.fields().iter().map(member).collect()).to_string()
+    }
+
     /// The places of the key's columns in the table.
     pub fn key_places(&self) -> &[usize] {
         self.key.as_ref().map_or(&[], |key| &key.places)

@@ -13,14 +13,20 @@ pub(crate) const DEFAULTS: &[(&str, &str)] = &[
     (MODE, FILTERED),
     (VIA_ROOT, "true"),
     ("skipped.operations", "none"),
-    // Debezium ignores it.
+    // Microseconds cannot tell a month from 30 days.
+    ("interval.handling.mode", "string"),
+    (PROTOBUF_NULLS, "true"),
+    // Debezium ignores these.
     ("ottla.events", "consistent"),
+    (TYPES_HEADER, "true"),
 ];
 
 const PUBLICATION: &str = "publication.name";
 const MODE: &str = "publication.autocreate.mode";
 const FILTERED: &str = "filtered";
 const VIA_ROOT: &str = "publish.via.partition.root";
+const PROTOBUF_NULLS: &str = "value.converter.optional.for.nullables";
+const TYPES_HEADER: &str = "ottla.types.header";
 
 /// Whether a default goes with the user's settings. A publication that the user names, or wants in another mode, may be an
 /// administrator's, which the connector must not change.
@@ -29,5 +35,15 @@ pub(crate) fn suits(key: &str, settings: &Map<String, Value>) -> bool {
         Some(mode) => mode.trim().eq_ignore_ascii_case(FILTERED),
         None => !settings.contains_key(PUBLICATION),
     };
-    is_filtered || ![PUBLICATION, MODE, VIA_ROOT].contains(&key)
+    let setting = |key: &str| settings.get(key).and_then(Value::as_str).unwrap_or_default().trim();
+    let is_protobuf = setting("value.converter").contains("Protobuf");
+    let lacks_schemas = setting("value.converter").is_empty()
+        || setting("value.converter.schemas.enable").eq_ignore_ascii_case("false");
+    match key {
+        PUBLICATION | MODE | VIA_ROOT => is_filtered,
+        PROTOBUF_NULLS => is_protobuf && !settings.contains_key("value.converter.wrapper.for.nullables"),
+        // Protobuf's schemas lack the names of Debezium's types.
+        TYPES_HEADER => is_protobuf || lacks_schemas,
+        _ => true,
+    }
 }

@@ -55,7 +55,11 @@ impl EventWriter {
             transaction: block(position, &table_id(table)),
             offset: Arc::new(position.write()),
         };
-        self.records.event(&table.events, change, place, now)
+        let mut event = self.records.event(&table.events, change, place, now);
+        if let Some(types) = &table.types_header {
+            event.record.headers.add("__ottla.types", types.clone());
+        }
+        event
     }
 
     /// The record behind a deleted row, which lets Kafka forget the key; none if users want none.

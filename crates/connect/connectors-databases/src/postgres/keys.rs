@@ -60,6 +60,7 @@ const KEYS: &[ConfigKey] = &keys::with_common::<38, { 38 + keys::COUNT }>([
     ConfigKey::new("unavailable.value.placeholder", ConfigType::String, "What stands for a large value that an update did not touch, since the log lacks it.").with_default("__debezium_unavailable_value"),
     ConfigKey::new("read.only", ConfigType::Boolean, "Whether tables are read again without a write to the log. Changes then wait meanwhile.").with_default("false").importance(Importance::Low),
     ConfigKey::new("ottla.events", ConfigType::String, "What counts where Debezium's events would make a wrong copy: debezium keeps them and warns, consistent corrects them.").with_default("debezium").valid_if(Validator::OneOfAnyCase(EventForm::NAMES)).importance(Importance::Low),
+    ConfigKey::new("ottla.types.header", ConfigType::Boolean, "Whether events have the types of their columns in the header __ottla.types, for queries over formats that lack them.").with_default("false").importance(Importance::Low),
 ]);
 
 /// Keys that have no effect here, besides those of all connectors.

@@ -55,6 +55,8 @@ pub struct Settings {
     pub is_read_only: bool,
     /// Whether a transform makes rows of the changes. Their consumers replace whole rows, and know no placeholder.
     pub is_flattened: bool,
+    /// `ottla.types.header`, unless a transform may change the columns that the header describes.
+    pub has_types_header: bool,
     /// The name of the connector, for the commands that warnings name.
     pub connector: String,
     /// Where the task names what it cannot handle rightly.
@@ -153,6 +155,11 @@ fn settings(keys: &KeyValues<'_>) -> Settings {
     let is_type = |key: &str| key.strip_prefix("transforms.").is_some_and(|key| key.ends_with(".type"));
     let is_flattened =
         keys.all().iter().any(|(key, value)| is_type(key) && value.contains("ExtractNewRecordState"));
+    let harmless = ["ExtractNewRecordState", "RegexRouter", "ByLogicalTableRouter", "Filter"];
+    let keeps_columns = keys
+        .all()
+        .iter()
+        .all(|(key, value)| !is_type(key) || harmless.iter().any(|name| value.contains(name)));
     Settings {
         address: address(keys),
         slot: slot(keys),
@@ -178,6 +185,7 @@ fn settings(keys: &KeyValues<'_>) -> Settings {
         form: keys.choice("ottla.events"),
         is_read_only: keys.is_true("read.only"),
         is_flattened,
+        has_types_header: keys.is_true("ottla.types.header") && keeps_columns,
         connector: String::new(),
         warnings: Warnings::default(),
     }
@@ -288,5 +296,16 @@ mod tests {
         assert_eq!((settings.snapshot, &*settings.events.skipped), (SnapshotMode::Initial, "t"));
         let events = settings.events;
         assert!(events.writes_tombstones && events.has_headers && !events.has_transactions);
+    }
+
+    #[test]
+    fn transform_that_may_change_columns_ends_the_types_header() {
+        let has_header = |class| {
+            test_settings(&[("ottla.types.header", "true"), ("transforms.a.type", class)]).has_types_header
+        };
+        assert_eq!(
+            ["io.debezium.transforms.ExtractNewRecordState", "Cast$Value"].map(has_header),
+            [true, false]
+        );
     }
 }

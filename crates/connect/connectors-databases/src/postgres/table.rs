@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytestring::ByteString;
-use ottla_connect_data::{Schema, Value};
+use ottla_connect_data::{Kind as Type, Schema, SchemaAndValue, Value};
 use ottla_debezium::{ColumnSchema, TableSchema};
 
 use super::pgoutput::{Datum, Identity, Relation, RelationColumn, Tuple};
@@ -76,6 +76,8 @@ pub struct Table {
     /// In the order of the relation; none for columns that are left out.
     columns: Vec<Option<Column>>,
     pub(super) events: TableSchema,
+    /// The value of the header `__ottla.types`, if events have it.
+    pub(super) types_header: Option<SchemaAndValue>,
     /// Whether the replica identity has all columns of the records' key.
     pub(super) has_logged_key: bool,
 }
@@ -116,7 +118,10 @@ impl Table {
         let events =
             TableSchema::new([&schema, &name], &schemas::SOURCE, event_columns, &key, &settings.events);
         let has_logged_key = events.key_places().iter().all(|place| relation.columns[*place].is_identity);
-        Self { schema, name, columns, events, has_logged_key }
+        let types_header = settings
+            .has_types_header
+            .then(|| SchemaAndValue::new(Schema::new(Type::String), events.row_types()));
+        Self { schema, name, columns, events, types_header, has_logged_key }
     }
 
     /// Whether events can say of this column that the log lacks its value.
