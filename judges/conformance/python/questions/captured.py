@@ -82,7 +82,8 @@ def run():
         for format, settings in FORMATS.items():
             with check(f"{format}: the rows are captured"):
                 create = ["connector", "create", format, "debezium-postgres", "--worker", os.environ["CONNECT"]]
-                output(OTTLA, *create, *login, "database.dbname=captured", *settings)
+                # By default an interval is microseconds, in which a month has an average length.
+                output(OTTLA, *create, *login, "database.dbname=captured", "interval.handling.mode=string", *settings)
                 until(lambda: has_row(connection, f"{format}.public.things", 4), "the snapshot", 120)
 
         database.execute("update things set amount = 0.123456789, note = null, opened = opened + 1 where id = 3")

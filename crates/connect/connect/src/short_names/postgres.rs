@@ -13,8 +13,6 @@ pub(crate) const DEFAULTS: &[(&str, &str)] = &[
     (MODE, FILTERED),
     (VIA_ROOT, "true"),
     ("skipped.operations", "none"),
-    // Microseconds cannot tell a month from 30 days.
-    ("interval.handling.mode", "string"),
     (PROTOBUF_NULLS, "true"),
     // Debezium ignores these.
     ("ottla.events", "consistent"),
