@@ -159,7 +159,9 @@ function row(cells) {
 function cell(value) {
   if (value == null) return "";
   if (typeof value === "number") return String(value);
-  const isFormula = /^(\s*[=+\-@＝＋－＠]|[\t\r])/.test(value) && !/^[+-]?\d+(\.\d+)?(e[+-]?\d+)?$/i.test(value);
-  const safe = isFormula ? `'${value}` : value;
+  const isFormula = /^'*(\s*[=+\-@＝＋－＠]|[\t\r])/.test(value) && !/^[+-]?\d+(\.\d+)?(e[+-]?\d+)?$/i.test(value);
+  // A spreadsheet that splits at semicolons or tabs ignores quotes that open after a comma, and starts cells within them.
+  const inner = value.replace(/[;\t\r\n](?=(?:['"\x85]|[^\S\t\r\n])*[=+\-@＝＋－＠])/g, "$&'");
+  const safe = isFormula ? `'${inner}` : inner;
   return /[",;\t\r\n]/.test(safe) ? `"${safe.replaceAll('"', '""')}"` : safe;
 }

@@ -8,7 +8,9 @@ use std::cmp::Reverse;
 use super::grid::{Kind, Row, SAMPLE_ROWS};
 use super::text::{Text, TextFile};
 use super::{Flow, Place, Progress, ROW_BYTES_MAX, ReadError, ReadOptions};
-use crate::spelling::{NULL, Spelling, is_changed_without_quotes, needs_apostrophe, needs_quotes};
+use crate::spelling::{
+    NULL, Spelling, is_changed_without_quotes, needs_apostrophe, needs_quotes, without_inner_apostrophes,
+};
 
 const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
 
@@ -168,8 +170,9 @@ impl Delimited {
     }
 }
 
-/// Adds a field without what protects it from spreadsheets: an apostrophe, or the formula `="007"`.
+/// Adds a field without what protects it from spreadsheets: apostrophes, or the formula `="007"`.
 fn push(row: &mut Row, field: &str, kind: Kind) {
+    let field: &str = &without_inner_apostrophes(field);
     let after_apostrophe = field.strip_prefix('\'').filter(|text| needs_apostrophe(text));
     let in_formula = || {
         let text = field.strip_prefix("=\"")?.strip_suffix('"')?;

@@ -4,6 +4,8 @@
 mod dates;
 mod numbers;
 
+use std::borrow::Cow;
+
 use jiff::civil::Time;
 use ottla_schema::{Comments, Json};
 
@@ -139,4 +141,38 @@ pub(crate) fn needs_apostrophe(text: &str) -> bool {
     let is_formula = text.starts_with(['\t', '\r']) || text.trim_start().starts_with(['=', '+', '-', '@']);
     is_formula
         || (needs_quotes(text, b',') && (is_total(text) || !matches!(Spelling::of(text), Spelling::Text)))
+}
+
+/// Where a spreadsheet that does not split at commas starts a cell. It ignores quotes that open after a comma.
+const CELL_BREAKS: [char; 4] = [';', '\t', '\r', '\n'];
+
+/// Whether the text after a break would run. Its apostrophes do not count, as in [`needs_apostrophe`].
+fn is_inner_formula(part: &str) -> bool {
+    part.trim_start_matches(|c: char| c.is_whitespace() || matches!(c, '\'' | '"' | '\u{feff}'))
+        .starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠'])
+}
+
+/// The text with an apostrophe before each formula that follows a break: `a;'=1+1`.
+pub(crate) fn with_inner_apostrophes(text: &str) -> Cow<'_, str> {
+    with_inner_formulas(text, |part| ["'", part])
+}
+
+/// Undoes [`with_inner_apostrophes`].
+pub(crate) fn without_inner_apostrophes(text: &str) -> Cow<'_, str> {
+    if !text.contains('\'') {
+        return Cow::Borrowed(text);
+    }
+    with_inner_formulas(text, |part| ["", part.strip_prefix('\'').unwrap_or(part)])
+}
+
+fn with_inner_formulas(text: &str, change: fn(&str) -> [&str; 2]) -> Cow<'_, str> {
+    let parts = || text.split_inclusive(CELL_BREAKS);
+    if !parts().skip(1).any(is_inner_formula) {
+        return Cow::Borrowed(text);
+    }
+    let mut changed = String::new();
+    for (index, part) in parts().enumerate() {
+        changed.extend(if index > 0 && is_inner_formula(part) { change(part) } else { ["", part] });
+    }
+    Cow::Owned(changed)
 }

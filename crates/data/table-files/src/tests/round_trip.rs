@@ -158,6 +158,26 @@ fn csv_marks_texts_and_disarms_formulas() {
 }
 
 #[test]
+fn csv_disarms_formulas_within_a_cell() {
+    for (value, field) in [
+        (r#""a;=1+1""#, r#""a;'=1+1""#),
+        (r#""=a; @b;c""#, r#""'=a;' @b;c""#),
+        (r#""a\t+b\r\n-c""#, "\"a\t'+b\r\n'-c\""),
+        (r#""a;\"=1""#, r#""a;'""=1""#),
+        (r#""a;'=1;'b""#, r#""a;''=1;'b""#),
+        (r#"["a;=1"]"#, r#""[""a;'=1""]""#),
+    ] {
+        let object = format!(r#"{{"n":1,"t":{value}}}"#);
+        let bytes = written(Format::Csv, &[parse(&object)]);
+        assert_eq!(String::from_utf8_lossy(&bytes), format!("n,t\n1,{field}\n"));
+        let (records, _) = read_bytes("t.csv", &bytes, ReadOptions::default()).unwrap();
+        assert_eq!(values(&records), format!("{object}\n"));
+    }
+    let (records, _) = read_bytes("t.csv", b"n,t\n1,\"a;=1;'b\"\n", ReadOptions::default()).unwrap();
+    assert_eq!(values(&records), "{\"n\":1,\"t\":\"a;=1;'b\"}\n");
+}
+
+#[test]
 fn late_fields_and_mixed_types() {
     let objects = [r#"{"a":1}"#, r#"{"a":"x","late":true}"#].map(parse);
     let read = |format, name| {

@@ -6,7 +6,9 @@
 use ottla_schema::Json;
 
 use crate::Cell;
-use crate::spelling::{NULL, is_changed_without_quotes, needs_apostrophe, needs_quotes};
+use crate::spelling::{
+    NULL, is_changed_without_quotes, needs_apostrophe, needs_quotes, with_inner_apostrophes,
+};
 
 pub(super) fn line(cells: &[Cell<'_>]) -> String {
     let mut line = String::new();
@@ -46,6 +48,7 @@ fn push_number(line: &mut String, number: &str) {
 }
 
 fn push_field(line: &mut String, text: &str, wants_quotes: fn(&str) -> bool) {
+    let text: &str = &with_inner_apostrophes(text);
     if needs_quotes(text, b',') || wants_quotes(text) {
         line.extend(["\"", &text.replace('"', "\"\""), "\""]);
     } else {
