@@ -126,6 +126,32 @@ impl TlsSettings {
         })
     }
 
+    /// The keys that [`from_keys`](Self::from_keys) reads as these settings, each with its value, and with the file that
+    /// [`with_files`](Self::with_files) follows for it.
+    pub fn to_keys(&self) -> Vec<(&'static str, String, Option<&str>)> {
+        let PemFiles { key, chain, trusted } = &self.pem_files;
+        let keys = [
+            ("ssl.keystore.type", Some(self.keystore_type.clone()), &None),
+            ("ssl.keystore.location", self.keystore_location.clone(), &None),
+            ("ssl.keystore.password", self.keystore_password.clone(), &None),
+            ("ssl.key.password", self.key_password.clone(), &None),
+            (KEYSTORE_KEY, self.keystore_key.clone(), key),
+            (KEYSTORE_CHAIN, self.keystore_certificate_chain.clone(), chain),
+            ("ssl.truststore.type", Some(self.truststore_type.clone()), &None),
+            ("ssl.truststore.location", self.truststore_location.clone(), &None),
+            ("ssl.truststore.password", self.truststore_password.clone(), &None),
+            (TRUSTSTORE_CERTIFICATES, self.truststore_certificates.clone(), trusted),
+            ("ssl.enabled.protocols", Some(self.enabled_protocols.join(",")), &None),
+            ("ssl.cipher.suites", Some(self.cipher_suites.join(",")), &None),
+            (
+                "ssl.endpoint.identification.algorithm",
+                Some(self.endpoint_identification_algorithm.clone()),
+                &None,
+            ),
+        ];
+        keys.into_iter().filter_map(|(key, value, file)| Some((key, value?, file.as_deref()))).collect()
+    }
+
     /// Follows the files that values in PEM came from. `file_of` returns the file whose content is a key's value, if there is one.
     #[must_use]
     pub fn with_files<'a>(self, file_of: impl Fn(&str) -> Option<&'a str>) -> Self {

@@ -153,8 +153,19 @@ impl Security {
         Ok(())
     }
 
-    fn tls_settings(&self) -> Option<TlsSettings> {
+    /// The settings of TLS since the last [renewal](Self::renew).
+    pub fn tls_settings(&self) -> Option<TlsSettings> {
         self.tls.as_ref().map(|tls| tls.read().settings.clone())
+    }
+
+    /// The login, if the client has one.
+    pub const fn login(&self) -> Option<&Login> {
+        self.login.as_ref()
+    }
+
+    /// The user for which connections act, if they are [delegated](Self::delegated).
+    pub const fn delegation(&self) -> Option<&Delegation> {
+        self.delegation.as_ref()
     }
 
     /// The same settings for connections that act for a user. They must be those of a node.

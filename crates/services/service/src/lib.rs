@@ -10,6 +10,7 @@
 mod cluster;
 mod context;
 mod followed_topic;
+pub mod handover;
 mod host_node;
 mod kafka_login;
 mod logins;
