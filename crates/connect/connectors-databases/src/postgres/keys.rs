@@ -21,7 +21,7 @@ pub(crate) const CLASS: ConnectorClass = ConnectorClass {
 };
 
 /// The settings, besides `column.mask.with.N.chars` and `column.truncate.to.N.chars`.
-const KEYS: &[ConfigKey] = &keys::with_common::<38, { 38 + keys::COUNT }>([
+const KEYS: &[ConfigKey] = &keys::with_common::<39, { 39 + keys::COUNT }>([
     ConfigKey::new("database.hostname", ConfigType::String, "The host of the database.").required(),
     ConfigKey::new("database.port", ConfigType::Int, "The port of the database.").with_default("5432").valid_if(Validator::AtLeast(0)).importance(Importance::High),
     ConfigKey::new("database.user", ConfigType::String, "The role that reads. It needs the right to replicate.").required(),
