@@ -11,6 +11,7 @@ use ottla_cli_frame::help::{KAFKA_VERSION, OTTLA_VERSION, write_help, write_over
 use ottla_cli_frame::most_similar;
 use ottla_cli_frame::{Call, Ended, run_tool};
 use ottla_connect::java::launcher::{LAUNCH, launch};
+use ottla_sql_postgres::process::child as query_process;
 
 use super::completion::{COMPLETE, Candidate, Offer, offer, rejoined};
 use super::completion_names::{Names, names_in_cluster};
@@ -81,6 +82,7 @@ fn dispatch(program: &OsStr, arguments: Vec<OsString>, console: &mut Console<'_>
         }
         (COMPLETE, _) => complete(rest, console),
         (LAUNCH, _) => write_error(console, &launch(rest)),
+        (query_process::COMMAND, _) => write_error(console, &query_process::serve(rest)),
         (option, _) if option.starts_with("--") => {
             run_tool(&Call { tool: &BARE, is_script: false }, &texts, console)
         }

@@ -4,14 +4,14 @@ use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{DataType, Field};
 use pgwire::api::Type;
 use tokio::runtime::Handle;
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
 use crate::cancellation::Cancellation;
-use crate::cells::{Cell, Cells, plain_type, postgres_type};
-use crate::dialect::shown_name;
+use crate::cells::{Cell, Cells, UNSCALED, plain_type, postgres_type};
 use crate::error::{QueryError, Result, code};
+use crate::functions::Mark;
 use crate::notices::Notices;
 
 const NUDGE_INTERVAL: std::time::Duration = std::time::Duration::from_millis(50);
@@ -29,49 +29,69 @@ pub struct AnswerColumn {
 /// Some rows of an answer.
 #[derive(Debug)]
 pub struct Rows {
+    pub(crate) batch: RecordBatch,
     columns: Vec<Cells>,
-    count: usize,
+    /// What a very long row takes of the node's room for such rows.
+    _room: Option<OwnedSemaphorePermit>,
 }
 
 /// The answer to a question. Dropping it cancels the question.
 #[derive(Debug)]
 pub struct Answer {
+    /// The types of the parameters, if the question is only described.
+    pub(crate) parameters: Vec<Type>,
     pub(crate) columns: Vec<AnswerColumn>,
     pub(crate) rows: mpsc::Receiver<Rows>,
     /// `None` once its result is taken.
-    pub(crate) work: Option<Work<()>>,
+    pub(crate) work: Option<Work>,
     pub(crate) notices: Notices,
 }
 
-/// A task on the engine's threads. Dropping it ends the task.
+/// What a client learns of a question before its rows.
+pub(crate) struct Description {
+    pub(crate) parameters: Vec<Type>,
+    pub(crate) columns: Vec<AnswerColumn>,
+}
+
+/// Where the task of a question puts its [`Answer`].
+pub(crate) struct Output {
+    /// `None` once the client has learnt the columns, after which the question cannot begin again.
+    pub(crate) described: Option<oneshot::Sender<Description>>,
+    pub(crate) rows: mpsc::Sender<Rows>,
+    pub(crate) notices: Notices,
+}
+
+/// The task of a question. Dropping it ends the task.
 #[derive(Debug)]
-pub(crate) struct Work<T> {
-    pub(crate) task: JoinHandle<Result<T>>,
-    pub(crate) deadline: Instant,
-    pub(crate) cancellation: Cancellation,
+pub(crate) struct Work {
+    task: JoinHandle<Result<()>>,
+    deadline: Instant,
+    cancellation: Cancellation,
     pub(crate) runtime: Handle,
 }
 
 impl AnswerColumn {
-    pub(crate) fn new(field: &Field) -> Self {
-        let digits = match plain_type(field.data_type()) {
+    pub(crate) fn new(name: &str, data_type: &DataType, mark: &Mark) -> Self {
+        let digits = match plain_type(data_type) {
             DataType::Decimal128(precision, scale) => Some((precision, scale.unsigned_abs())),
             _ => None,
         };
-        // Drivers read the columns of `pg_catalog` by their exact types.
-        let postgres_type = match field.data_type() {
-            DataType::Int32 if field.metadata().contains_key(arrow_pg::datatypes::PG_OID_ALIAS_KEY) => {
-                Type::OID
-            }
-            DataType::Utf8 if arrow_pg::datatypes::is_pg_char_field(field) => Type::CHAR,
-            other => postgres_type(other),
+        let postgres_type = match mark {
+            Mark::Catalog(exact) if [Type::OID, Type::CHAR].contains(exact) => exact.clone(),
+            _ => postgres_type(data_type),
         };
-        Self { name: shown_name(field.name()).to_owned(), postgres_type, digits }
+        Self { name: name.to_owned(), postgres_type, digits }
+    }
+
+    pub(crate) fn of_field(field: &Field) -> Self {
+        Self::new(field.name(), field.data_type(), &Mark::None)
     }
 
     /// Precision and scale, as PostgreSQL packs them.
     pub(crate) fn type_modifier(&self) -> i32 {
-        self.digits.map_or(-1, |(precision, scale)| (i32::from(precision) << 16 | i32::from(scale)) + 4)
+        self.digits
+            .filter(|(precision, _)| *precision != UNSCALED)
+            .map_or(-1, |(precision, scale)| (i32::from(precision) << 16 | i32::from(scale)) + 4)
     }
 
     /// PostgreSQL's short name of its type, such as `int8`, `timestamptz`, or `_text` for an array.
@@ -81,14 +101,18 @@ impl AnswerColumn {
 }
 
 impl Rows {
-    pub(crate) fn new(batch: &RecordBatch) -> Result<Self> {
+    pub(crate) fn new(batch: RecordBatch) -> Result<Self> {
         let columns = batch.columns().iter().map(Cells::new).collect::<Result<_, _>>()?;
-        Ok(Self { columns, count: batch.num_rows() })
+        Ok(Self { batch, columns, _room: None })
+    }
+
+    pub(crate) fn holding(self, room: Option<OwnedSemaphorePermit>) -> Self {
+        Self { _room: room, ..self }
     }
 
     /// The number of rows.
-    pub const fn count(&self) -> usize {
-        self.count
+    pub fn count(&self) -> usize {
+        self.batch.num_rows()
     }
 
     /// The cells of one row.
@@ -101,9 +125,9 @@ impl Answer {
     /// An answer that is known already.
     pub(crate) fn of_batch(batch: &RecordBatch) -> Result<Self> {
         let (sender, rows) = mpsc::channel(1);
-        let _ = sender.try_send(Rows::new(batch)?);
-        let columns = batch.schema().fields().iter().map(|field| AnswerColumn::new(field)).collect();
-        Ok(Self { columns, rows, work: None, notices: Notices::default() })
+        let _ = sender.try_send(Rows::new(batch.clone())?);
+        let columns = batch.schema().fields().iter().map(|field| AnswerColumn::of_field(field)).collect();
+        Ok(Self { parameters: Vec::new(), columns, rows, work: None, notices: Notices::default() })
     }
 
     /// Its columns.
@@ -132,15 +156,38 @@ impl Answer {
     }
 }
 
-impl<T> Work<T> {
+impl Output {
+    pub(crate) fn describe(&mut self, description: Description) {
+        let _ = self.described.take().map(|sender| sender.send(description));
+    }
+
+    /// If the answer is dropped, so is its task.
+    pub(crate) async fn send(&self, rows: Rows) {
+        let _ = self.rows.send(rows).await;
+    }
+}
+
+impl Work {
+    pub(crate) fn spawn(
+        runtime: Handle,
+        deadline: Instant,
+        cancellation: Cancellation,
+        work: impl Future<Output = Result<()>> + Send + 'static,
+    ) -> Self {
+        let work = Box::pin(work);
+        // This timer frees what the question of a client holds that has stopped to read.
+        let task = runtime.spawn(async move { timeout_at(deadline, work).await.map_err(|_| timed_out())? });
+        Self { task, deadline, cancellation, runtime }
+    }
+
     /// Waits for the result.
-    pub(crate) async fn finish(&mut self) -> Result<T> {
+    pub(crate) async fn finish(&mut self) -> Result<()> {
         let ended = wait(&self.runtime, self.deadline, &mut self.task).await?;
         ended.map_err(|error| QueryError::new(code::INTERNAL, format!("the query has met a bug: {error}")))?
     }
 }
 
-impl<T> Drop for Work<T> {
+impl Drop for Work {
     fn drop(&mut self) {
         self.cancellation.cancel();
         self.task.abort();

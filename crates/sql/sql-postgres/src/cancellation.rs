@@ -28,6 +28,11 @@ impl Cancellation {
         self.0.store(true, Ordering::Relaxed);
     }
 
+    pub(crate) fn check(&self) -> Result<(), QueryError> {
+        let is_cancelled = self.0.load(Ordering::Relaxed);
+        if is_cancelled { Err(QueryError::new(code::CANCELLED, "the query is cancelled")) } else { Ok(()) }
+    }
+
     /// Lets each join of an optimised plan check for each batch that it compares or returns.
     pub(crate) fn watch(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
         let check = ScalarUDF::new_from_impl(Check(self.clone(), Signature::nullary(Volatility::Volatile)))
@@ -74,9 +79,7 @@ impl ScalarUDFImpl for Check {
     }
 
     fn invoke_with_args(&self, _: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        if self.0.0.load(Ordering::Relaxed) {
-            return Err(QueryError::new(code::CANCELLED, "the query is cancelled").into());
-        }
+        self.0.check()?;
         Ok(ColumnarValue::Scalar(true.into()))
     }
 }
@@ -87,7 +90,7 @@ mod tests {
     use datafusion::physical_plan::collect;
 
     use super::*;
-    use crate::planning::physical_rules;
+    use crate::dialect::rules::physical_rules;
 
     #[tokio::test]
     async fn each_kind_of_join_sees_the_cancellation() {

@@ -1,13 +1,14 @@
 //! The values of Arrow's arrays, in the few types that answers have, and their text.
 
+use std::borrow::Cow;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{Array, ArrayRef, AsArray, StringArray, new_null_array};
 use datafusion::arrow::compute::{CastOptions, cast_with_options};
 use datafusion::arrow::datatypes::{
-    DataType, Date32Type, Decimal128Type, DurationMicrosecondType, Field, Float32Type, Float64Type,
-    Int16Type, Int32Type, Int64Type, IntervalMonthDayNanoType, IntervalUnit, Time64MicrosecondType, TimeUnit,
+    DataType, Date32Type, Decimal128Type, DurationMicrosecondType, Float32Type, Float64Type, Int16Type,
+    Int32Type, Int64Type, IntervalMonthDayNanoType, IntervalUnit, Time64MicrosecondType, TimeUnit,
     TimestampMicrosecondType,
 };
 use datafusion::arrow::error::ArrowError;
@@ -15,7 +16,14 @@ use datafusion::arrow::util::display::{ArrayFormatter, FormatOptions};
 use ottla_decimal::Decimal;
 use pgwire::api::Type;
 
+use crate::functions::json::normalized;
 use crate::times::{self, DAY, Zone};
+
+/// The type of `jsonb`. Its values are JSON texts in any spelling. A type of its own, unlike metadata, survives each operator of a plan.
+pub(crate) const JSONB: DataType = DataType::LargeUtf8;
+
+/// The precision that marks a `numeric` whose values each have their own scale: they are shown without zeros at their end.
+pub(crate) const UNSCALED: u8 = 37;
 
 /// A value of an answer.
 #[derive(Debug, Clone, PartialEq)]
@@ -33,9 +41,11 @@ pub enum Cell<'a> {
     /// `numeric`: its digits, and how many of them follow the point.
     Decimal(i128, u8),
     /// `text`
-    Text(&'a str),
+    Text(Cow<'a, str>),
+    /// `jsonb`, in any spelling.
+    Json(Cow<'a, str>),
     /// `bytea`
-    Bytes(&'a [u8]),
+    Bytes(Cow<'a, [u8]>),
     /// `date`: days since 1970.
     Date(i32),
     /// `time`: microseconds since midnight.
@@ -48,14 +58,16 @@ pub enum Cell<'a> {
     Interval(i32, i32, i64),
     /// An array.
     List(Vec<Self>),
+    /// A row, with the names of its fields.
+    Record(Vec<(&'a str, Self)>),
 }
 
 /// An array whose values can be read as cells.
 #[derive(Debug)]
 pub(crate) struct Cells {
     array: ArrayRef,
-    /// The items of all lists, if the values are lists.
-    items: Option<Box<Self>>,
+    /// The items of all lists, or each field of records.
+    parts: Vec<Self>,
 }
 
 /// Converts an array. A value that the type cannot hold is an error.
@@ -67,7 +79,9 @@ pub(crate) fn convert(array: &dyn Array, to: &DataType) -> Result<ArrayRef, Arro
 pub(crate) fn plain_type(data_type: &DataType) -> DataType {
     use DataType as T;
     match data_type {
-        T::Boolean | T::Int16 | T::Int32 | T::Int64 | T::Float32 | T::Float64 => data_type.clone(),
+        T::Boolean | T::Int16 | T::Int32 | T::Int64 | T::Float32 | T::Float64 | T::LargeUtf8 => {
+            data_type.clone()
+        }
         T::Int8 | T::UInt8 => T::Int16,
         T::UInt16 => T::Int32,
         T::UInt32 | T::UInt64 => T::Int64,
@@ -84,16 +98,23 @@ pub(crate) fn plain_type(data_type: &DataType) -> DataType {
         T::Duration(_) => T::Duration(TimeUnit::Microsecond),
         T::Interval(_) => T::Interval(IntervalUnit::MonthDayNano),
         T::Dictionary(_, values) => plain_type(values),
-        T::List(item) | T::LargeList(item) | T::FixedSizeList(item, _) if !item.data_type().is_nested() => {
-            T::List(Arc::new(Field::new_list_field(plain_type(item.data_type()), true)))
+        T::List(item) | T::LargeList(item) | T::FixedSizeList(item, _) => {
+            T::new_list(plain_type(item.data_type()), true)
         }
+        T::Struct(_) => data_type.clone(),
         _ => T::Utf8,
     }
 }
 
 /// PostgreSQL's type for values of this type.
 pub(crate) fn postgres_type(data_type: &DataType) -> Type {
-    arrow_pg::datatypes::into_pg_type(&plain_type(data_type)).unwrap_or(Type::TEXT)
+    match plain_type(data_type) {
+        JSONB => Type::JSONB,
+        DataType::List(item) if *item.data_type() == JSONB => Type::JSONB_ARRAY,
+        DataType::List(item) if item.data_type().is_nested() => Type::TEXT,
+        DataType::Struct(_) => Type::TEXT,
+        plain => arrow_pg::datatypes::into_pg_type(&plain).unwrap_or(Type::TEXT),
+    }
 }
 
 impl Cells {
@@ -105,11 +126,18 @@ impl Cells {
             let texts = ArrayFormatter::try_new(array, &FormatOptions::default())?;
             let text = |row| array.is_valid(row).then(|| texts.value(row).try_to_string()).transpose();
             Arc::new((0..array.len()).map(text).collect::<Result<StringArray, _>>()?)
+        } else if *array.data_type() == plain || matches!(array.data_type(), DataType::List(_)) {
+            Arc::clone(array)
         } else {
             convert(array, &plain)?
         };
-        let items = array.as_list_opt::<i32>().map(|lists| Self::new(lists.values())).transpose()?;
-        Ok(Self { array, items: items.map(Box::new) })
+        let parts = match (array.as_list_opt::<i32>(), array.as_struct_opt()) {
+            (Some(lists), _) => std::slice::from_ref(lists.values()),
+            (_, Some(records)) => records.columns(),
+            _ => &[],
+        };
+        let parts = parts.iter().map(Self::new).collect::<Result<_, _>>()?;
+        Ok(Self { array, parts })
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = Cell<'_>> {
@@ -121,12 +149,6 @@ impl Cells {
         if array.is_null(row) {
             return Cell::Null;
         }
-        if let Some(items) = &self.items {
-            let offsets = array.as_list::<i32>().value_offsets();
-            return Cell::List(
-                (offsets[row]..offsets[row + 1]).map(|item| items.get(item as usize)).collect(),
-            );
-        }
         let timestamp = || array.as_primitive::<TimestampMicrosecondType>().value(row);
         match array.data_type() {
             DataType::Boolean => Cell::Bool(array.as_boolean().value(row)),
@@ -135,10 +157,29 @@ impl Cells {
             DataType::Int64 => Cell::Integer(array.as_primitive::<Int64Type>().value(row)),
             DataType::Float32 => Cell::Real(array.as_primitive::<Float32Type>().value(row)),
             DataType::Float64 => Cell::Double(array.as_primitive::<Float64Type>().value(row)),
-            DataType::Decimal128(_, scale) => {
-                Cell::Decimal(array.as_primitive::<Decimal128Type>().value(row), scale.unsigned_abs())
+            DataType::Decimal128(precision, scale) => {
+                let (mut digits, mut scale) =
+                    (array.as_primitive::<Decimal128Type>().value(row), scale.unsigned_abs());
+                while *precision == UNSCALED && scale > 0 && digits % 10 == 0 {
+                    (digits, scale) = (digits / 10, scale - 1);
+                }
+                Cell::Decimal(digits, scale)
             }
-            DataType::Binary => Cell::Bytes(array.as_binary::<i32>().value(row)),
+            DataType::Binary => Cell::Bytes(array.as_binary::<i32>().value(row).into()),
+            DataType::LargeUtf8 => Cell::Json(array.as_string::<i64>().value(row).into()),
+            DataType::List(_) => {
+                let offsets = array.as_list::<i32>().value_offsets();
+                Cell::List(
+                    (offsets[row]..offsets[row + 1]).map(|item| self.parts[0].get(item as usize)).collect(),
+                )
+            }
+            DataType::Struct(fields) => Cell::Record(
+                fields
+                    .iter()
+                    .zip(&self.parts)
+                    .map(|(field, part)| (field.name().as_str(), part.get(row)))
+                    .collect(),
+            ),
             DataType::Date32 => Cell::Date(array.as_primitive::<Date32Type>().value(row)),
             DataType::Time64(_) => Cell::Time(array.as_primitive::<Time64MicrosecondType>().value(row)),
             DataType::Timestamp(_, None) => Cell::Timestamp(timestamp()),
@@ -151,7 +192,7 @@ impl Cells {
                 let interval = array.as_primitive::<IntervalMonthDayNanoType>().value(row);
                 Cell::Interval(interval.months, interval.days, interval.nanoseconds / 1000)
             }
-            _ => Cell::Text(array.as_string::<i32>().value(row)),
+            _ => Cell::Text(array.as_string::<i32>().value(row).into()),
         }
     }
 }
@@ -172,8 +213,9 @@ impl Cell<'_> {
             Self::Real(value) => write_float(out, value, 6),
             Self::Double(value) => write_float(out, value, 15),
             Self::Decimal(digits, scale) => drop(write!(out, "{}", Decimal { digits, scale: scale.into() })),
-            Self::Text(text) => out.push_str(text),
-            Self::Bytes(bytes) => write_hex(out, bytes),
+            Self::Text(ref text) => out.push_str(text),
+            Self::Json(ref json) => out.push_str(&normalized(json)),
+            Self::Bytes(ref bytes) => write_hex(out, bytes),
             Self::Date(days) => times::write_date(out, i64::from(days).saturating_mul(DAY)),
             Self::Time(micros) => times::write_clock(out, micros.unsigned_abs()),
             Self::Timestamp(local) => times::write_timestamp(out, local, None),
@@ -181,7 +223,22 @@ impl Cell<'_> {
                 times::write_timestamp(out, zone.local(instant), Some(zone.offset(instant)))
             }
             Self::Interval(months, days, micros) => times::write_interval(out, months, days, micros),
+            Self::List(ref items) if matches!(items.first(), Some(Self::List(_))) => {
+                let lists: Vec<_> =
+                    items.iter().map(|list| list.text(zone).unwrap_or_else(|| "NULL".to_owned())).collect();
+                out.extend(["{", &lists.join(","), "}"]);
+            }
             Self::List(ref items) => write_list(out, items.iter().map(|item| item.text(zone))),
+            Self::Record(ref fields) => {
+                let is_special = |c: char| c.is_ascii_whitespace() || "(),\"\\".contains(c);
+                let written = |(_, value): &(&str, Self)| match value.text(zone) {
+                    Some(text) if text.is_empty() || text.contains(is_special) => {
+                        format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\"\""))
+                    }
+                    text => text.unwrap_or_default(),
+                };
+                out.extend(["(", &fields.iter().map(written).collect::<Vec<_>>().join(","), ")"]);
+            }
         }
     }
 }
@@ -235,9 +292,12 @@ mod tests {
             (Cell::Real(0.1), "0.1"),
             (Cell::Decimal(-5, 2), "-0.05"),
             (Cell::Decimal(i128::MAX / 10, 0), "17014118346046923173168730371588410572"),
-            (Cell::Bytes(b"\0a"), "\\x0061"),
+            (Cell::Bytes(b"\0a"[..].into()), "\\x0061"),
             (Cell::Date(i32::MAX), "infinity"),
-            (Cell::List(vec![Cell::Text("a b"), Cell::Null, Cell::Text("null")]), r#"{"a b",NULL,"null"}"#),
+            (
+                Cell::List(vec![Cell::Text("a b".into()), Cell::Null, Cell::Text("null".into())]),
+                r#"{"a b",NULL,"null"}"#,
+            ),
         ] {
             assert_eq!(cell.text(&Zone::default()).unwrap(), text);
         }

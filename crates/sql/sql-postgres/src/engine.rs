@@ -1,33 +1,28 @@
-//! The threads and the memory that all questions share, and the sessions that ask them.
+//! The threads and the memory that all questions share.
 
 use std::collections::HashMap;
 use std::io;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
 use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
 use datafusion::execution::memory_pool::FairSpillPool;
 use datafusion::execution::object_store::ObjectStoreUrl;
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
-use futures_util::StreamExt;
+use futures_util::TryStreamExt;
 use parking_lot::Mutex;
-use pgwire::api::Type;
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::{OnceCell, Semaphore, mpsc, oneshot};
-use tokio::time::{Instant, timeout_at};
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
-use crate::answer::{Answer, AnswerColumn, Rows, Work, timed_out, wait};
-use crate::cancellation::Cancellation;
-use crate::catalog::{Catalog, Library};
-use crate::dialect::Parameter;
-use crate::error::{QueryError, Result, code};
-use crate::notices::Notices;
-use crate::planning::{Description, Planner};
+use crate::answer::{Description, Output, Rows, Work};
+use crate::error::Result;
+use crate::planning::{Planner, Started};
+use crate::session::{Place, Session, Task};
 use crate::settings::Settings;
 use crate::statement::Question;
-use crate::times::Zone;
 use crate::topics::{Cluster, SampleCache, Source};
 
 /// The stack of a thread that holds syntax trees, whose functions are recursive. It is enough for the largest statement.
@@ -38,6 +33,9 @@ const QUESTIONS_MAX: usize = 32;
 
 /// The threads that one question keeps busy.
 const THREADS_MAX: usize = 8;
+
+/// The threads that write and read spills, and look up the names of hosts.
+const BLOCKING_THREADS: usize = 2;
 
 /// What all questions of an engine may use.
 #[derive(Debug, Clone)]
@@ -71,18 +69,8 @@ pub(crate) struct Shared {
     pub(crate) environment: Arc<RuntimeEnv>,
     pub(crate) thread_count: usize,
     pub(crate) samples: SampleCache,
-    pub(crate) library: OnceCell<Library>,
     /// By user, since open cursors keep their places.
     places: Mutex<HashMap<String, Arc<Semaphore>>>,
-}
-
-/// The questions of one caller, with its settings.
-#[derive(Debug)]
-pub struct Session {
-    engine: Engine,
-    cluster: Arc<Cluster>,
-    catalog: Arc<Catalog>,
-    pub(crate) settings: Settings,
 }
 
 impl Engine {
@@ -112,6 +100,8 @@ impl Engine {
         let runtime = Builder::new_multi_thread()
             // A join does not give way, so further threads let short questions pass a long one.
             .worker_threads(4 * thread_count)
+            .max_blocking_threads(BLOCKING_THREADS)
+            .thread_keep_alive(Duration::from_secs(u32::MAX.into()))
             .thread_name("question")
             .thread_stack_size(STACK_BYTES)
             .on_thread_start(move || {
@@ -121,12 +111,17 @@ impl Engine {
             })
             .enable_all()
             .build()?;
+        // They start now and stay, since a limit on the memory of the process would count their stacks.
+        let started = Arc::new(Barrier::new(BLOCKING_THREADS + 1));
+        for started in std::iter::repeat_n(Arc::clone(&started), BLOCKING_THREADS) {
+            runtime.spawn_blocking(move || started.wait());
+        }
+        started.wait();
         let shared = Shared {
             limits,
             environment,
             thread_count,
             samples: SampleCache::default(),
-            library: OnceCell::new(),
             places: Mutex::default(),
         };
         Ok(Self { threads: Arc::new(Threads(Some(runtime))), shared: Arc::new(shared) })
@@ -136,11 +131,40 @@ impl Engine {
     pub fn session(&self, source: Source) -> Session {
         let settings = Settings::new(&source.user);
         Session {
-            engine: self.clone(),
-            cluster: Arc::new(Cluster::new(source)),
-            catalog: Arc::default(),
+            place: Place::Here(self.clone(), Arc::new(Cluster::new(source))),
             settings,
+            timeout: self.shared.limits.timeout,
         }
+    }
+
+    pub(crate) fn start(
+        &self,
+        cluster: &Arc<Cluster>,
+        settings: &Settings,
+        question: &Question,
+        task: Task,
+        output: Output,
+        deadline: Instant,
+    ) -> Work {
+        let planner = Planner::new(
+            Arc::clone(&self.shared),
+            Arc::clone(cluster),
+            settings.clone(),
+            output.notices.clone(),
+        );
+        let places = Arc::clone(
+            self.shared
+                .places
+                .lock()
+                .entry(settings.user.clone())
+                .or_insert_with(|| Arc::new(Semaphore::new(QUESTIONS_MAX))),
+        );
+        let runtime = self.threads.0.as_ref().expect("the runtime is taken only when it is dropped");
+        let (cancellation, question) = (planner.cancellation.clone(), question.clone());
+        Work::spawn(runtime.handle().clone(), deadline, cancellation, async move {
+            let _place = places.acquire().await;
+            run(planner, &question, task, output).await
+        })
     }
 }
 
@@ -153,117 +177,21 @@ impl Drop for Threads {
     }
 }
 
-impl Session {
-    /// The zone in which times are read and printed.
-    pub const fn zone(&self) -> &Zone {
-        &self.settings.zone
-    }
-
-    /// Sets one of PostgreSQL's settings, such as `TimeZone`.
-    ///
-    /// # Errors
-    ///
-    /// The value is not valid, or not supported.
-    pub fn set(&mut self, name: &str, value: &str) -> Result<(), QueryError> {
-        self.settings.set(name, value)
-    }
-
-    /// Starts a question, and waits until its columns are known.
-    ///
-    /// # Errors
-    ///
-    /// The question is not valid, or its topics cannot be read.
-    pub async fn ask(&self, question: &Question) -> Result<Answer, QueryError> {
-        self.ask_with(question, Vec::new()).await
-    }
-
-    pub(crate) fn ask_with(
-        &self,
-        question: &Question,
-        parameters: Vec<Parameter>,
-    ) -> impl Future<Output = Result<Answer>> + use<> {
-        let notices = Notices::default();
-        let (planner, question) = (self.planner(notices.clone()), question.clone());
-        let ((started, columns), (sender, rows)) = (oneshot::channel(), mpsc::channel(2));
-        let mut work =
-            self.spawn(planner.cancellation.clone(), run(planner, question, parameters, started, sender));
-        async move {
-            match wait(&work.runtime, work.deadline, columns).await? {
-                Ok(columns) => Ok(Answer { columns, rows, work: Some(work), notices }),
-                Err(_) => Err(work.finish().await.err().unwrap_or_else(timed_out)),
-            }
+async fn run(mut planner: Planner, question: &Question, task: Task, mut output: Output) -> Result<()> {
+    let Started { columns, first, rest } = match task {
+        Task::Rows(parameters) => planner.start(question, &parameters).await?,
+        Task::Description(types) => {
+            return planner.describe(question, types).await.map(|description| output.describe(description));
         }
+    };
+    output.describe(Description { parameters: Vec::new(), columns });
+    for batch in first {
+        output.send(Rows::new(batch)?).await;
     }
-
-    /// The types of a question's parameters and columns. `types` are those that the client has named.
-    pub(crate) fn describe(
-        &self,
-        question: &Question,
-        types: Vec<Option<Type>>,
-    ) -> impl Future<Output = Result<Description>> + use<> {
-        let (planner, question) = (self.planner(Notices::default()), question.clone());
-        let mut work =
-            self.spawn(planner.cancellation.clone(), async move { planner.describe(&question, types).await });
-        async move { work.finish().await }
-    }
-
-    fn planner(&self, notices: Notices) -> Planner {
-        let (shared, cluster) = (Arc::clone(&self.engine.shared), Arc::clone(&self.cluster));
-        Planner::new(shared, cluster, Arc::clone(&self.catalog), self.settings.clone(), notices)
-    }
-
-    fn spawn<T: Send + 'static>(
-        &self,
-        cancellation: Cancellation,
-        work: impl Future<Output = Result<T>> + Send + 'static,
-    ) -> Work<T> {
-        let shared = &self.engine.shared;
-        let limit = self.settings.timeout.unwrap_or(Duration::MAX).min(shared.limits.timeout);
-        let deadline = Instant::now() + limit.min(Duration::from_secs(u32::MAX.into()));
-        let work = Box::pin(work);
-        let places = Arc::clone(
-            shared
-                .places
-                .lock()
-                .entry(self.settings.user.clone())
-                .or_insert_with(|| Arc::new(Semaphore::new(QUESTIONS_MAX))),
-        );
-        let limited = async move {
-            let _place = places.acquire().await;
-            work.await
-        };
-        // This timer frees what the question of a client holds that has stopped to read.
-        let timed = async move { timeout_at(deadline, limited).await.map_err(|_| timed_out())? };
-        let runtime = self.engine.threads.0.as_ref().expect("the runtime is taken only when it is dropped");
-        Work { task: runtime.spawn(timed), deadline, cancellation, runtime: runtime.handle().clone() }
-    }
-}
-
-async fn run(
-    planner: Planner,
-    question: Question,
-    parameters: Vec<Parameter>,
-    started: oneshot::Sender<Vec<AnswerColumn>>,
-    sender: mpsc::Sender<Rows>,
-) -> Result<()> {
-    let mut plan = planner.plan(&question, &parameters).await?;
-    let mut batches = plan.execute().await?;
-    let _ = started.send(batches.schema().fields().iter().map(|field| AnswerColumn::new(field)).collect());
-    let mut has_sent = false;
-    while let Some(batch) = batches.next().await {
-        match batch.map_err(QueryError::from) {
-            Ok(batch) if batch.num_rows() == 0 => {}
-            Ok(batch) => {
-                has_sent = true;
-                if sender.send(Rows::new(&batch)?).await.is_err() {
-                    break;
-                }
-            }
-            Err(error) if error.code == code::MEMORY && !has_sent && plan.fall_back_to_sorted_joins() => {
-                drop(batches);
-                batches = plan.execute().await?;
-            }
-            Err(error) => return Err(error),
+    let Some(mut rest) = rest else { return Ok(()) };
+    while let Some(batch) = rest.try_next().await? {
+        if batch.num_rows() > 0 {
+            output.send(Rows::new(batch)?).await;
         }
     }
     Ok(())

@@ -1,36 +1,50 @@
 //! Why a question has no answer.
 
 use datafusion::arrow::error::ArrowError;
-use datafusion::common::SchemaError;
 use datafusion::error::DataFusionError;
 use datafusion::sql::sqlparser::parser::ParserError;
 
 /// PostgreSQL's codes of errors (SQLSTATE).
 pub(crate) mod code {
-    pub(crate) const CONNECTION: &str = "08006";
-    pub(crate) const PROTOCOL: &str = "08P01";
-    pub(crate) const UNSUPPORTED: &str = "0A000";
-    pub(crate) const CARDINALITY: &str = "21000";
-    pub(crate) const DATA: &str = "22000";
-    pub(crate) const DIVISION_BY_ZERO: &str = "22012";
-    pub(crate) const INVALID_SETTING: &str = "22023";
-    pub(crate) const READ_ONLY: &str = "25006";
-    pub(crate) const ABORTED: &str = "25P02";
-    pub(crate) const NO_STATEMENT: &str = "26000";
-    pub(crate) const LOGIN: &str = "28P01";
-    pub(crate) const NO_CURSOR: &str = "34000";
-    pub(crate) const INVALID: &str = "42000";
-    pub(crate) const DENIED: &str = "42501";
-    pub(crate) const SYNTAX: &str = "42601";
-    pub(crate) const NO_COLUMN: &str = "42703";
-    pub(crate) const NO_SETTING: &str = "42704";
-    pub(crate) const NO_FUNCTION: &str = "42883";
-    pub(crate) const NO_TABLE: &str = "42P01";
-    pub(crate) const MEMORY: &str = "53200";
-    pub(crate) const LIMIT: &str = "54000";
-    pub(crate) const CANCELLED: &str = "57014";
-    pub(crate) const REMOVED: &str = "72000";
-    pub(crate) const INTERNAL: &str = "XX000";
+    macro_rules! codes {
+        ($($name:ident = $code:literal,)*) => {
+            $(pub(crate) const $name: &str = $code;)*
+            pub(crate) const ALL: &[&str] = &[$($name),*];
+        };
+    }
+
+    codes! {
+        CONNECTION = "08006",
+        PROTOCOL = "08P01",
+        UNSUPPORTED = "0A000",
+        CARDINALITY = "21000",
+        DATA = "22000",
+        OUT_OF_RANGE = "22003",
+        DIVISION_BY_ZERO = "22012",
+        INVALID_SETTING = "22023",
+        INVALID_TEXT = "22P02",
+        READ_ONLY = "25006",
+        ABORTED = "25P02",
+        NO_STATEMENT = "26000",
+        LOGIN = "28P01",
+        NO_CURSOR = "34000",
+        INVALID = "42000",
+        DENIED = "42501",
+        SYNTAX = "42601",
+        AMBIGUOUS = "42702",
+        NO_COLUMN = "42703",
+        NO_SETTING = "42704",
+        GROUPING = "42803",
+        TYPES = "42804",
+        NO_FUNCTION = "42883",
+        NO_TABLE = "42P01",
+        MEMORY = "53200",
+        LIMIT = "54000",
+        CANCELLED = "57014",
+        CRASH = "57P02",
+        REMOVED = "72000",
+        INTERNAL = "XX000",
+    }
 }
 
 /// Why a question has no answer.
@@ -48,6 +62,11 @@ pub(crate) type Result<T, E = QueryError> = std::result::Result<T, E>;
 impl QueryError {
     pub(crate) fn new(code: &'static str, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
+    }
+
+    /// For what PostgreSQL has, and queries here lack.
+    pub(crate) fn unsupported(what: impl std::fmt::Display) -> Self {
+        Self::new(code::UNSUPPORTED, format!("{:.200} is not supported", what.to_string()))
     }
 }
 
@@ -79,36 +98,12 @@ impl From<ArrowError> for QueryError {
 impl From<DataFusionError> for QueryError {
     fn from(error: DataFusionError) -> Self {
         let mut error = Self::of_root(error.find_root());
-        if let Some(message) = missing_function(&error.message) {
-            return Self::new(code::NO_FUNCTION, message);
-        }
         // DataFusion also asks for a report of mistakes in a query, within the texts of other errors.
         if let Some(start) = error.message.find("\nThis issue was likely caused by a bug") {
             error.message.truncate(start);
         }
         error
     }
-}
-
-/// PostgreSQL's words for a call with the wrong types, if that is what DataFusion's message says.
-fn missing_function(message: &str) -> Option<String> {
-    const TYPES: [(&str, &str); 6] = [
-        ("Utf8", "text"),
-        ("Int64", "bigint"),
-        ("Int32", "integer"),
-        ("Float64", "double precision"),
-        ("Boolean", "boolean"),
-        ("Date32", "date"),
-    ];
-    let (_, rest) = message.split_once("No function matches the given name and argument types '")?;
-    let (name, types) = rest.split_once(")'")?.0.split_once('(')?;
-    let shown = |own| TYPES.iter().find(|(arrow, _)| *arrow == own).map_or(own, |(_, postgres)| *postgres);
-    let types: Vec<&str> = types.split(", ").map(shown).collect();
-    let remedy = match types[..] {
-        ["text"] => format!("cast the argument, for a number in JSON as in {name}((data->>'n')::numeric)"),
-        _ => "check the number of arguments, or cast them as in value::numeric or value::text".to_owned(),
-    };
-    Some(format!("function {name}({}) does not exist; {remedy}", types.join(", ")))
 }
 
 impl QueryError {
@@ -128,25 +123,11 @@ impl QueryError {
                     cause.lines().next().unwrap_or_default()
                 ),
             ),
-            DataFusionError::SchemaError(cause, _)
-                if matches!(**cause, SchemaError::FieldNotFound { .. }) =>
-            {
-                Self::new(code::NO_COLUMN, root.message())
-            }
-            DataFusionError::NotImplemented(text) if text.contains("does not support logical expression") => {
-                Self::new(
-                    code::UNSUPPORTED,
-                    "a subquery or LATERAL is not supported in this form; write it as a join, with DISTINCT ON or with a window function",
-                )
-            }
             DataFusionError::NotImplemented(text) => {
                 Self::new(code::UNSUPPORTED, format!("not supported: {text}"))
             }
             DataFusionError::Plan(_) | DataFusionError::SchemaError(..) | DataFusionError::SQL(..) => {
                 Self::new(code::INVALID, root.message())
-            }
-            DataFusionError::Execution(text) if text.contains("more than one row") => {
-                Self::new(code::CARDINALITY, text)
             }
             DataFusionError::Internal(text) => Self::new(code::INTERNAL, text),
             _ => Self::new(code::DATA, root.message()),

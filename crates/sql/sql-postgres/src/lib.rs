@@ -4,8 +4,8 @@
 //!
 //! Where to start:
 //! - An [`Engine`] has the threads and the memory. A [`Session`] asks it [`Question`]s for one caller, and gets [`Answer`]s.
-//! - `planning` turns a question into DataFusion's plan. `dialect` mends what DataFusion would read otherwise than PostgreSQL.
-//! - `sizes` limits the values that functions build.
+//! - A node has its engine in a child [`process`].
+//! - `dialect` binds a question to a plan of DataFusion, with the `functions` of PostgreSQL. `planning` and `execution` run it.
 //! - `topics` finds the columns of topics, and reads them.
 //! - `catalog` has `pg_catalog` and `information_schema`.
 //! - [`postgres`] is the listener for PostgreSQL's clients.
@@ -17,21 +17,25 @@ mod cells;
 mod dialect;
 mod engine;
 mod error;
+mod execution;
+mod functions;
 mod notices;
 mod planning;
 pub mod postgres;
+pub mod process;
+mod session;
 mod settings;
-mod sizes;
 mod statement;
+mod subplan;
 mod sum;
 mod times;
 mod topics;
-mod walk;
 
 pub use answer::{Answer, AnswerColumn, Rows};
 pub use cells::Cell;
-pub use engine::{Engine, Limits, Session};
+pub use engine::{Engine, Limits};
 pub use error::QueryError;
+pub use session::Session;
 pub use statement::Question;
 pub use times::Zone;
 pub use topics::Source;

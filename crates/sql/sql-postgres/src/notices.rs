@@ -45,12 +45,31 @@ impl Notices {
         self.0.lock().retain(|_, tally| tally.is_none());
     }
 
+    /// Takes each text, with its count and example if it has them.
+    pub(crate) fn drain(&self) -> Vec<(String, Option<(u64, String)>)> {
+        self.0
+            .lock()
+            .drain(..)
+            .map(|(text, tally)| (text, tally.map(|tally| (tally.count, tally.example))))
+            .collect()
+    }
+
+    /// Adds what was [drained](Self::drain) from the notices of another process.
+    pub(crate) fn merge(&self, drained: Vec<(String, Option<(u64, String)>)>) {
+        for (text, tally) in drained {
+            match tally {
+                Some((count, example)) => self.count(&mut Tally { count, example }, || text),
+                None => self.add(text),
+            }
+        }
+    }
+
     pub(crate) fn take(&self) -> Vec<String> {
         let notice = |(text, tally)| match tally {
-            Some(Tally { count: 1, example }) => format!("{text}: 1 record, {example}"),
-            Some(Tally { count, example }) => format!("{text}: {count} records, such as {example}"),
+            Some((1, example)) => format!("{text}: 1 record, {example}"),
+            Some((count, example)) => format!("{text}: {count} records, such as {example}"),
             None => text,
         };
-        self.0.lock().drain(..).map(notice).collect()
+        self.drain().into_iter().map(notice).collect()
     }
 }

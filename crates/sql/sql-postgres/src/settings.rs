@@ -10,7 +10,7 @@ use crate::times::Zone;
 pub(crate) const SERVER_VERSION: &str = "16.6";
 
 /// Settings with their first values. The client is told of the first [`REPORTED`] ones without asking.
-const DEFAULTS: [(&str, &str); 25] = [
+const DEFAULTS: [(&str, &str); 26] = [
     ("server_version", SERVER_VERSION),
     ("server_encoding", "UTF8"),
     ("client_encoding", "UTF8"),
@@ -33,6 +33,7 @@ const DEFAULTS: [(&str, &str); 25] = [
     ("extra_float_digits", "1"),
     ("bytea_output", "hex"),
     ("client_min_messages", "notice"),
+    ("default_table_access_method", "heap"),
     ("jit", "off"),
     ("lc_collate", "C"),
     ("lc_ctype", "C.UTF-8"),
@@ -69,6 +70,11 @@ impl Settings {
     /// All names and values.
     pub(crate) fn all(&self) -> impl Iterator<Item = (&'static str, &str)> {
         DEFAULTS.iter().map(|(name, value)| (*name, self.get(name).unwrap_or(value)))
+    }
+
+    /// The names and values that were set.
+    pub(crate) fn changed(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.values.iter()
     }
 
     pub(crate) fn reported(&self) -> impl Iterator<Item = (&'static str, &str)> {

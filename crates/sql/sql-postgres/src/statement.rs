@@ -5,27 +5,25 @@ use std::sync::Arc;
 use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
 use datafusion::sql::sqlparser::parser::ParserError;
 use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
-use datafusion_pg_catalog::pg_catalog::PG_CATALOG_TABLES;
 
 use crate::error::{QueryError, Result, code};
+use crate::postgres::CopyOptions;
 
 pub(crate) const TEXT_BYTES_MAX: usize = 1 << 20;
 
 /// Names, keywords and operators of one statement. Each can add a level to its syntax tree.
 const WORDS_MAX: usize = 20_000;
 
-/// Parentheses within each other in a question about catalogs. The time of their parser can double with each.
-const CATALOG_DEPTH_MAX: i32 = 12;
-
 /// Joins and set operations of one statement.
 const TABLES_MAX: usize = 250;
 
-/// By a recursive question with this name, asyncpg asks for the items of array types. DataFusion cannot plan it.
+/// By a recursive question with this name, asyncpg asks for the items of array types. The types that it
+/// follows there do not exist here.
 pub(crate) const TYPE_LOOKUP: &str = "typeinfo_tree";
 const TYPE_LOOKUP_TEXT: &str = "SELECT oid::int8 AS oid, 'pg_catalog' AS ns, typname AS name, 'b' AS kind, NULL::int AS basetype, \
     typelem::int8 AS elemtype, ',' AS elemdelim, NULL::int AS range_subtype, NULL::text AS attrtypoids, NULL::text AS attrnames, \
     0 AS depth, NULL::text AS basetype_name, NULL::text AS elemtype_name, NULL::text AS range_subtype_name \
-    FROM pg_catalog.pg_type AS typeinfo_tree WHERE array_has($1, oid::int8)";
+    FROM pg_catalog.pg_type AS typeinfo_tree WHERE oid = ANY($1)";
 
 /// A statement that reads: `SELECT`, `WITH`, `VALUES`, or `EXPLAIN` of these.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,6 +38,8 @@ pub struct Question {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Statement {
     Question(Question),
+    /// `COPY … TO STDOUT`
+    Copy(Question, CopyOptions),
     /// Without a value, it resets the setting.
     Set(String, Option<String>),
     /// `SET LOCAL`, which lasts until the transaction ends.
@@ -110,42 +110,16 @@ impl Question {
             _ => None,
         };
         let parameter_count = tokens.iter().filter_map(number).max().unwrap_or(0).into();
-        let question = Self {
+        Ok(Self {
             text: tokens.iter().map(written).collect::<String>().into(),
             words: words.into(),
             parameter_count,
-        };
-        let depths = tokens.iter().scan(0, |depth, token| {
-            *depth += i32::from(*token == Token::LParen) - i32::from(*token == Token::RParen);
-            Some(*depth)
-        });
-        if question.is_about_catalog() && depths.max() > Some(CATALOG_DEPTH_MAX) {
-            return Err(ParserError::RecursionLimitExceeded.into());
-        }
-        Ok(question)
+        })
     }
 
     /// Whether it has this name, which is in lower case.
     pub(crate) fn mentions(&self, name: &str) -> bool {
         self.words.iter().any(|word| word == name)
-    }
-
-    /// Whether its rows may all be about a key or an index, which no topic has. DataFusion cannot plan those of JDBC and SQLAlchemy.
-    pub(crate) fn is_about_keys(&self) -> bool {
-        let mentions_any = |names: &[&str]| names.iter().any(|name| self.mentions(name));
-        self.is_about_catalog()
-            && mentions_any(&["conkey", "confkey", "indkey"])
-            && (mentions_any(&["_pg_expandarray", "generate_subscripts"])
-                || !mentions_any(&["left", "right", "full", "union", "count"]))
-    }
-
-    /// Whether it reads `pg_catalog` or `information_schema`.
-    pub(crate) fn is_about_catalog(&self) -> bool {
-        let is_of_catalog =
-            |word: &String| word.starts_with("pg_") && PG_CATALOG_TABLES.contains(&word.as_str());
-        self.words.iter().any(is_of_catalog)
-            || self.mentions("information_schema")
-            || ["::regclass", "::regtype"].iter().any(|cast| self.text.contains(cast))
     }
 }
 
@@ -173,6 +147,8 @@ impl Statement {
         Ok(match words[..] {
             ["with", "recursive", TYPE_LOOKUP, ..] => Self::Question(Question::new(TYPE_LOOKUP_TEXT)?),
             ["select" | "with" | "values" | "explain" | "(", ..] => Self::Question(Question::of(tokens)?),
+            ["table", ..] => Self::Question(Question::new(&format!("SELECT * FROM {}", after(tokens, 1)))?),
+            ["copy", ..] => copy(tokens)?,
             ["begin" | "start", ..] => Self::Begin {
                 wants_snapshot: words.contains(&"repeatable") || words.contains(&"serializable"),
             },
@@ -237,6 +213,45 @@ fn set(words: &[&str]) -> Result<Statement> {
     Ok(Statement::Set(name, (!matches!(value, ["default" | "local"])).then(|| value.concat())))
 }
 
+/// The text after the first `count` tokens that are no spaces.
+fn after(tokens: &[Token], count: usize) -> String {
+    let start = tokens
+        .iter()
+        .enumerate()
+        .filter(|(_, token)| !is_space(token))
+        .nth(count)
+        .map_or(tokens.len(), |(index, _)| index);
+    tokens[start..].iter().map(written).collect()
+}
+
+/// `COPY table (columns) TO STDOUT options` or `COPY (query) TO STDOUT options`
+fn copy(tokens: &[Token]) -> Result<Statement> {
+    let is_word = |token: &Token, wanted: &str| matches!(token, Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(wanted));
+    let mut depth = 0;
+    let to = tokens.iter().position(|token| {
+        depth += i32::from(*token == Token::LParen) - i32::from(*token == Token::RParen);
+        depth == 0 && is_word(token, "to")
+    });
+    let (source, rest) = tokens.split_at(to.unwrap_or(tokens.len()));
+    let mut rest = rest.iter().filter(|token| !is_space(token)).skip(1);
+    if !rest.next().is_some_and(|token| is_word(token, "stdout")) {
+        let message = "cannot execute COPY with a file or FROM: queries only read; psql's \\copy … TO writes a file, and ottla produce reads one";
+        return Err(QueryError::new(code::READ_ONLY, message));
+    }
+    let options: Vec<_> = rest.map(|token| (plain(token), written(token).starts_with(['\'', '"']))).collect();
+    let options = CopyOptions::parse(
+        &options.iter().map(|(word, is_quoted)| (word.as_str(), *is_quoted)).collect::<Vec<_>>(),
+    )?;
+    let (table, columns) =
+        source.split_at(source.iter().position(|token| *token == Token::LParen).unwrap_or(source.len()));
+    let (table, columns) = (after(table, 1), after(columns, 1));
+    let text = match (table.trim(), columns.trim_end().strip_suffix(')')) {
+        ("", Some(query)) => query.to_owned(),
+        (table, columns) => format!("SELECT {} FROM {table}", columns.unwrap_or("*")),
+    };
+    Ok(Statement::Copy(Question::new(&text)?, options))
+}
+
 fn declare(cursor: &str, words: &[&str], tokens: &[Token]) -> Result<Statement> {
     let start = tokens.iter().position(|token| matches!(token, Token::Word(_)) && plain(token) == "for");
     let start =
@@ -276,6 +291,7 @@ fn plain(token: &Token) -> String {
     match token {
         Token::Word(word) if word.quote_style.is_some() => word.value.replace("\"\"", "\""),
         Token::SingleQuotedString(text) => text.replace("''", "'"),
+        Token::EscapedStringLiteral(text) => text.clone(),
         other => other.to_string().to_lowercase(),
     }
 }

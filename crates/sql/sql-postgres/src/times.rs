@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
-use jiff::civil::{DateTime, date};
+use jiff::civil::{Date, DateTime, date};
 use jiff::tz::{Offset, TimeZone};
 use jiff::{SignedDuration, Timestamp};
 use ottla_columns::IsoTime;
@@ -13,6 +13,27 @@ pub(crate) const SECOND: i64 = 1_000_000;
 pub(crate) const DAY: i64 = 86_400 * SECOND;
 
 const EPOCH: DateTime = date(1970, 1, 1).at(0, 0, 0, 0);
+
+/// Hours east of UTC.
+const ABBREVIATIONS: [(&str, i8); 17] = [
+    ("WET", 0),
+    ("BST", 1),
+    ("CET", 1),
+    ("MET", 1),
+    ("CEST", 2),
+    ("EET", 2),
+    ("EEST", 3),
+    ("JST", 9),
+    ("AEST", 10),
+    ("EST", -5),
+    ("EDT", -4),
+    ("CST", -6),
+    ("CDT", -5),
+    ("MST", -7),
+    ("MDT", -6),
+    ("PST", -8),
+    ("PDT", -7),
+];
 
 /// The type of a timestamp without a time zone.
 pub(crate) const LOCAL: DataType = DataType::Timestamp(TimeUnit::Microsecond, None);
@@ -50,6 +71,16 @@ impl Zone {
             TimeZone::fixed(Offset::from_seconds(if is_east { minutes * 60 } else { minutes * -60 }).ok()?);
         let name = format!("{}{:02}:{:02}", if is_east { '+' } else { '-' }, minutes / 60, minutes % 60);
         (minutes <= 18 * 60).then(|| Self { name: name.into(), rules })
+    }
+
+    /// The zone of `AT TIME ZONE`, where an abbreviation such as `CET` has no summer time, and each number counts westwards.
+    pub(crate) fn of_function(name: &str) -> Option<Self> {
+        let abbreviation = ABBREVIATIONS.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
+        match (abbreviation, name.parse::<i8>()) {
+            (Some((_, hours)), _) => Self::named(&hours.to_string()),
+            (_, Ok(hours)) => Self::named(&hours.checked_neg()?.to_string()),
+            _ => Self::named(name),
+        }
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -93,7 +124,7 @@ pub(crate) fn parse_literal(text: &str) -> Option<IsoTime> {
         let offset = if zone.starts_with(['+', '-']) {
             IsoTime::parse(&format!("1970-01-01T00:00{zone}"))?.offset?
         } else {
-            let zone = Zone::named(zone)?;
+            let zone = Zone::of_function(zone)?;
             zone.offset(zone.instant(written.local))
         };
         Some(IsoTime { offset: Some(offset), ..written })
@@ -103,6 +134,11 @@ pub(crate) fn parse_literal(text: &str) -> Option<IsoTime> {
 /// `None` beyond the years -9999 to 9999.
 pub(crate) fn civil(local: i64) -> Option<DateTime> {
     EPOCH.checked_add(SignedDuration::from_micros(local)).ok()
+}
+
+/// The midnight at which a day begins.
+pub(crate) fn local_of(date: Date) -> i64 {
+    date.duration_since(EPOCH.date()).as_micros() as i64
 }
 
 /// The 31st becomes the last day of a shorter month.

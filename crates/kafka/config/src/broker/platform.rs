@@ -103,7 +103,10 @@ section! {
         query_listener: Option<String> = Key::optional(Type::String, "ottla.query.listener").internal(),
         /// Memory in bytes for the groups, sorts and joins of all queries. Beyond it they use temporary files.
         query_memory: i64 = Key::long("ottla.query.memory", 512 << 20).at_least(16 << 20).internal(),
-        /// Directory for these files, which belongs to this node alone. Not set: the first of `log.dirs` with `-query` appended
+        /// Memory in bytes that the process for queries can never exceed. Not set: twice `ottla.query.memory` and 128 MiB, but
+        /// at most half of the memory of the machine or container.
+        query_process_memory: Option<i64> = Key::optional(Type::Long, "ottla.query.process.memory").at_least(128 << 20).internal(),
+        /// Directory for the temporary files, which belongs to this node alone. Not set: the first of `log.dirs` with `-query` appended
         /// to its name.
         query_spill_dir: Option<String> = Key::optional(Type::String, "ottla.query.spill.dir").internal(),
         /// Bytes that these files may have together. They never take more than half of the room that their disk had free.

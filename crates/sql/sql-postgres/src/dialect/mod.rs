@@ -1,72 +1,255 @@
-//! Makes DataFusion read a question as PostgreSQL does.
+//! Binds PostgreSQL's SQL: finds the meaning of each name and the type of each value, and builds a plan of DataFusion.
 //!
-//! Where DataFusion would refuse a usual spelling or give another result, [`translate`] changes the syntax tree, and [`operators`] the
-//! plan of an operator. Both call [`functions`] of our own. [`names`] matches tables and columns.
+//! DataFusion's own planner has other rules for both, and knows columns by names that may repeat. In the plans made here each column
+//! has a name of its own, such as `id#7`, each operand has the type that its operator needs, and no subquery is left.
 
-mod calculations;
-mod dependencies;
-mod dots;
-mod format;
+mod aggregates;
+mod calls;
+mod expression;
 mod from;
-mod functions;
 mod grammar;
-mod json;
-mod json_order;
 mod names;
-mod operators;
-mod parameters;
-mod reflection;
-mod series;
+pub(crate) mod plans;
+mod query;
+pub(crate) mod rules;
+mod scope;
+mod select;
 mod subqueries;
-mod syntax;
-mod translate;
-mod using;
+mod windows;
 
-use std::ops::ControlFlow;
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 
-use datafusion::sql::sqlparser::ast::{Expr, Statement};
+use datafusion::arrow::datatypes::DataType;
+use datafusion::catalog::TableProvider;
+use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident};
+use datafusion::scalar::ScalarValue;
+use datafusion::sql::sqlparser::ast::{self, Statement};
+use pgwire::api::Type;
 
-pub(crate) use self::dependencies::optimizer_rules;
-pub(crate) use self::functions::functions;
-pub(crate) use self::json_order::{order_json, orders_column};
-pub(crate) use self::names::{
-    TableCall, is_table_function, match_case, name_columns, name_tables, shown_name, without_rows,
-};
-pub(crate) use self::operators::{operators, types};
-pub(crate) use self::parameters::{Parameter, bind, open_arrays};
-pub(crate) use self::translate::translate;
-use crate::catalog::Library;
-use crate::error::Result;
-use crate::statement::{Question, refusal};
-use crate::walk::walk_expressions;
+pub(crate) use self::grammar::parse;
+pub(crate) use self::names::only_table;
+use self::query::CommonTable;
+use self::scope::{Capture, Level};
+use crate::answer::AnswerColumn;
+use crate::cells::postgres_type;
+use crate::error::{QueryError, Result, code};
+use crate::functions::{Context, Mark, Typed, system};
+use crate::statement::refusal;
+use crate::topics::View;
 
-/// The functions that build a tree of a whole JSON text.
-pub(crate) const JSON_TREE_FUNCTIONS: [&str; 4] = [json::TYPE, json::KEYS, json::HAS_KEY, json::CONTAINS];
+/// The value for a `$n`.
+#[derive(Debug, Clone)]
+pub(crate) struct Parameter {
+    pub(crate) postgres_type: Type,
+    /// Its text; `None` for null.
+    pub(crate) text: Option<String>,
+}
 
-pub(crate) fn parse(question: &Question, library: &Library) -> Result<Statement> {
-    // That parser replaces subqueries which DataFusion cannot run by null. That serves tools, but would falsify an answer.
-    let mut statements = if question.is_about_catalog() {
-        library.parser.parse(&question.text)?
-    } else {
-        syntax::statements(&question.text)?
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum TableName {
+    Topic(String, View),
+    /// A name after that of the database and `public`.
+    OfDatabase(String),
+    /// A schema, and a table of it.
+    Catalog(String, String),
+}
+
+/// What the binder cannot find out by itself. It is run again once this is [`Known`].
+pub(crate) enum Need {
+    Table(TableName),
+    /// The value of an expression with this text, which the plan computes.
+    Value(String, Box<LogicalPlan>),
+    /// The rows of the `WITH` query with this name must be computed once, and kept.
+    Kept(String),
+    /// [`Context::tables`]
+    TableNames,
+    /// A field that the samples of the topics lack. The error counts if no topic has it.
+    Field(String, QueryError),
+}
+
+#[derive(Default)]
+pub(crate) struct Known {
+    pub(crate) tables: Vec<(TableName, Arc<dyn TableProvider>)>,
+    pub(crate) values: HashMap<String, ScalarValue>,
+    pub(crate) kept: HashSet<String>,
+}
+
+/// A statement with all that it is bound to.
+pub(crate) struct Request<'a> {
+    pub(crate) statement: &'a Statement,
+    pub(crate) parameters: &'a [Parameter],
+    /// Whether only the types of the parameters are known.
+    pub(crate) is_described: bool,
+    pub(crate) context: &'a Context,
+    pub(crate) known: &'a Known,
+}
+
+pub(crate) struct Bound {
+    pub(crate) plan: LogicalPlan,
+    pub(crate) columns: Vec<AnswerColumn>,
+    /// The type that each parameter has, or that its first place needs.
+    pub(crate) parameters: Vec<Type>,
+    /// The fields whose order as texts decides the answer.
+    pub(crate) ordered_fields: HashSet<String>,
+}
+
+struct Binder<'a> {
+    context: &'a Context,
+    known: &'a Known,
+    is_described: bool,
+    parameters: Vec<Typed>,
+    need: Option<Need>,
+    /// The queries around the current expression, outermost first.
+    levels: Vec<Level>,
+    captures: Vec<Capture>,
+    common_tables: Vec<CommonTable>,
+    /// The number in the last name of a column.
+    count: usize,
+    /// Expressions around the current one.
+    depth: usize,
+    /// For each column that has a field of a table as it is, the name of that field.
+    fields: HashMap<String, String>,
+    ordered_fields: HashSet<String>,
+}
+
+pub(crate) fn bind(request: &Request<'_>) -> Result<Result<Bound, Need>> {
+    let Request { statement, parameters, is_described, context, known } = *request;
+    let mut binder = Binder {
+        context,
+        known,
+        is_described,
+        parameters: parameters.iter().map(|parameter| parameter.value(context)).collect::<Result<_>>()?,
+        need: None,
+        levels: Vec::new(),
+        captures: Vec::new(),
+        common_tables: Vec::new(),
+        count: 0,
+        depth: 0,
+        fields: HashMap::new(),
+        ordered_fields: HashSet::new(),
     };
-    let mut statement = statements.pop().ok_or_else(|| refusal(""))?;
-    if question.is_about_catalog() {
-        reflection::clear_absent_columns(&mut statement)?;
-    }
-    let inner = if let Statement::Explain { statement, .. } = &statement { statement } else { &statement };
-    match inner {
-        Statement::Query(_) => Ok(statement),
-        other => Err(refusal(other.to_string().split(' ').next().unwrap_or_default())),
+    let (plan, columns) = match binder.statement(statement) {
+        Ok(bound) => bound,
+        Err(error) => return binder.need.map(Err).ok_or(error),
+    };
+    let inferred = |(value, parameter): (&Typed, &Parameter)| match &value.mark {
+        Mark::Untyped(noted) if let Some(data_type) = noted.get() => postgres_type(data_type),
+        _ => parameter.postgres_type.clone(),
+    };
+    let parameters = binder.parameters.iter().zip(parameters).map(inferred).collect();
+    Ok(Ok(Bound { plan, columns, parameters, ordered_fields: binder.ordered_fields }))
+}
+
+impl Parameter {
+    /// A text takes the type that its place needs, since drivers send many values as texts.
+    fn value(&self, context: &Context) -> Result<Typed> {
+        if self.text.as_ref().is_some_and(|text| text.contains('\0')) {
+            return Err(QueryError::new(code::DATA, "a parameter cannot have a null character"));
+        }
+        let value = Typed::untyped(self.text.clone());
+        match context.type_named(self.postgres_type.name()) {
+            None | Some(DataType::Utf8) => Ok(value),
+            Some(DataType::List(item)) if *item.data_type() == DataType::Utf8 => Ok(value),
+            Some(DataType::Decimal128(..)) => context.numeric(value),
+            Some(data_type) => context.cast(value, &data_type),
+        }
     }
 }
 
-/// A question for the value of an expression, as a timestamp with time zone.
-pub(crate) fn select_instant(time: &Expr) -> Result<Statement> {
-    let mut statement = syntax::statements("SELECT NULL")?.pop().ok_or_else(|| refusal(""))?;
-    let _ = walk_expressions(&mut statement, |expr| {
-        *expr = syntax::call(functions::TO_INSTANT, [time.clone()]);
-        ControlFlow::Break(())
-    });
-    Ok(statement)
+impl Binder<'_> {
+    fn statement(&mut self, statement: &Statement) -> Result<(LogicalPlan, Vec<AnswerColumn>)> {
+        match statement {
+            Statement::Query(query) => {
+                let rows = self.query(query)?;
+                let (mut exprs, mut columns) = (Vec::new(), Vec::new());
+                for column in &rows.columns {
+                    let value = self.shown(column.value.clone())?;
+                    columns.push(AnswerColumn::new(&column.name, &value.data_type, &value.mark));
+                    self.computed(&column.name, &value, &mut exprs);
+                }
+                Ok((plans::project(self.sorted(rows.plan, &rows.order)?, exprs)?, columns))
+            }
+            Statement::Explain { analyze, verbose, statement, options, .. }
+                if matches!(**statement, Statement::Query(_)) =>
+            {
+                let is_on = |option: &ast::UtilityOption| {
+                    !option
+                        .arg
+                        .as_ref()
+                        .is_some_and(|value| ["false", "off"].contains(&&*value.to_string().to_lowercase()))
+                };
+                let has = |name: &str| {
+                    options
+                        .iter()
+                        .flatten()
+                        .any(|option| option.name.value.eq_ignore_ascii_case(name) && is_on(option))
+                };
+                let plan = LogicalPlanBuilder::from(self.statement(statement)?.0);
+                let plan = plan.explain(*verbose || has("verbose"), *analyze || has("analyze"))?.build()?;
+                let columns =
+                    plan.schema().fields().iter().map(|field| AnswerColumn::of_field(field)).collect();
+                Ok((plan, columns))
+            }
+            Statement::Explain { statement, .. } => self.statement(statement),
+            other => Err(refusal(other.to_string().split(' ').next().unwrap_or_default())),
+        }
+    }
+
+    /// A value as an answer has it.
+    fn shown(&self, value: Typed) -> Result<Typed> {
+        match value.mark {
+            Mark::Padded(length) => self.context.apply("rpad", vec![value, Typed::constant(length as i64)]),
+            _ => Ok(system::named(self.context, value)),
+        }
+    }
+
+    /// Ends this run of the binder.
+    fn needs<T>(&mut self, need: Need) -> Result<T> {
+        self.need = Some(need);
+        Err(QueryError::new(code::INTERNAL, "the binder lacks a table or a value"))
+    }
+
+    /// The value of an expression that uses no column.
+    fn constant(&mut self, written: &ast::Expr, data_type: &DataType) -> Result<Typed> {
+        let outer = (std::mem::take(&mut self.levels), std::mem::take(&mut self.captures));
+        let value =
+            self.within(Level::of_clause(Default::default(), "a constant"), |binder| binder.expr(written))?;
+        (self.levels, self.captures) = outer;
+        let value = self.context.cast(value, data_type)?;
+        let text = format!("{written} {data_type}");
+        match self.known.values.get(&text) {
+            _ if value.literal().is_some() => Ok(value),
+            Some(known) => Ok(Typed::constant(known.clone())),
+            None => self.needs(Need::Value(
+                text,
+                plans::project(plans::unit(), vec![value.expr.alias("value")])?.into(),
+            )),
+        }
+    }
+
+    /// A name that no other column has.
+    fn fresh(&mut self, name: &str) -> String {
+        self.count += 1;
+        format!("{name:.40}#{}", self.count)
+    }
+
+    /// Adds a value to the expressions of a projection, and returns its column.
+    fn computed(&mut self, name: &str, value: &Typed, exprs: &mut Vec<Expr>) -> Typed {
+        let own = self.fresh(name);
+        if let Some(field) = self.field_of(value) {
+            self.fields.insert(own.clone(), field);
+        }
+        exprs.push(value.expr.clone().alias(&own));
+        value.with_expr(ident(own))
+    }
+
+    fn field_of(&self, value: &Typed) -> Option<String> {
+        self.fields.get(&value.expr.try_as_col()?.name).cloned()
+    }
+
+    /// Notes that the answer depends on the order of a value.
+    fn note_order(&mut self, value: &Typed) {
+        self.ordered_fields.extend(self.field_of(value).filter(|_| value.data_type == DataType::Utf8));
+    }
 }

@@ -34,12 +34,22 @@ fn item_type(array: &Type) -> Option<Type> {
         Type::TIMESTAMPTZ,
         Type::INTERVAL,
         Type::UUID,
+        Type::JSONB,
     ];
     types.into_iter().find(|item| array.name().strip_prefix('_') == Some(item.name()))
 }
 
-/// Writes a value that is not null.
-pub(super) fn write(out: &mut BytesMut, cell: &Cell<'_>, of: &Type) {
+/// Writes a value with its length.
+pub(super) fn write_field(out: &mut BytesMut, cell: &Cell<'_>, of: &Type, zone: &Zone) {
+    if cell.is_null() {
+        out.put_i32(-1)
+    } else {
+        Socket::with_length(out, 0, |out| write(out, cell, of, zone))
+    }
+}
+
+fn write(out: &mut BytesMut, cell: &Cell<'_>, of: &Type, zone: &Zone) {
+    let text = || cell.text(zone).unwrap_or_default();
     match *cell {
         Cell::Null => {}
         Cell::Bool(value) => out.put_u8(value.into()),
@@ -49,8 +59,13 @@ pub(super) fn write(out: &mut BytesMut, cell: &Cell<'_>, of: &Type) {
         Cell::Real(value) => out.put_f32(value),
         Cell::Double(value) => out.put_f64(value),
         Cell::Decimal(digits, scale) => write_decimal(out, digits, scale.into()),
-        Cell::Text(text) => out.put_slice(text.as_bytes()),
-        Cell::Bytes(bytes) => out.put_slice(bytes),
+        // A `"char"` always has its byte.
+        Cell::Text(ref text) if text.is_empty() && *of == Type::CHAR => out.put_u8(0),
+        Cell::Text(_) | Cell::Bytes(_) => out.put_slice(cell.bytes()),
+        // The version of the format comes first.
+        Cell::Json(_) => out.put_slice(&[b"\x01", text().as_bytes()].concat()),
+        Cell::Record(_) => out.put_slice(text().as_bytes()),
+        Cell::List(_) if *of == Type::TEXT => out.put_slice(text().as_bytes()),
         Cell::Date(days) => out.put_i32(days.saturating_sub(EPOCH_DAYS)),
         Cell::Time(micros) => out.put_i64(micros),
         Cell::Timestamp(micros) | Cell::Instant(micros) => out.put_i64(micros.saturating_sub(EPOCH_MICROS)),
@@ -68,13 +83,7 @@ pub(super) fn write(out: &mut BytesMut, cell: &Cell<'_>, of: &Type) {
                 out.put_i32(items.len() as i32);
                 out.put_i32(1);
             }
-            for item in items {
-                if *item == Cell::Null {
-                    out.put_i32(-1)
-                } else {
-                    Socket::with_length(out, 0, |out| write(out, item, &of))
-                }
-            }
+            items.iter().for_each(|item| write_field(out, item, &of, zone));
         }
     }
 }
@@ -98,7 +107,7 @@ pub(super) fn read(mut bytes: &[u8], of: &Type) -> Option<String> {
             return String::from_utf8(bytes.to_vec()).ok();
         }
         "jsonb" => return String::from_utf8(bytes.get(1..)?.to_vec()).ok(),
-        "bytea" => return Cell::Bytes(bytes).text(&Zone::default()),
+        "bytea" => return Cell::Bytes(bytes.into()).text(&Zone::default()),
         "numeric" => return read_decimal(bytes),
         "uuid" => {
             let hex = format!("{:032x}", u128::from_be_bytes(bytes.try_into().ok()?));
@@ -183,7 +192,7 @@ mod tests {
         ];
         for (cell, of) in decimals.into_iter().chain(others) {
             let mut bytes = BytesMut::new();
-            write(&mut bytes, &cell, &of);
+            write(&mut bytes, &cell, &of, &Zone::default());
             assert_eq!(read(&bytes, &of), cell.text(&Zone::default()));
             assert_eq!(read(&bytes[..bytes.len() - 1], &of), None, "{cell:?}");
         }

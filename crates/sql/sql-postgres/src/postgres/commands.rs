@@ -80,7 +80,7 @@ impl Connection<'_> {
                 "DISCARD ALL"
             }
             Statement::Ignored(tag) => tag,
-            Statement::Question(_) | Statement::Show(_) | Statement::Fetch(..) => {
+            Statement::Question(_) | Statement::Copy(..) | Statement::Show(_) | Statement::Fetch(..) => {
                 unreachable!("these have rows")
             }
         })

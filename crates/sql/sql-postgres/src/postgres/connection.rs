@@ -21,8 +21,8 @@ use super::{QueryService, binary};
 use crate::answer::{Answer, AnswerColumn, Rows};
 use crate::cells::Cell;
 use crate::dialect::Parameter;
-use crate::engine::Session;
 use crate::error::{QueryError, Result, code};
+use crate::session::{Session, Task};
 use crate::settings::Settings;
 use crate::statement::Statement;
 
@@ -269,7 +269,7 @@ impl<'a> Connection<'a> {
                 )
             };
             let text = value.as_deref().map(|bytes| read(bytes).ok_or_else(wrong)).transpose()?;
-            parameters.push(Parameter { postgres_type, text, is_absent: false });
+            parameters.push(Parameter { postgres_type, text });
         }
         let (statement, formats) = (prepared.statement.clone(), bind.result_column_format_codes);
         let portal = Portal { statement, parameters, prepared: Some(name), formats, ..Portal::default() };
@@ -283,11 +283,11 @@ impl<'a> Connection<'a> {
         let (statement, types) = (statement.clone(), types.clone());
         let (types, columns) = match statement {
             Some(Statement::Question(question)) => {
-                let description = self.wait(self.session.describe(&question, types)).await?;
-                (description.parameters, Some(description.columns))
+                let answer = self.wait(self.session.start(&question, Task::Description(types))).await?;
+                (answer.parameters, Some(answer.columns))
             }
-            Some(Statement::Declare { question, .. }) => {
-                (self.wait(self.session.describe(&question, types)).await?.parameters, None)
+            Some(Statement::Declare { question, .. } | Statement::Copy(question, _)) => {
+                (self.wait(self.session.start(&question, Task::Description(types))).await?.parameters, None)
             }
             statement => (Vec::new(), self.start(&mut Portal { statement, ..Portal::default() }).await?),
         };
@@ -310,9 +310,9 @@ impl<'a> Connection<'a> {
                 return Err(QueryError::new(code::ABORTED, message));
             }
             _ if portal.answer.is_some() => {}
-            Some(Statement::Question(question)) => {
-                portal.answer =
-                    Some(self.wait(self.session.ask_with(question, portal.parameters.clone())).await?);
+            Some(Statement::Question(question) | Statement::Copy(question, _)) => {
+                let task = Task::Rows(portal.parameters.clone());
+                portal.answer = Some(self.wait(self.session.start(question, task)).await?);
             }
             Some(Statement::Show(name)) => portal.answer = Some(self.show(name)?),
             Some(Statement::Fetch(cursor, _)) => {
@@ -321,7 +321,8 @@ impl<'a> Connection<'a> {
             }
             _ => {}
         }
-        Ok(portal.answer.as_ref().map(|answer| answer.columns.clone()))
+        let is_copy = matches!(portal.statement, Some(Statement::Copy(..)));
+        Ok(portal.answer.as_ref().filter(|_| !is_copy).map(|answer| answer.columns.clone()))
     }
 
     /// Runs a started statement, up to `rows_max` rows.
@@ -339,6 +340,12 @@ impl<'a> Connection<'a> {
                 }
                 format!("SELECT {count}")
             }
+            Some(Statement::Copy(_, options)) => {
+                options.begin(&mut self.socket.output, portal.answer.as_ref().map_or(&[], Answer::columns));
+                let count = self.send_rows(portal, None).await?;
+                options.end(&mut self.socket.output, count);
+                format!("COPY {count}")
+            }
             Some(Statement::Show(_)) => self.send_rows(portal, None).await.map(|_| "SHOW".to_owned())?,
             Some(Statement::Fetch(name, count)) => {
                 let (name, mut cursor) = self.take_portal(&name)?;
@@ -354,12 +361,14 @@ impl<'a> Connection<'a> {
     }
 
     async fn send_rows(&mut self, portal: &mut Portal, rows_max: Option<usize>) -> Result<usize> {
-        let Portal { answer: Some(answer), rest, formats, .. } = portal else { return Ok(0) };
+        let Portal { answer: Some(answer), rest, formats, statement, .. } = portal else { return Ok(0) };
         let cancel = Arc::clone(&self.cancel);
         let mut cancelled = std::pin::pin!(cancel.notified());
         let mut count = 0;
         while Some(count) != rows_max {
             let Some((rows, next)) = rest.as_mut().filter(|(rows, next)| *next < rows.count()) else {
+                // The next rows may need the room that these have.
+                *rest = None;
                 let rows = tokio::select! {
                     biased;
                     () = &mut cancelled => Err(cancellation()),
@@ -369,7 +378,18 @@ impl<'a> Connection<'a> {
                 *rest = rows?.map(|rows| (rows, 0));
                 if rest.is_some() { continue } else { break }
             };
-            self.send_row(rows.row(*next), &answer.columns, formats);
+            match statement {
+                Some(Statement::Copy(_, options)) => {
+                    options.row(
+                        &mut self.socket.output,
+                        rows.row(*next),
+                        &answer.columns,
+                        self.session.zone(),
+                        count == 0,
+                    );
+                }
+                _ => self.send_row(rows.row(*next), &answer.columns, formats),
+            }
             (*next, count) = (*next + 1, count + 1);
             if self.socket.is_full() {
                 self.socket
@@ -393,12 +413,12 @@ impl<'a> Connection<'a> {
         Socket::with_length(output, 4, |output| {
             output.put_u16(columns.len() as u16);
             for (index, (cell, column)) in cells.zip(columns).enumerate() {
-                if cell == Cell::Null {
-                    output.put_i32(-1);
-                } else if is_binary(formats, index) {
-                    Socket::with_length(output, 0, |output| {
-                        binary::write(output, &cell, &column.postgres_type)
-                    });
+                // A text has the same bytes in both formats.
+                if is_binary(formats, index)
+                    || cell.is_null()
+                    || !cell.str().is_empty() && matches!(cell, Cell::Text(_))
+                {
+                    binary::write_field(output, &cell, &column.postgres_type, zone);
                 } else {
                     text.clear();
                     cell.write(&mut text, zone);

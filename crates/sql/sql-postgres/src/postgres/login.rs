@@ -14,8 +14,8 @@ use tokio_rustls::TlsAcceptor;
 
 use super::QueryService;
 use super::socket::{FIRST_MESSAGE_BYTES_MAX, Socket, invalid};
-use crate::engine::Session;
 use crate::error::{QueryError, Result, code};
+use crate::session::Session;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -6,71 +6,93 @@
 mod binary;
 mod commands;
 mod connection;
+mod copy;
 mod login;
 mod socket;
 
 use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use ottla_http::server::{Connection as Stream, ConnectionOptions, Listener, Running, Service, Threads};
-use ottla_service::{Caller, Peer, ServiceClient, ServiceContext};
+use ottla_service::handover::{self, TlsSettings};
+use ottla_service::{Caller, Peer, ServiceContext};
 use parking_lot::Mutex;
+use serde_json::json;
 use tokio::sync::{Notify, watch};
 
 use self::connection::Connection;
-use crate::engine::{Engine, Limits, STACK_BYTES, Session};
+pub(crate) use self::copy::CopyOptions;
+use crate::engine::{Limits, STACK_BYTES};
 use crate::error::{QueryError, Result, code};
-use crate::topics::Source;
+use crate::process::QueryProcess;
+use crate::session::{Place, Session};
+use crate::settings::Settings;
 
 const CONNECTIONS_MAX: usize = 500;
 
-/// The questions of a node. Its engine starts with the first one. Cheap to clone.
+/// The questions of a node. Their process starts with the first one. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct QueryService(Arc<Inner>);
+
+/// The other services of the node that questions use, each with the settings of its port if that has TLS.
+#[derive(Debug, Default)]
+pub struct Peers {
+    /// The schema registry.
+    pub registry: Option<(Peer, Option<TlsSettings>)>,
+    /// The server of streaming SQL.
+    pub sql: Option<(Peer, Option<TlsSettings>)>,
+}
 
 #[derive(Debug)]
 struct Inner {
     context: ServiceContext,
-    sql: Option<Peer>,
+    peers: Peers,
     limits: Limits,
-    engine: Mutex<Option<Engine>>,
+    process_bytes: usize,
+    process: OnceLock<Arc<QueryProcess>>,
     /// What cancels the running question of each connection, by its process id and secret.
     cancels: Mutex<HashMap<(i32, i32), Arc<Notify>>>,
 }
 
 impl QueryService {
-    /// `sql` is the node's server of streaming SQL.
-    pub fn new(context: ServiceContext, sql: Option<Peer>, limits: Limits) -> Self {
-        Self(Arc::new(Inner { context, sql, limits, engine: Mutex::default(), cancels: Mutex::default() }))
+    /// `process_bytes` is the memory that the process for queries can never exceed. The binary must call
+    /// [`serve`](crate::process::child::serve) if its first argument asks for that.
+    pub fn new(context: ServiceContext, peers: Peers, limits: Limits, process_bytes: usize) -> Self {
+        Self(Arc::new(Inner {
+            context,
+            peers,
+            limits,
+            process_bytes,
+            process: OnceLock::new(),
+            cancels: Mutex::default(),
+        }))
     }
 
     /// A session with the rights of the caller.
     ///
     /// # Errors
     ///
-    /// The engine cannot start.
+    /// The node's own login cannot be handed to another process.
     pub fn session(&self, caller: &Caller) -> Result<Session, QueryError> {
-        let Inner { context, sql, limits, engine, .. } = &*self.0;
-        let mut engine = engine.lock();
-        let engine = match &mut *engine {
-            Some(engine) => engine,
-            none => none.insert(start(limits).map_err(|error| {
-                QueryError::new(
-                    code::INTERNAL,
-                    format!("queries cannot start; is ottla.query.spill.dir writable? {error}"),
-                )
-            })?),
+        let Inner { context, peers, limits, process_bytes, process, .. } = &*self.0;
+        let login =
+            |login| handover::describe_login(login).map_err(|error| QueryError::new(code::CONNECTION, error));
+        let client = |peer: &Option<(Peer, Option<TlsSettings>)>| {
+            peer.as_ref().map(|(peer, tls)| handover::describe_client(peer, tls.as_ref(), caller))
         };
-        let client = |peer: &Option<Peer>| peer.as_ref().map(|peer| ServiceClient::of_peer(peer, caller));
-        Ok(engine.session(Source {
-            user: caller.principal.name().to_owned(),
-            login: context.cluster.acting_for(caller),
-            registry: client(&context.registry),
-            sql: client(sql),
-            own_login: Some(context.cluster.own().clone()),
-        }))
+        let acting = context.cluster.acting_for(caller);
+        let logins = json!({
+            "login": login(&acting)?,
+            "own": login(context.cluster.own())?,
+            "registry": client(&peers.registry),
+            "sql": client(&peers.sql),
+        });
+        let process =
+            process.get_or_init(|| Arc::new(QueryProcess::new(with_spill_directory(limits), *process_bytes)));
+        let place = Place::Child(Arc::clone(process), logins.into());
+        Ok(Session { place, settings: Settings::new(caller.principal.name()), timeout: limits.timeout })
     }
 
     async fn serve(self, stream: Stream, address: SocketAddr) {
@@ -84,15 +106,7 @@ impl QueryService {
     }
 }
 
-/// The directory is the node's own, so the spills in it are those of a run that was killed.
-fn start(limits: &Limits) -> io::Result<Engine> {
-    for entry in
-        limits.spill_directory.iter().filter_map(|directory| directory.read_dir().ok()).flatten().flatten()
-    {
-        if entry.file_name().to_string_lossy().starts_with("datafusion-") {
-            std::fs::remove_dir_all(entry.path())?;
-        }
-    }
+fn with_spill_directory(limits: &Limits) -> Limits {
     let mut limits = limits.clone();
     if let Some(directory) =
         limits.spill_directory.take_if(|directory| std::fs::create_dir_all(directory).is_err())
@@ -102,12 +116,7 @@ fn start(limits: &Limits) -> io::Result<Engine> {
             directory.display()
         );
     }
-    if let Some(directory) = &limits.spill_directory {
-        // It is often the disk of the logs, which a question must not fill.
-        let disk = rustix::fs::statvfs(directory)?;
-        limits.spill_bytes = limits.spill_bytes.min(disk.f_bavail.saturating_mul(disk.f_frsize) / 2);
-    }
-    Engine::new(limits)
+    limits
 }
 
 impl Service for QueryService {

@@ -114,11 +114,17 @@ impl Socket {
     }
 
     pub(super) async fn flush(&mut self) -> io::Result<()> {
+        let is_large = self.output.len() > 16 * FLUSH_BYTES;
         let written = async {
             self.stream.write_all_buf(&mut self.output).await?;
             self.stream.flush().await
         };
-        tokio::time::timeout(WRITE_TIMEOUT, written).await?
+        let flushed = tokio::time::timeout(WRITE_TIMEOUT, written).await?;
+        // A very long row must not leave its memory with the connection.
+        if is_large {
+            self.output = BytesMut::new();
+        }
+        flushed
     }
 }
 

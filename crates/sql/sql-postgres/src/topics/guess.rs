@@ -63,12 +63,17 @@ impl Guess {
     fn add(&mut self, json: &str) {
         let decimal = if self.is_numeric { variable_decimal(json) } else { None };
         let mut wider = self.shape.clone();
-        wider.add_flat(decimal.as_deref().unwrap_or(json));
+        add_value(&mut wider, decimal.as_deref().unwrap_or(json));
         // Only a text holds values of two families, and one bad value must not turn numbers into texts.
         if wider != self.shape && (self.is_open || Kind::from(&wider) != Kind::Text) {
             (self.shape, self.has_learnt) = (wider, true);
         }
     }
+}
+
+/// Adds a value to the shape of a field. Objects and arrays are both `jsonb`, so they count as one kind.
+pub(super) fn add_value(shape: &mut Shape, json: &str) {
+    shape.add_flat(if json.starts_with('[') { "{}" } else { json });
 }
 
 /// Whether a number is longer than doubles usually print. The exact test is too slow for all values.

@@ -121,6 +121,11 @@ impl Moment {
         Ok(is_found)
     }
 
+    /// The offsets of the largest topic so far.
+    pub(crate) fn record_count(&self) -> i64 {
+        self.topics.lock().values().map(|(topic, ..)| topic.size()).max().unwrap_or(0)
+    }
+
     /// Warns of each column that a question orders as text, although it has numbers or times.
     pub(crate) fn warn_of_text_order(&self, is_ordered: impl Fn(&str) -> bool) {
         let mut warnings = BTreeSet::new();

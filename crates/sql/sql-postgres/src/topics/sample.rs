@@ -16,6 +16,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::cluster::{Cluster, Offsets, Topic};
+use super::guess::add_value;
 use super::layout::Layout;
 use super::read::RangeReader;
 use super::schemas::{Part, WriterSchemas};
@@ -350,9 +351,9 @@ impl Fields {
             // A decimal that cannot be read says nothing about the scale.
             let value = decimal.as_deref().unwrap_or(if is_numeric { "null" } else { value });
             if let Some(known) = self.seen.get_mut(&*name) {
-                known.add_flat(value);
+                add_value(known, value);
             } else if self.seen.len() <= FIELDS_MAX {
-                self.seen.entry(name.into_owned()).or_default().add_flat(value);
+                add_value(self.seen.entry(name.into_owned()).or_default(), value);
             }
         }
     }

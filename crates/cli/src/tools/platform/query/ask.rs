@@ -8,7 +8,7 @@ use jiff::civil::DateTime;
 use ottla_cli_frame::config_units::without_unit;
 use ottla_cli_frame::{Arguments, Console, Service, Stop, StopSignals, read_text};
 use ottla_client::ClientConfig;
-use ottla_schema::Json;
+use ottla_schema::{Comments, Json};
 use ottla_service::KafkaLogin;
 use ottla_sql_postgres::{
     Answer, AnswerColumn, Cell, Engine, Limits, QueryError, Question, Session, Source, Zone,
@@ -203,7 +203,7 @@ fn column_type(column: &AnswerColumn) -> ColumnType {
         "time" => ColumnType::Time,
         "timestamp" => ColumnType::DateTime,
         "timestamptz" => ColumnType::Timestamp,
-        list if list.starts_with('_') => ColumnType::Json,
+        name if name == "jsonb" || name.starts_with('_') => ColumnType::Json,
         _ => ColumnType::Text,
     }
 }
@@ -217,15 +217,18 @@ pub(crate) fn table_cell<'a>(cell: &Cell<'a>, zone: &Zone) -> TableCell<'a> {
         Cell::Real(value) => value.to_string().parse().ok().map(TableCell::Double),
         Cell::Double(value) => Some(TableCell::Double(value)),
         Cell::Decimal(digits, scale) => Some(TableCell::decimal(digits, scale)),
-        Cell::Text(text) => Some(TableCell::Text(text.into())),
-        Cell::Bytes(bytes) => Some(TableCell::Bytes(bytes.into())),
+        Cell::Text(ref text) => Some(TableCell::Text(text.clone())),
+        Cell::Json(ref json) => Json::parse(json, Comments::Refused)
+            .ok()
+            .map(|json| TableCell::Json(std::borrow::Cow::Owned(json))),
+        Cell::Bytes(ref bytes) => Some(TableCell::Bytes(bytes.clone())),
         Cell::Date(days) => TableCell::of_days(days.into()),
         Cell::Time(micros) => TableCell::of_nanoseconds_of_day(micros.saturating_mul(1000)),
         Cell::Timestamp(micros) => {
             EPOCH.checked_add(SignedDuration::from_micros(micros)).ok().map(TableCell::DateTime)
         }
         Cell::Instant(micros) => jiff::Timestamp::from_microsecond(micros).ok().map(TableCell::Timestamp),
-        Cell::Interval(..) => None,
+        Cell::Interval(..) | Cell::Record(_) => None,
         Cell::List(ref items) => {
             let items = items.iter().map(|item| table_cell(item, zone).to_json()).collect();
             Some(TableCell::Json(std::borrow::Cow::Owned(Json::Array(items))))

@@ -96,7 +96,7 @@ pub(super) fn open(
         services: site
             .peers
             .iter()
-            .filter_map(|(name, peer)| {
+            .filter_map(|(name, peer, _)| {
                 service(
                     name,
                     site.written.text(&format!("ottla.{name}.listener")).unwrap_or_default(),

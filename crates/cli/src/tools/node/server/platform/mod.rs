@@ -153,7 +153,8 @@ struct Site<'a> {
     /// Files that connectors must neither read nor write.
     protected: ProtectedFiles,
     java: Option<JavaSetup>,
-    peers: Vec<(&'static str, Peer)>,
+    /// Each with the settings of its port, if that has TLS.
+    peers: Vec<(&'static str, Peer, Option<ottla_tls::TlsSettings>)>,
     /// The names of the peers that listen on loopback.
     local_peers: Vec<&'static str>,
     /// Tells sinks the keys of SQL's results, once that service is open.
@@ -179,7 +180,7 @@ pub(super) struct Platform {
 impl Site<'_> {
     /// The service with this name, if it is open.
     fn peer(&self, name: &str) -> Option<Peer> {
-        self.peers.iter().find(|(known, _)| *known == name).map(|(_, peer)| peer.clone())
+        self.peers.iter().find(|(known, ..)| *known == name).map(|(_, peer, _)| peer.clone())
     }
 
     fn open(
@@ -210,7 +211,7 @@ impl Site<'_> {
         if let ("sql", Need::Topic(topic)) = (name, &need) {
             self.sql.get_or_init(|| SqlPeer { peer: peer.clone(), command_topic: topic.clone() });
         }
-        self.peers.push((name, peer));
+        self.peers.push((name, peer, port.settings));
         if let Some((broker, stores)) = self.node.monitor().broker().zip(port.stores) {
             broker.certificates.watch(name, stores);
         }

@@ -7,7 +7,8 @@ use std::time::Duration;
 use ottla_console::{QuestionAnswer, Questions};
 use ottla_http::server::{Listener, Standby};
 use ottla_service::{Caller, ServiceContext};
-use ottla_sql_postgres::postgres::QueryService;
+use ottla_sql_postgres::postgres::{Peers, QueryService};
+use ottla_sql_postgres::process::MemoryLimits;
 use ottla_sql_postgres::{Cell, Limits, QueryError, Question, Zone};
 
 use super::{Need, Site};
@@ -29,14 +30,24 @@ pub(super) fn open(
     let keys = &site.config.keys.platform;
     let beside_data =
         || site.config.log_dirs.first().map(|data| format!("{}-query", data.trim_end_matches('/')));
+    let bytes = |value: i64| usize::try_from(value).unwrap_or(usize::MAX);
+    let memory = MemoryLimits::new(bytes(keys.query_memory), keys.query_process_memory.map(bytes));
     let limits = Limits {
-        memory_bytes: usize::try_from(keys.query_memory).unwrap_or(usize::MAX),
+        memory_bytes: memory.pool_bytes,
         spill_directory: keys.query_spill_dir.clone().or_else(beside_data).map(Into::into),
         spill_bytes: keys.query_spill_bytes.unsigned_abs(),
         timeout: Duration::from_millis(keys.query_timeout_ms.unsigned_abs()),
         niceness: NICENESS,
     };
-    let service = QueryService::new(context, site.peer("sql"), limits);
+    let peer = |name| {
+        site.peers.iter().find(|(known, ..)| *known == name).map(|(_, peer, tls)| (peer.clone(), tls.clone()))
+    };
+    let service = QueryService::new(
+        context,
+        Peers { registry: peer("registry"), sql: peer("sql") },
+        limits,
+        memory.process_bytes,
+    );
     site.questions.get_or_init(|| Arc::new(ConsoleQuestions(service.clone())));
     Ok((listener.stand_by(service), Need::Nothing))
 }

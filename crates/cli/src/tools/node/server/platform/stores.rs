@@ -26,6 +26,8 @@ pub(super) struct Port<'a> {
     pub(super) stores: Option<StoreWatch>,
     /// For calls to this port, and to the same one of other nodes.
     pub(super) peer_tls: Option<Arc<rustls::ClientConfig>>,
+    /// What `peer_tls` is made of, for the process for queries.
+    pub(super) settings: Option<TlsSettings>,
     /// `ssl.principal.mapping.rules`, if the port asks for certificates.
     pub(super) certificates: Option<PrincipalRules>,
     /// Whether only callers with a trusted certificate can connect.
@@ -78,6 +80,7 @@ impl<'a> Stores<'a> {
             tls: Some(tls),
             stores: Some(stores),
             peer_tls: Some(settings.peer_client().map_err(|error| error.to_string())?),
+            settings: Some(settings),
             certificates: (client_auth != ClientAuth::None).then_some(mapping),
             needs_certificate,
         })

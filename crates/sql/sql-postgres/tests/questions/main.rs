@@ -2,6 +2,8 @@
 
 #![cfg(test)]
 
+mod columns;
+
 use std::time::Duration;
 
 use expect_test::{Expect, expect};

@@ -1,0 +1,97 @@
+//! Optimises and runs the plans of one question.
+
+use std::sync::Arc;
+
+use datafusion::arrow::array::RecordBatch;
+use datafusion::common::DFSchema;
+use datafusion::execution::{SendableRecordBatchStream, SessionState, SessionStateBuilder, TaskContext};
+use datafusion::functions_aggregate::first_last::first_value_udaf;
+use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_plan::{ExecutionPlan, execute_stream};
+use datafusion::prelude::SessionConfig;
+use futures_util::TryStreamExt;
+
+use crate::cancellation::Cancellation;
+use crate::dialect::rules;
+use crate::engine::Shared;
+use crate::error::Result;
+use crate::subplan::Subplan;
+use crate::times::Zone;
+
+#[derive(Clone)]
+pub(crate) struct Runner {
+    state: SessionState,
+    pub(crate) cancellation: Cancellation,
+}
+
+impl Runner {
+    /// It has no formats of files and no catalogs, so a plan can read nothing but the tables in it.
+    pub(crate) fn new(shared: &Shared, zone: &Zone, record_bytes: usize, cancellation: Cancellation) -> Self {
+        // Sorts and groups hold several batches before they can spill.
+        let batch_rows = shared.limits.memory_bytes / 64 / shared.thread_count / record_bytes.max(128);
+        let mut config = SessionConfig::new()
+            .with_create_default_catalog_and_schema(false)
+            .with_target_partitions(shared.thread_count)
+            .with_batch_size(batch_rows.clamp(16, 8192));
+        let options = config.options_mut();
+        options.execution.time_zone = Some(zone.name().to_owned());
+        options.execution.sort_spill_reservation_bytes = (shared.limits.memory_bytes / 64).min(10 << 20);
+        // The check also compares whether columns may be null, which the optimiser changes.
+        options.execution.skip_physical_aggregate_schema_check = true;
+        // Readers of a topic run side by side already, and one reader keeps the order of its records.
+        options.optimizer.enable_round_robin_repartition = false;
+        options.optimizer.enable_dynamic_filter_pushdown = false;
+        options.optimizer.max_passes = 2;
+        let mut state = SessionStateBuilder::new()
+            .with_config(config)
+            .with_runtime_env(Arc::clone(&shared.environment))
+            .with_optimizer_rules(rules::logical_rules())
+            .with_physical_optimizer_rules(rules::physical_rules())
+            // The plan of `latest` needs it.
+            .with_aggregate_functions(vec![first_value_udaf()])
+            .build();
+        state.mark_start_execution();
+        Self { state, cancellation }
+    }
+
+    /// For plans over few rows.
+    pub(crate) fn with_one_thread(mut self) -> Self {
+        self.state.config_mut().options_mut().execution.target_partitions = 1;
+        self
+    }
+
+    /// Joins by hashes are faster, but cannot spill. Returns whether they were in use.
+    pub(crate) fn stop_hash_joins(&mut self) -> bool {
+        std::mem::take(&mut self.state.config_mut().options_mut().optimizer.prefer_hash_join)
+    }
+
+    pub(crate) fn optimize(&self, plan: &LogicalPlan) -> Result<LogicalPlan> {
+        Ok(self.state.optimize(plan)?)
+    }
+
+    /// Runs those subqueries of an optimised plan that can run before it.
+    pub(crate) async fn physical(&self, plan: &LogicalPlan) -> Result<Arc<dyn ExecutionPlan>> {
+        if !matches!(plan, LogicalPlan::Explain(_)) {
+            Subplan::prepare_all(plan, self).await?;
+        }
+        let plan = self.cancellation.watch(rules::order_conditions(plan.clone())?)?;
+        Ok(self.state.query_planner().create_physical_plan(&plan, &self.state).await?)
+    }
+
+    pub(crate) async fn stream(&self, plan: &LogicalPlan) -> Result<SendableRecordBatchStream> {
+        Ok(execute_stream(self.physical(plan).await?, self.task_context())?)
+    }
+
+    pub(crate) async fn collect(&self, plan: &LogicalPlan) -> Result<Vec<RecordBatch>> {
+        Ok(self.stream(plan).await?.try_collect().await?)
+    }
+
+    pub(crate) fn expr(&self, expr: &Expr, schema: &DFSchema) -> Result<Arc<dyn PhysicalExpr>> {
+        Ok(self.state.create_physical_expr(expr.clone(), schema)?)
+    }
+
+    pub(crate) fn task_context(&self) -> Arc<TaskContext> {
+        self.state.task_ctx()
+    }
+}

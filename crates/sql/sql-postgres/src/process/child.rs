@@ -1,0 +1,177 @@
+//! The process for queries, from the inside.
+
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_service::handover;
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use tokio::io::AsyncReadExt;
+use tokio::net::unix::WriteHalf;
+use tokio::net::{UnixListener, UnixStream};
+
+use super::memory;
+use super::messages::{self, FRAME_BYTES, Start, Tag};
+use crate::engine::{Engine, Limits};
+use crate::error::{QueryError, Result, code};
+use crate::session::{Place, Session};
+use crate::topics::{Cluster, Source};
+
+/// The first argument of the binary that makes it this process.
+pub const COMMAND: &str = "__query";
+
+/// The line by which the process says that it listens.
+pub(super) const READY: &str = "ready";
+
+/// How often the clients of callers without a running question are closed.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
+
+struct Server {
+    engine: Engine,
+    row_bytes_max: usize,
+    /// The clients of Kafka, by the logins that they use.
+    clusters: Mutex<HashMap<String, Arc<Cluster>>>,
+}
+
+/// Answers the questions of the parent process until that has ended. Returns only if it cannot, with the reason.
+pub fn serve(arguments: &[String]) -> String {
+    let Err(error) = listen(arguments.first().map_or("", String::as_str));
+    error.to_string()
+}
+
+fn listen(argument: &str) -> io::Result<Infallible> {
+    let Start { socket, limits, process_bytes } = Start::of_argument(argument)?;
+    let _ = (rustix::thread::set_name(c"ottla-query"), rustix::process::nice(limits.niceness));
+    std::thread::Builder::new().spawn(|| {
+        let _ = io::copy(&mut io::stdin(), &mut io::sink());
+        std::process::exit(0)
+    })?;
+    let engine = Engine::new(with_spill_directory(Limits { niceness: 0, ..limits })?)?;
+    let server = Arc::new(Server {
+        engine,
+        row_bytes_max: messages::row_bytes_max(process_bytes),
+        clusters: Mutex::default(),
+    });
+    memory::limit(process_bytes)?;
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+        let (listener, mut sweep) = (UnixListener::bind(format!("\0{socket}"))?, tokio::time::interval(SWEEP_INTERVAL));
+        let parent = rustix::process::getppid().map(|parent| parent.as_raw_nonzero().get());
+        eprintln!("{READY}");
+        loop {
+            tokio::select! {
+                accepted = listener.accept() => {
+                    let (stream, _) = accepted?;
+                    if stream.peer_cred().is_ok_and(|peer| peer.pid() == parent) {
+                        tokio::spawn(Arc::clone(&server).converse(stream));
+                    }
+                }
+                _ = sweep.tick() => server.clusters.lock().retain(|_, cluster| Arc::strong_count(cluster) > 1),
+            }
+        }
+    })
+}
+
+/// The directory is the node's own, so the spills in it are those of a process that has died.
+fn with_spill_directory(mut limits: Limits) -> io::Result<Limits> {
+    let with_remedy =
+        |error: io::Error| io::Error::other(format!("is ottla.query.spill.dir writable? {error}"));
+    for entry in
+        limits.spill_directory.iter().filter_map(|directory| directory.read_dir().ok()).flatten().flatten()
+    {
+        if entry.file_name().to_string_lossy().starts_with("datafusion-") {
+            std::fs::remove_dir_all(entry.path()).map_err(with_remedy)?;
+        }
+    }
+    if let Some(directory) = &limits.spill_directory {
+        // It is often the disk of the logs, which a question must not fill.
+        let disk = rustix::fs::statvfs(directory).map_err(|error| with_remedy(error.into()))?;
+        limits.spill_bytes = limits.spill_bytes.min(disk.f_bavail.saturating_mul(disk.f_frsize) / 2);
+    }
+    Ok(limits)
+}
+
+impl Server {
+    async fn converse(self: Arc<Self>, mut stream: UnixStream) -> io::Result<()> {
+        let (mut input, mut out) = stream.split();
+        let (_, length) = messages::read_head(&mut input).await?;
+        let request = messages::read_body(&mut input, length).await?;
+        let result = tokio::select! {
+            result = self.answer(&request, &mut out) => result,
+            // The node has closed the socket, and dropping the answer cancels the question.
+            _ = input.read_u8() => return Ok(()),
+        };
+        messages::write(&mut out, Tag::End, &messages::end(&result)).await
+    }
+
+    async fn answer(&self, request: &[u8], out: &mut WriteHalf<'_>) -> Result<()> {
+        let (logins, settings, question, task) = messages::read_request(request)?;
+        let place = Place::Here(self.engine.clone(), self.cluster(&logins, &settings.user)?);
+        let mut answer = Session { place, settings, timeout: Duration::MAX }.start(&question, task).await?;
+        send(out, Tag::Description, &messages::description(&answer.parameters, &answer.columns)).await?;
+        loop {
+            let rows = answer.next().await?;
+            let notices = answer.notices.drain();
+            if !notices.is_empty() {
+                send(out, Tag::Notices, json!(notices).to_string().as_bytes()).await?;
+            }
+            let Some(rows) = rows else { return Ok(()) };
+            // The last piece is sent first. The size of a batch also counts memory that it only shares.
+            let mut pieces = vec![(rows.batch.clone(), rows.batch.get_array_memory_size())];
+            while let Some((piece, guessed_bytes)) = pieces.pop() {
+                let count = piece.num_rows();
+                let body = if guessed_bytes > 2 * FRAME_BYTES && count > 1 {
+                    None
+                } else {
+                    Some(messages::rows(&piece)?)
+                };
+                match body {
+                    Some(body)
+                        if body.len() <= FRAME_BYTES || count == 1 && body.len() <= self.row_bytes_max =>
+                    {
+                        send(out, Tag::Rows, &body).await?
+                    }
+                    Some(_) if count == 1 => {
+                        let message = format!(
+                            "a row may have {} MiB, an eighth of ottla.query.process.memory",
+                            self.row_bytes_max >> 20
+                        );
+                        return Err(QueryError::new(code::LIMIT, message));
+                    }
+                    _ => pieces.extend(
+                        [piece.slice(count / 2, count - count / 2), piece.slice(0, count / 2)]
+                            .map(|half| (half, guessed_bytes / 2)),
+                    ),
+                }
+            }
+        }
+    }
+
+    fn cluster(&self, logins: &Value, user: &str) -> Result<Arc<Cluster>> {
+        let (mut clusters, key) = (self.clusters.lock(), format!("{logins} {user}"));
+        if let Some(cluster) = clusters.get(&key) {
+            return Ok(Arc::clone(cluster));
+        }
+        let source = || {
+            Ok::<_, String>(Source {
+                user: user.to_owned(),
+                login: handover::read_login(&logins["login"])?,
+                registry: handover::read_client(&logins["registry"])?,
+                sql: handover::read_client(&logins["sql"])?,
+                own_login: Some(handover::read_login(&logins["own"])?),
+            })
+        };
+        let source = source().map_err(|error| {
+            QueryError::new(code::CONNECTION, format!("queries cannot reach their node: {error}"))
+        })?;
+        Ok(Arc::clone(clusters.entry(key).or_insert_with(|| Arc::new(Cluster::new(source)))))
+    }
+}
+
+async fn send(out: &mut WriteHalf<'_>, tag: Tag, body: &[u8]) -> Result<()> {
+    messages::write(out, tag, body)
+        .await
+        .map_err(|error| QueryError::new(code::CONNECTION, error.to_string()))
+}

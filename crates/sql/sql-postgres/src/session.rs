@@ -1,0 +1,102 @@
+//! The questions of one caller, whether this process answers them or the node's process for queries.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use pgwire::api::Type;
+use serde_json::Value;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+
+use crate::answer::{Answer, Description, Output, Work, timed_out, wait};
+use crate::dialect::Parameter;
+use crate::engine::Engine;
+use crate::error::{QueryError, Result};
+use crate::notices::Notices;
+use crate::process::QueryProcess;
+use crate::settings::Settings;
+use crate::statement::Question;
+use crate::times::Zone;
+use crate::topics::Cluster;
+
+/// The questions of one caller, with its settings.
+pub struct Session {
+    pub(crate) place: Place,
+    pub(crate) settings: Settings,
+    /// How long one question may take, whatever the settings say.
+    pub(crate) timeout: Duration,
+}
+
+/// Where the questions run.
+pub(crate) enum Place {
+    Here(Engine, Arc<Cluster>),
+    /// With the logins of the caller.
+    Child(Arc<QueryProcess>, Arc<Value>),
+}
+
+/// What is wanted of a question.
+pub(crate) enum Task {
+    Rows(Vec<Parameter>),
+    /// Its columns, and the types of its parameters. These are the ones that the client has named.
+    Description(Vec<Option<Type>>),
+}
+
+/// Without the logins, which have secrets.
+impl std::fmt::Debug for Session {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Session").field(&self.settings.user).finish()
+    }
+}
+
+impl Session {
+    /// The zone in which times are read and printed.
+    pub const fn zone(&self) -> &Zone {
+        &self.settings.zone
+    }
+
+    /// Sets one of PostgreSQL's settings, such as `TimeZone`.
+    ///
+    /// # Errors
+    ///
+    /// The value is not valid, or not supported.
+    pub fn set(&mut self, name: &str, value: &str) -> Result<(), QueryError> {
+        self.settings.set(name, value)
+    }
+
+    /// Starts a question, and waits until its first rows are known.
+    ///
+    /// # Errors
+    ///
+    /// The question is not valid, or its topics cannot be read.
+    pub async fn ask(&self, question: &Question) -> Result<Answer, QueryError> {
+        self.start(question, Task::Rows(Vec::new())).await
+    }
+
+    pub(crate) fn start(
+        &self,
+        question: &Question,
+        task: Task,
+    ) -> impl Future<Output = Result<Answer>> + use<> {
+        let limit = self.settings.timeout.unwrap_or(Duration::MAX).min(self.timeout);
+        let deadline = Instant::now() + limit.min(Duration::from_secs(u32::MAX.into()));
+        let ((described, description), (sender, rows), notices) =
+            (oneshot::channel(), mpsc::channel(2), Notices::default());
+        let output = Output { described: Some(described), rows: sender, notices: notices.clone() };
+        let mut work: Work = match &self.place {
+            Place::Here(engine, cluster) => {
+                engine.start(cluster, &self.settings, question, task, output, deadline)
+            }
+            Place::Child(process, logins) => {
+                process.start(logins, &self.settings, question, &task, output, deadline)
+            }
+        };
+        async move {
+            match wait(&work.runtime, deadline, description).await? {
+                Ok(Description { parameters, columns }) => {
+                    Ok(Answer { parameters, columns, rows, work: Some(work), notices })
+                }
+                Err(_) => Err(work.finish().await.err().unwrap_or_else(timed_out)),
+            }
+        }
+    }
+}
