@@ -39,7 +39,7 @@ select * from payments p join orders o on o.id = p.order_id order by p.id limit 
 -- the second page of a list
 select id, total from orders order by total desc, id offset 20 rows fetch next 10 rows only;
 
--- refused: all that tie for the last place
+-- all that tie for the last place
 select quantity from orders order by quantity desc fetch first 3 rows with ties;
 
 -- each channel's share of the revenue
@@ -192,7 +192,7 @@ from orders group by status order by status;
 -- the last order of each customer
 select distinct on (customer_id) customer_id, id, placed_at, total from orders order by customer_id, placed_at desc, id;
 
--- refused: lists in a cell
+-- lists in a cell
 select category, string_agg(sku, ', ' order by price desc, sku), array_agg(stock order by sku), string_agg(distinct left(title, 3), '/' order by left(title, 3)) as starts
 from products group by 1 order by 1;
 
@@ -227,10 +227,10 @@ from customers c order by id desc limit 100;
 -- the last order by a subquery with a limit
 select id, (select status from orders o where o.customer_id = c.id order by placed_at desc, o.id limit 1) as status from customers c order by id limit 30;
 
--- refused: a rank by a subquery that compares
+-- a rank by a subquery that compares
 select sku, (select count(*) from products q where q.price > p.price) as dearer from products p order by sku;
 
--- refused: the two last orders by a lateral join
+-- the two last orders by a lateral join
 select c.id, o.id as order_id from customers c
 left join lateral (select id from orders where customer_id = c.id order by placed_at desc, id limit 2) o on true where c.id % 10 = 0 order by 1, 2;
 
@@ -264,7 +264,7 @@ left join orders o on o.status = s.status and o.coupon is not distinct from c.co
 (select customer_id from orders where channel = 'app' intersect select user_id from "page-events" where step = 'purchase')
 except select id from customers where is_business union select 0 order by 1;
 
--- refused: set operations that keep duplicates
+-- set operations that keep duplicates
 select quantity from orders where channel = 'web' except all select quantity from orders where channel = 'app';
 
 -- a line of totals below the others
@@ -314,7 +314,7 @@ select channel, avg(extract(epoch from shipped_at - placed_at)) / 3600 as hours,
   count(*) filter (where shipped_at > placed_at + interval '2 days 12 hours') as late
 from orders group by 1 order by 1;
 
--- refused: the average of intervals
+-- the average of intervals
 select channel, date_trunc('minute', avg(shipped_at - placed_at)) as mean from orders group by 1 order by 1;
 
 -- days overdue
@@ -378,7 +378,7 @@ select regexp_replace(regexp_replace(url, '^https?://[^/]+(/[^?]*).*$', '\1'), '
 -- the most frequent words
 select word, count(*) from products, unnest(string_to_array(lower(title), ' ')) as word group by 1 order by 2 desc, 1;
 
--- refused: words by a regular expression
+-- words by a regular expression
 select regexp_split_to_table(name, '[ -]') as word from customers where id < 20;
 
 -- the order of text
@@ -413,7 +413,7 @@ from orders;
 -- which members occur
 select key, count(*) from orders, jsonb_object_keys(shipping) as key group by 1 order by 1;
 
--- refused: an answer as JSON
+-- an answer as JSON
 select category, jsonb_agg(jsonb_build_object('sku', sku, 'stock', stock) order by sku) as products from products group by 1 order by 1;
 
 -- nulls in sums and comparisons
@@ -443,7 +443,7 @@ select id from orders where (quantity, id) > (12, 100) and id < '500' order by q
 -- the first rows of a sorted subquery, as tools wrap a question
 select * from (select id, total from orders order by total desc, id) as question limit 5;
 
--- differs: a list from a sorted subquery
+-- a list from a sorted subquery
 with largest as (select id from orders where id < 30 order by total desc, id) select array_agg(id) from largest;
 
 -- a sorted list from a subquery
@@ -462,7 +462,7 @@ select id, due + interval '12 hours' as noon, date_trunc('month', due) as month 
 -- halves of fractions round to even numbers
 select quantity, round(quantity / 2::float) from orders group by 1 order by 1;
 
--- differs: fractions as exact numbers in text
+-- fractions as exact numbers in text
 select id, total::numeric || ' EUR' as label, (shipping ->> 'fee')::numeric::text as fee from orders order by id limit 30;
 
 -- fractions with a given scale in text

@@ -3,7 +3,7 @@
 | variable | value |
 | --- | --- |
 | OTTLA, NODE_PID | the binary, and the node's process |
-| BOOTSTRAP, REGISTRY, QUERY_PORT | the node's listeners |
+| BOOTSTRAP, REGISTRY, CONNECT, QUERY_PORT | the node's listeners |
 | POSTGRES_PORT | PostgreSQL |
 | WORK | a directory of this part alone |
 | SEED, QUICK | the seed of the data; 1 for small forms |
@@ -150,6 +150,10 @@ class Postgres(Server):
         with self.connect() as connection:
             connection.execute(f'drop table "{name}"')
 
+    def remove(self):
+        with Server(self.port, "postgres").connect() as connection:
+            connection.execute(f"drop database {self.database} with (force)")
+
 
 class Node(Server):
     """The node, whose tables are topics. `settings` are those of Kafka's clients."""
@@ -203,14 +207,20 @@ def connect_encoder(table):
             return {"type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "version": 1, "parameters": parameters}
         if type == "date":
             return {"type": "int32", "name": "org.apache.kafka.connect.data.Date", "version": 1}
-        if type == "timestamptz":
-            return {"type": "string", "name": "io.debezium.time.ZonedTimestamp", "version": 1}
+        if type == "timestamp":
+            return {"type": "int64", "name": "io.debezium.time.MicroTimestamp", "version": 1}
+        if type in ("timestamptz", "jsonb"):
+            return {"type": "string", "name": "io.debezium.data.Json" if type == "jsonb" else "io.debezium.time.ZonedTimestamp", "version": 1}
         return {"type": {"integer": "int32", "bigint": "int64", "text": "string", "boolean": "boolean", "double precision": "double"}[type]}
 
     def value(name, value):
         if isinstance(value, Decimal):
             unscaled = int(value.scaleb(precision_and_scale(table.columns[name])[1]))
             return base64.b64encode(unscaled.to_bytes(unscaled.bit_length() // 8 + 1, "big", signed=True)).decode()
+        if isinstance(value, (dict, list)):
+            return json.dumps(value)
+        if isinstance(value, datetime) and value.tzinfo is None:
+            return (value.replace(tzinfo=timezone.utc) - EPOCH) // timedelta(microseconds=1)
         return (value - EPOCH.date()).days if type(value) is date else value
 
     struct = {"type": "struct", "optional": False, "fields": [{**schema(type), "optional": True, "field": name} for name, type in table.columns.items()]}

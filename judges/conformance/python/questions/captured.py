@@ -1,7 +1,4 @@
-"""A table of all common types, captured by `debezium-postgres` in each format, beside the table itself.
-
-CONNECT is the URL of the node's Connect listener.
-"""
+"""A table of all common types, captured by `debezium-postgres` in each format, beside the table itself."""
 
 import os
 

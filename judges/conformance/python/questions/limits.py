@@ -35,8 +35,17 @@ def status(process):
     return (process / "stat").read_text().rpartition(")")[2].split()
 
 
+def processes():
+    """The node, and its process for queries if that runs."""
+    children = []
+    for process in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            children += [process] * (status(process)[1] == PROCESS.name)
+    return [PROCESS, *children]
+
+
 def has_running_thread():
-    for thread in (PROCESS / "task").iterdir():
+    for thread in (thread for process in processes() for thread in process.glob("task/*")):
         with contextlib.suppress(OSError):
             if status(thread)[0] == "R":
                 return True
@@ -44,8 +53,7 @@ def has_running_thread():
 
 
 def cpu_seconds():
-    fields = status(PROCESS)
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+    return sum(int(ticks) for process in processes() for ticks in status(process)[11:13]) / os.sysconf("SC_CLK_TCK")
 
 
 def until_busy(has_ended):

@@ -43,7 +43,7 @@ const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/python/questions");
 const POM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/java/questions/pom.xml");
 
 /// How long the program of a part may run.
-const PATIENCE: Duration = Duration::from_secs(3600);
+const PATIENCE: Duration = Duration::from_secs(3 * 3600);
 
 #[derive(Debug)]
 struct Part {
@@ -62,22 +62,36 @@ enum NodeKind {
 
 /// The parts of a row run one after the other, and the rows side by side.
 const PARTS: &[&[Part]] = &[
-    &[Part { name: "analysts", program: "analysts", node: NodeKind::Plain(&[]) }],
+    &[
+        Part { name: "analysts", program: "analysts", node: NodeKind::Plain(&[]) },
+        Part { name: "analysts/generated", program: "generated", node: NodeKind::Plain(&[]) },
+    ],
     &[
         Part { name: "clients", program: "clients", node: NodeKind::Plain(&[]) },
         Part { name: "limits/files", program: "limits.files", node: NodeKind::Plain(&[]) },
         Part { name: "limits/rights", program: "limits.rights", node: NodeKind::Secured },
     ],
-    &[Part {
-        name: "analysts/latest",
-        program: "state",
-        node: NodeKind::Plain(&[("log.cleaner.backoff.ms", "100")]),
-    }],
+    &[
+        Part {
+            name: "analysts/latest",
+            program: "state",
+            node: NodeKind::Plain(&[("log.cleaner.backoff.ms", "100")]),
+        },
+        Part { name: "analysts/captured", program: "captured", node: NodeKind::Plain(&[]) },
+        Part { name: "clients/libraries", program: "libraries", node: NodeKind::Plain(&[]) },
+    ],
 ];
 
 /// The parts that need much CPU, or that judge how long the node takes.
 const HEAVY_PARTS: &[&[Part]] = &[
-    &[Part { name: "tpch", program: "tpch", node: NodeKind::Plain(&[]) }],
+    &[
+        Part { name: "tpch", program: "tpch", node: NodeKind::Plain(&[]) },
+        Part {
+            name: "limits/isolation",
+            program: "isolation",
+            node: NodeKind::Plain(&[("ottla.query.process.memory", "268435456")]),
+        },
+    ],
     &[
         Part { name: "limits/cancel", program: "limits.cancel", node: NodeKind::Plain(&[]) },
         Part {
@@ -151,7 +165,7 @@ fn must_be_full(bed: &TestBed) -> anyhow::Result<()> {
 impl Shared<'_> {
     fn run(&self, part: &Part, report: &mut Report) -> anyhow::Result<()> {
         let name = format!("questions-{}", part.name.replace('/', "-"));
-        let [query_port, registry_port] = ports::free()?;
+        let [query_port, registry_port, connect_port] = ports::free()?;
         let mut program = Command::new(&self.python);
         let NodeKind::Plain(further) = part.node else {
             let node = SecuredNode::start(self.bed, &name, query_port)?;
@@ -163,11 +177,13 @@ impl Shared<'_> {
             );
         };
         let (listener, registry) = (format!("127.0.0.1:{query_port}"), format!("127.0.0.1:{registry_port}"));
+        let connect = format!("127.0.0.1:{connect_port}");
         let spill = self.bed.work().join("nodes").join(&name).join("spill").display().to_string();
         let mut settings = vec![
             ("ottla.query.listener", &*listener),
             ("ottla.query.spill.dir", &spill),
             ("ottla.registry.listener", &registry),
+            ("ottla.connect.listener", &connect),
             // Records have the times of their rows.
             ("log.retention.ms", "-1"),
         ];
@@ -176,6 +192,7 @@ impl Shared<'_> {
         until_listening(registry_port)?;
         program
             .env("REGISTRY", format!("http://{registry}"))
+            .env("CONNECT", format!("http://{connect}"))
             .env("NODE_PID", node.server()?.pid().to_string());
         self.follow(
             part,
