@@ -4,7 +4,7 @@ use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{DataType, Field};
 use pgwire::api::Type;
 use tokio::runtime::Handle;
-use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
@@ -41,7 +41,10 @@ pub struct Answer {
     /// The types of the parameters, if the question is only described.
     pub(crate) parameters: Vec<Type>,
     pub(crate) columns: Vec<AnswerColumn>,
+    pub(crate) fields: Vec<(String, String)>,
     pub(crate) rows: mpsc::Receiver<Rows>,
+    /// How often the client has asked for rows.
+    pub(crate) asked: watch::Sender<usize>,
     /// `None` once its result is taken.
     pub(crate) work: Option<Work>,
     pub(crate) notices: Notices,
@@ -51,6 +54,8 @@ pub struct Answer {
 pub(crate) struct Description {
     pub(crate) parameters: Vec<Type>,
     pub(crate) columns: Vec<AnswerColumn>,
+    /// The fields of its topics with their kinds. A field that has widened meanwhile is there with both.
+    pub(crate) fields: Vec<(String, String)>,
 }
 
 /// Where the task of a question puts its [`Answer`].
@@ -58,6 +63,7 @@ pub(crate) struct Output {
     /// `None` once the client has learnt the columns, after which the question cannot begin again.
     pub(crate) described: Option<oneshot::Sender<Description>>,
     pub(crate) rows: mpsc::Sender<Rows>,
+    pub(crate) asked: watch::Receiver<usize>,
     pub(crate) notices: Notices,
 }
 
@@ -127,7 +133,15 @@ impl Answer {
         let (sender, rows) = mpsc::channel(1);
         let _ = sender.try_send(Rows::new(batch.clone())?);
         let columns = batch.schema().fields().iter().map(|field| AnswerColumn::of_field(field)).collect();
-        Ok(Self { parameters: Vec::new(), columns, rows, work: None, notices: Notices::default() })
+        Ok(Self {
+            parameters: Vec::new(),
+            columns,
+            fields: Vec::new(),
+            rows,
+            asked: watch::Sender::default(),
+            work: None,
+            notices: Notices::default(),
+        })
     }
 
     /// Its columns.
@@ -142,6 +156,7 @@ impl Answer {
     /// The question has failed, and the rows so far are not the whole answer.
     pub async fn next(&mut self) -> Result<Option<Rows>> {
         let Some(work) = &mut self.work else { return Ok(self.rows.recv().await) };
+        self.asked.send_modify(|count| *count += 1);
         if let Some(rows) = wait(&work.runtime, work.deadline, self.rows.recv()).await? {
             return Ok(Some(rows));
         }
@@ -183,7 +198,11 @@ impl Work {
     /// Waits for the result.
     pub(crate) async fn finish(&mut self) -> Result<()> {
         let ended = wait(&self.runtime, self.deadline, &mut self.task).await?;
-        ended.map_err(|error| QueryError::new(code::INTERNAL, format!("the query has met a bug: {error}")))?
+        ended.map_err(|error| match error.to_string() {
+            // Arrow panics at some of the places where it finds this.
+            panic if panic.contains("offset overflow") => QueryError::batch_too_large(),
+            panic => QueryError::new(code::INTERNAL, format!("the query has met a bug: {panic}")),
+        })?
     }
 }
 

@@ -102,6 +102,8 @@ impl Engine {
             .worker_threads(4 * thread_count)
             .max_blocking_threads(BLOCKING_THREADS)
             .thread_keep_alive(Duration::from_secs(u32::MAX.into()))
+            // Each thread then publishes its counters after each step, for the watchdog.
+            .event_interval(1)
             .thread_name("question")
             .thread_stack_size(STACK_BYTES)
             .on_thread_start(move || {
@@ -137,6 +139,10 @@ impl Engine {
         }
     }
 
+    pub(crate) fn runtime(&self) -> &Runtime {
+        self.threads.0.as_ref().expect("the runtime is taken only when it is dropped")
+    }
+
     pub(crate) fn start(
         &self,
         cluster: &Arc<Cluster>,
@@ -159,9 +165,8 @@ impl Engine {
                 .entry(settings.user.clone())
                 .or_insert_with(|| Arc::new(Semaphore::new(QUESTIONS_MAX))),
         );
-        let runtime = self.threads.0.as_ref().expect("the runtime is taken only when it is dropped");
         let (cancellation, question) = (planner.cancellation.clone(), question.clone());
-        Work::spawn(runtime.handle().clone(), deadline, cancellation, async move {
+        Work::spawn(self.runtime().handle().clone(), deadline, cancellation, async move {
             let _place = places.acquire().await;
             run(planner, &question, task, output).await
         })
@@ -178,13 +183,13 @@ impl Drop for Threads {
 }
 
 async fn run(mut planner: Planner, question: &Question, task: Task, mut output: Output) -> Result<()> {
-    let Started { columns, first, rest } = match task {
+    let Started { columns, fields, first, rest } = match task {
         Task::Rows(parameters) => planner.start(question, &parameters).await?,
         Task::Description(types) => {
             return planner.describe(question, types).await.map(|description| output.describe(description));
         }
     };
-    output.describe(Description { parameters: Vec::new(), columns });
+    output.describe(Description { parameters: Vec::new(), columns, fields });
     for batch in first {
         output.send(Rows::new(batch)?).await;
     }

@@ -64,6 +64,13 @@ impl QueryError {
         Self { code, message: message.into() }
     }
 
+    pub(crate) fn batch_too_large() -> Self {
+        Self::new(
+            code::LIMIT,
+            "the values of one column may have 2 GiB in a batch of rows; ask for shorter values",
+        )
+    }
+
     /// For what PostgreSQL has, and queries here lack.
     pub(crate) fn unsupported(what: impl std::fmt::Display) -> Self {
         Self::new(code::UNSUPPORTED, format!("{:.200} is not supported", what.to_string()))
@@ -115,6 +122,11 @@ impl QueryError {
             DataFusionError::ArrowError(cause, _) if matches!(**cause, ArrowError::DivideByZero) => {
                 Self::new(code::DIVISION_BY_ZERO, "division by zero")
             }
+            DataFusionError::ArrowError(cause, _)
+                if matches!(**cause, ArrowError::OffsetOverflowError(_)) =>
+            {
+                Self::batch_too_large()
+            }
             DataFusionError::ResourcesExhausted(cause) => Self::new(
                 code::MEMORY,
                 format!(
@@ -129,6 +141,10 @@ impl QueryError {
             DataFusionError::Plan(_) | DataFusionError::SchemaError(..) | DataFusionError::SQL(..) => {
                 Self::new(code::INVALID, root.message())
             }
+            DataFusionError::Execution(text) if text.contains("memory allocation failed") => Self::new(
+                code::MEMORY,
+                format!("the query needs more than ottla.query.process.memory ({text})"),
+            ),
             DataFusionError::Internal(text) => Self::new(code::INTERNAL, text),
             _ => Self::new(code::DATA, root.message()),
         }

@@ -8,9 +8,10 @@ use datafusion::execution::{SendableRecordBatchStream, SessionState, SessionStat
 use datafusion::functions_aggregate::first_last::first_value_udaf;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_plan::{ExecutionPlan, execute_stream};
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use datafusion::physical_plan::{ExecutionPlan, execute_stream, execute_stream_partitioned};
 use datafusion::prelude::SessionConfig;
-use futures_util::TryStreamExt;
+use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::cancellation::Cancellation;
 use crate::dialect::rules;
@@ -61,6 +62,12 @@ impl Runner {
         self
     }
 
+    /// For plans over the catalogs, whose rows some tools expect in order without asking for it.
+    pub(crate) fn with_joins_as_written(mut self) -> Self {
+        self.state.config_mut().options_mut().optimizer.join_reordering = false;
+        self
+    }
+
     /// Joins by hashes are faster, but cannot spill. Returns whether they were in use.
     pub(crate) fn stop_hash_joins(&mut self) -> bool {
         std::mem::take(&mut self.state.config_mut().options_mut().optimizer.prefer_hash_join)
@@ -80,7 +87,13 @@ impl Runner {
     }
 
     pub(crate) async fn stream(&self, plan: &LogicalPlan) -> Result<SendableRecordBatchStream> {
-        Ok(execute_stream(self.physical(plan).await?, self.task_context())?)
+        let plan = self.physical(plan).await?;
+        if self.state.config().target_partitions() > 1 {
+            return Ok(execute_stream(plan, self.task_context())?);
+        }
+        // The parts of a `UNION ALL` then come in the order in which they are written.
+        let parts = execute_stream_partitioned(Arc::clone(&plan), self.task_context())?;
+        Ok(Box::pin(RecordBatchStreamAdapter::new(plan.schema(), stream::iter(parts).flatten())))
     }
 
     pub(crate) async fn collect(&self, plan: &LogicalPlan) -> Result<Vec<RecordBatch>> {

@@ -19,6 +19,7 @@ mod engine;
 mod error;
 mod execution;
 mod functions;
+mod moving;
 mod notices;
 mod planning;
 pub mod postgres;

@@ -47,6 +47,7 @@ pub(crate) struct Planner {
 /// A question that runs.
 pub(crate) struct Started {
     pub(crate) columns: Vec<AnswerColumn>,
+    pub(crate) fields: Vec<(String, String)>,
     pub(crate) first: Vec<RecordBatch>,
     /// `None` if the first rows are all.
     pub(crate) rest: Option<SendableRecordBatchStream>,
@@ -80,9 +81,10 @@ impl Planner {
             let missing = format!("there is no value for the parameter ${}", question.parameter_count);
             return Err(QueryError::new(code::PROTOCOL, missing));
         }
-        let mut widenings = 0;
+        let (mut widenings, mut fields) = (0, Vec::new());
         loop {
             let bound = Box::pin(self.bind(question, parameters, false)).await?;
+            fields.extend(self.moment.field_kinds());
             self.moment.warn_of_text_order(|field| bound.ordered_fields.contains(field));
             let mut runner = self.runner();
             let plan = runner.optimize(&bound.plan)?;
@@ -97,7 +99,7 @@ impl Planner {
                 started = first_rows(&runner, &plan).await;
             }
             if widenings == WIDENINGS_MAX || !self.moment.has_widened() {
-                return started.map(|(first, rest)| Started { columns: bound.columns, first, rest });
+                return started.map(|(first, rest)| Started { columns: bound.columns, fields, first, rest });
             }
             widenings += 1;
             drop(started);
@@ -126,6 +128,7 @@ impl Planner {
                 return Ok(Description {
                     parameters: types.into_iter().flatten().collect(),
                     columns: bound.columns,
+                    fields: self.moment.field_kinds(),
                 });
             }
             // The first plan tells the types of open parameters. The plan with those types has the columns of a real run.
@@ -232,10 +235,12 @@ impl Planner {
             self.moment.record_bytes(),
             self.cancellation.clone(),
         );
-        // One thread also keeps the order of rows, which some tools expect of the catalogs.
-        let has_topics = self.known.tables.iter().any(|(name, _)| !matches!(name, TableName::Catalog(..)));
-        let is_large = has_topics && self.moment.record_count() >= PARALLEL_RECORDS_MIN;
-        if is_large || self.context.settings.get("debug_parallel_query") == Ok("on") {
+        let tables = &self.known.tables;
+        if !tables.is_empty() && tables.iter().all(|(name, _)| matches!(name, TableName::Catalog(..))) {
+            runner.with_one_thread().with_joins_as_written()
+        } else if self.moment.record_count() >= PARALLEL_RECORDS_MIN
+            || self.context.settings.get("debug_parallel_query") == Ok("on")
+        {
             runner
         } else {
             runner.with_one_thread()

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use pgwire::api::Type;
 use serde_json::Value;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use crate::answer::{Answer, Description, Output, Work, timed_out, wait};
@@ -81,7 +81,13 @@ impl Session {
         let deadline = Instant::now() + limit.min(Duration::from_secs(u32::MAX.into()));
         let ((described, description), (sender, rows), notices) =
             (oneshot::channel(), mpsc::channel(2), Notices::default());
-        let output = Output { described: Some(described), rows: sender, notices: notices.clone() };
+        let asked = watch::Sender::default();
+        let output = Output {
+            described: Some(described),
+            rows: sender,
+            asked: asked.subscribe(),
+            notices: notices.clone(),
+        };
         let mut work: Work = match &self.place {
             Place::Here(engine, cluster) => {
                 engine.start(cluster, &self.settings, question, task, output, deadline)
@@ -92,8 +98,8 @@ impl Session {
         };
         async move {
             match wait(&work.runtime, deadline, description).await? {
-                Ok(Description { parameters, columns }) => {
-                    Ok(Answer { parameters, columns, rows, work: Some(work), notices })
+                Ok(Description { parameters, columns, fields }) => {
+                    Ok(Answer { parameters, columns, fields, rows, asked, work: Some(work), notices })
                 }
                 Err(_) => Err(work.finish().await.err().unwrap_or_else(timed_out)),
             }

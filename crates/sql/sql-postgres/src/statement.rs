@@ -238,7 +238,8 @@ fn copy(tokens: &[Token]) -> Result<Statement> {
         let message = "cannot execute COPY with a file or FROM: queries only read; psql's \\copy … TO writes a file, and ottla produce reads one";
         return Err(QueryError::new(code::READ_ONLY, message));
     }
-    let options: Vec<_> = rest.map(|token| (plain(token), written(token).starts_with(['\'', '"']))).collect();
+    let options: Vec<_> =
+        rest.map(|token| (plain(token), written(token).starts_with(['\'', '"', '$']))).collect();
     let options = CopyOptions::parse(
         &options.iter().map(|(word, is_quoted)| (word.as_str(), *is_quoted)).collect::<Vec<_>>(),
     )?;
@@ -246,6 +247,16 @@ fn copy(tokens: &[Token]) -> Result<Statement> {
         source.split_at(source.iter().position(|token| *token == Token::LParen).unwrap_or(source.len()));
     let (table, columns) = (after(table, 1), after(columns, 1));
     let text = match (table.trim(), columns.trim_end().strip_suffix(')')) {
+        // Each level of COPY within COPY would keep its tokens.
+        ("", Some(_))
+            if source
+                .iter()
+                .filter(|token| word(token).is_some())
+                .nth(1)
+                .is_some_and(|token| is_word(token, "copy")) =>
+        {
+            return Err(refusal("copy"));
+        }
         ("", Some(query)) => query.to_owned(),
         (table, columns) => format!("SELECT {} FROM {table}", columns.unwrap_or("*")),
     };
@@ -292,6 +303,7 @@ fn plain(token: &Token) -> String {
         Token::Word(word) if word.quote_style.is_some() => word.value.replace("\"\"", "\""),
         Token::SingleQuotedString(text) => text.replace("''", "'"),
         Token::EscapedStringLiteral(text) => text.clone(),
+        Token::DollarQuotedString(text) => text.value.clone(),
         other => other.to_string().to_lowercase(),
     }
 }
@@ -338,6 +350,14 @@ mod tests {
         assert_eq!(
             Question::new(&format!("select 1{}", "+1".repeat(100_000))).unwrap_err().code,
             code::LIMIT
+        );
+    }
+
+    #[test]
+    fn copy_within_copy_is_refused() {
+        assert_eq!(
+            Statement::split("copy (copy (select 1) to stdout) to stdout").unwrap_err().code,
+            code::READ_ONLY
         );
     }
 }

@@ -142,12 +142,15 @@ pub(crate) fn is_fixed(plan: &LogicalPlan) -> bool {
 
 /// Whether a plan calls a function such as `random`.
 pub(crate) fn is_random(plan: &LogicalPlan) -> bool {
-    let is_random_call = |part: &Expr| match Subplan::of(part) {
+    plan.exists(|node| Ok(node.expressions().iter().any(has_random))).unwrap_or(false)
+}
+
+/// Whether two copies of an expression may have different values.
+pub(crate) fn has_random(expr: &Expr) -> bool {
+    plans::contains(expr, &|part| match Subplan::of(part) {
         Some((subplan, _)) => is_random(&subplan.plan),
         None => part.is_volatile_node() && Slot::of(part).is_none(),
-    };
-    plan.exists(|node| Ok(node.expressions().iter().any(|expr| plans::contains(expr, &is_random_call))))
-        .unwrap_or(false)
+    })
 }
 
 /// The sides of a term such as `t.key = parameter`: that of the columns, and that of the parameters.

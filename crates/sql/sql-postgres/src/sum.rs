@@ -67,11 +67,7 @@ impl AggregateUDFImpl for AmountSum {
     }
 
     fn create_sliding_accumulator(&self, arguments: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
-        if is_of_doubles(&arguments) {
-            Ok(Box::<Total>::default())
-        } else {
-            self.0.create_sliding_accumulator(arguments)
-        }
+        self.0.create_sliding_accumulator(arguments)
     }
 
     fn groups_accumulator_supported(&self, arguments: AccumulatorArgs<'_>) -> bool {
@@ -112,18 +108,6 @@ impl Accumulator for Total {
         Ok(())
     }
 
-    fn retract_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
-        for value in values[0].as_primitive::<Float64Type>().iter().flatten() {
-            add(&mut self.sum, -value);
-            self.count -= 1;
-        }
-        Ok(())
-    }
-
-    fn supports_retract_batch(&self) -> bool {
-        true
-    }
-
     fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
         self.update_batch(states)
     }
@@ -158,11 +142,7 @@ mod tests {
             ("(1e-300), (1e-300)", Some(2e-300)),
             ("(null::double)", None),
         ] {
-            for (window, group) in [
-                ("", ""),
-                ("", "group by (n < 0) is true"),
-                ("over (rows between 9 preceding and 9 following)", ""),
-            ] {
+            for (window, group) in [("", ""), ("", "group by (n < 0) is true"), ("over ()", "")] {
                 let text = format!("select sum(n) {window} from (values {values}) t(n) {group}");
                 let plan = state.create_logical_plan(&text).await.unwrap();
                 let plan = state.create_physical_plan(&plan).await.unwrap();

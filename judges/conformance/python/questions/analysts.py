@@ -29,20 +29,8 @@ def compare(node, postgres, title, statements):
             assert given.sqlstate[:2] == right.sqlstate[:2], f"the error is {given.sqlstate} ({given}) in place of {right.sqlstate} ({right})"
             return
         right = ask(theirs, question)
-        if title.startswith("refused:"):
-            refusal(ours, question)
-            return
         assert right.rows or title.startswith("nothing:"), "PostgreSQL has no rows for it, so it tests little"
-        verdict = assert_different if title.startswith("differs:") else assert_equal
-        verdict(ask(ours, question), right, fixes_order(question))
-
-
-def assert_different(given, right, is_ordered):
-    try:
-        assert_equal(given, right, is_ordered)
-    except AssertionError:
-        return
-    raise AssertionError('the answers agree now: remove the mark "differs:"')
+        assert_equal(ask(ours, question), right, fixes_order(question))
 
 
 def run():

@@ -1,6 +1,4 @@
-/* Questions over the tables of shop.py. A comment line is the title of the statements below it. Each outermost ORDER BY leaves no ties.
-   "refused:" marks what the engine lacks. It must be an error, and the mark must go once it is answered.
-   "differs:" marks an answer that is not PostgreSQL's. The mark must go once they agree. */
+/* Questions over the tables of shop.py. A comment line is the title of the statements below it. Each outermost ORDER BY leaves no ties. */
 
 -- a first look at JSON records
 select * from orders order by id limit 25;

@@ -76,6 +76,7 @@ GREEDY = [
     "select max(a.body || b.body) from mails a, (select repeat(body, 5000) body from mails limit 9) b",
     "select max(s || item) from (select repeat('x', 9000000) s) t, unnest(array(select n::text from generate_series(1, 9000) n)) item",
     f"select count(*) from {WIDE}, lateral (select s || m as t from generate_series(1, 9000) m order by 1 limit 9000) l where t <> ''",
+    "select array_repeat(true, 200000000)",
     "select repeat('x', 60000000), repeat('y', 60000000)",
     f"select s from {WIDE} order by s desc limit 90000",
 ]
@@ -149,6 +150,22 @@ def run():
         until_busy(asking.done)
         assert "ottla.query.process.memory" in str(refusal(greedy, "select length(repeat('x', 1000000000))"))
         assert asking.result(600).rows == [(40_000,)]
+
+    with check("a query that never gives way ends soon after its timeout"), node.connect() as connection:
+        ask(connection, "select 1")
+        stuck = processes()[1]
+        connection.execute("set statement_timeout = '3s'")
+        doubled = ", ".join(f"t{n + 1} as (select a.n from t{n} a, t{n} b)" for n in range(40))
+        assert refusal(connection, f"with t0 as (select 1 n), {doubled} select * from t40").sqlstate == "57014"
+        until(lambda: stuck not in processes(), "the end of the process")
+        connection.execute("reset statement_timeout")
+        assert ask(connection, "select 1").rows == [(1,)]
+
+    with check("a cursor that is not read leaves room for the long rows of others"), node.connect() as idle, node.connect() as other:
+        idle.execute(f"declare long_rows cursor with hold for select repeat('x', {PROCESS_BYTES // 12}) from generate_series(1, 2)")
+        assert len(ask(idle, "fetch long_rows").rows[0][0]) == PROCESS_BYTES // 12
+        other.execute("set statement_timeout = '60s'")
+        assert len(ask(other, f"select repeat('y', {PROCESS_BYTES // 12})").rows[0][0]) == PROCESS_BYTES // 12
 
     with check("a process that was killed while it was idle fails no query"), node.connect() as connection:
         ask(connection, "select 1")

@@ -14,7 +14,7 @@ import pandas
 import polars
 import sqlalchemy
 
-from bed import WORK, Node, Postgres, check, output, refusal
+from bed import WORK, Node, Postgres, Table, check, output, refusal
 from clients import ONLY_ON_NODE, tables
 
 COLUMNS = "id, big, name, price, ratio, is_new, day, seen, doc"
@@ -87,11 +87,16 @@ def adbc_tables(server):
         yield [column["column_name"] for column in table["table_columns"] if not ONLY_ON_NODE.search(column["column_name"])]
 
 
-def duckdb_attaches(server):
+def attached(server):
     duck = duckdb.connect(config={"autoinstall_known_extensions": False, "autoload_known_extensions": False})
     [extension] = files("duckdb_extension_postgres_scanner").rglob("postgres_scanner.duckdb_extension")
     duck.load_extension(str(extension))
     duck.execute(f"attach '{server.address}' as shop (type postgres, read_only)")
+    return duck
+
+
+def duckdb_attaches(server):
+    duck = attached(server)
     for query in [ALL.replace("things", "shop.things"), "select count(*), sum(price) from shop.things where id > 9 and name = 'mug'", f"from postgres_query('shop', '{ALL}')"]:
         yield duck.sql(query).to_arrow_table().to_pylist()
 
@@ -149,3 +154,15 @@ def run():
         assert refusal(connection, "copy things from stdin").sqlstate == "25006"
         assert refusal(connection, "copy (select 1 / (id - 40) from things) to stdout").sqlstate == "22012"
         assert connection.execute("select 1").fetchall() == [(1,)]
+    with check("a client that knows the narrower type of a column gets no binary copy"):
+        node, counts = servers[0], Table("counts", {"n": "bigint"}, [{"n": 1}], partitions=1)
+        node.create(counts)
+        duck = attached(node)
+        assert duck.sql("select n from shop.counts").fetchall() == [(1,)]
+        node.insert(replace(counts, rows=[{"n": 1.5}]))
+        try:
+            raise AssertionError(duck.sql("select n from shop.counts").fetchall())
+        except duckdb.Error as error:
+            assert "pg_clear_cache" in str(error), error
+        duck.execute("call pg_clear_cache()")
+        assert duck.sql("select n from shop.counts").fetchall() == [(1,), (1.5,)]

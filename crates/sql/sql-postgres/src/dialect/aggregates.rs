@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::logical_expr::expr::{AggregateFunction, NullTreatment};
-use datafusion::logical_expr::{Expr, WindowFunctionDefinition};
+use datafusion::logical_expr::{AggregateUDF, Expr, WindowFunctionDefinition};
 use datafusion::sql::sqlparser::ast::{
     self, DuplicateTreatment, Function, FunctionArgumentClause, FunctionArguments,
 };
@@ -21,6 +21,7 @@ use crate::functions::comparison::{is_own_key, key, order};
 use crate::functions::library::{LIBRARY, result_type};
 use crate::functions::types::{INTERVAL, item_of, list_of, numeric_of, scale_of};
 use crate::functions::{Typed, intervals, json, missing};
+use crate::moving::Moving;
 use crate::subplan::has_parameter;
 
 /// The aggregates that DataFusion lacks, or has under other names.
@@ -146,6 +147,16 @@ impl Binder<'_> {
                     vec![if sum.data_type.is_integer() { context.numeric(sum)? } else { sum }, count],
                 )
             }
+            ("sum" | "avg", [value])
+                if value.data_type == DataType::Utf8
+                    && let Some(field) = self.field_of(value) =>
+            {
+                let message = format!(
+                    "function {name}(text) does not exist: {field} is text, since not all its values are numbers, or it has none; \
+                     write {name}(try_cast(\"{field}\" AS numeric))"
+                );
+                Err(QueryError::new(code::NO_FUNCTION, message))
+            }
             ("sum" | "avg", _) => Err(missing(name, &arguments)),
             ("min" | "max", [value]) if value.data_type != JSONB => {
                 self.extreme(name, value.clone(), unordered)
@@ -182,10 +193,8 @@ impl Binder<'_> {
             }
             _ => {
                 let name = if name == "variance" { "var_samp" } else { name };
-                let is_of_doubles =
-                    ["stddev", "var", "corr", "covar", "regr_"].iter().any(|start| name.starts_with(start));
                 let passed = |value: Typed| {
-                    if is_of_doubles && value.data_type.is_numeric() {
+                    if is_statistic(name) && value.data_type.is_numeric() {
                         context.cast(value, &DataType::Float64)
                     } else {
                         Ok(value)
@@ -205,12 +214,18 @@ impl Binder<'_> {
             Some(filter) if can_fail(&value.expr) => plans::when(filter.clone(), value.expr, None),
             _ => value.expr,
         };
+        let is_of_doubles = arguments.iter().all(|value| value.data_type.is_floating())
+            && (name == "sum" || is_statistic(name));
         let arguments = arguments.into_iter().map(guarded).collect();
-        let column = if options.window.is_some() {
+        let column = if let Some(window) = &options.window {
             if !options.order.is_empty() {
                 return Err(QueryError::unsupported(format!("ORDER BY within {name} over a window")));
             }
-            self.over_window(WindowFunctionDefinition::AggregateUDF(function.clone()), arguments, options)?
+            let function = match is_of_doubles && !options.is_distinct && window.is_moving() {
+                true => AggregateUDF::new_from_impl(Moving(function.clone())).into(),
+                false => function.clone(),
+            };
+            self.over_window(WindowFunctionDefinition::AggregateUDF(function), arguments, options)?
         } else {
             let (filter, order) =
                 (options.filter.clone().map(Box::new), options.order.iter().map(SortKey::expr).collect());
@@ -387,7 +402,9 @@ impl Binder<'_> {
         let sorted = self.collected(value, &Options { order: vec![key], ..options.clone() })?;
         let fraction = match &arguments[..] {
             [] if name == "mode" => {
-                return Ok(strict(name, vec![sorted], data_type, |a| Ok(most_frequent(without_nulls(&a[0])))));
+                return Ok(strict(name, vec![sorted], data_type, |a| {
+                    Ok(most_frequent(without_nulls(&a[0])))
+                }));
             }
             [fraction] if name != "mode" => fraction.clone(),
             _ => return Err(missing(name, &arguments)),
@@ -409,6 +426,10 @@ impl Binder<'_> {
             }
         }))
     }
+}
+
+fn is_statistic(name: &str) -> bool {
+    ["stddev", "var", "corr", "covar", "regr_"].iter().any(|start| name.starts_with(start))
 }
 
 fn field<'a, 'c>(record: &'a Cell<'c>, index: usize) -> &'a Cell<'c> {

@@ -1,5 +1,6 @@
 //! Calls of functions, and those functions that are forms of the grammar.
 
+use datafusion::arrow::datatypes::DataType;
 use datafusion::functions::core::expr_fn::coalesce;
 use datafusion::logical_expr::{Expr, Operator, ident};
 use datafusion::sql::sqlparser::ast::{self, Function, FunctionArg, FunctionArgExpr, FunctionArguments};
@@ -8,11 +9,13 @@ use pgwire::api::Type;
 use super::expression::anonymous_record;
 use super::names::{folded, last_name, parts};
 use super::{Binder, plans};
-use crate::cells::postgres_type;
+use crate::cells::{Cell, postgres_type};
 use crate::error::{QueryError, Result, code};
+use crate::functions::call::with_nulls;
+use crate::functions::comparison::order;
 use crate::functions::types::item_of;
 use crate::functions::{Called, Typed, missing};
-use crate::subplan::Shape;
+use crate::subplan::{Shape, has_random};
 
 /// The parameters of `make_interval`, the one function that is usually called with their names.
 const INTERVAL_PARAMETERS: [&str; 7] = ["years", "months", "weeks", "days", "hours", "mins", "secs"];
@@ -71,8 +74,7 @@ impl Binder<'_> {
         match self.call(&name, arguments)? {
             Called::Value(value) => Ok(value),
             Called::Rows(list) => {
-                let item =
-                    item_of(&list.data_type).cloned().unwrap_or(datafusion::arrow::datatypes::DataType::Utf8);
+                let item = item_of(&list.data_type).cloned().unwrap_or(DataType::Utf8);
                 Ok(Typed::new(
                     self.collect(&name, list.expr, "set-returning", |level| &mut level.sets)?,
                     item,
@@ -99,7 +101,10 @@ impl Binder<'_> {
                     values[index] = self.expr(value)?;
                 }
                 other => {
-                    return Err(QueryError::unsupported(format!("the argument {other} of {}", function.name)));
+                    return Err(QueryError::unsupported(format!(
+                        "the argument {other} of {}",
+                        function.name
+                    )));
                 }
             }
         }
@@ -133,6 +138,35 @@ impl Binder<'_> {
         let context = self.context;
         Ok(Called::Value(match (name, &arguments[..]) {
             ("coalesce" | "nvl" | "ifnull", [_, ..]) => self.coalesce(arguments)?,
+            ("nullif", [value, _]) if has_random(&value.expr) => {
+                let values = context.comparable(arguments, Operator::Eq)?;
+                let data_type = values[0].data_type.clone();
+                with_nulls(name, values, data_type, |a| {
+                    Ok(if order(&a[0], &a[1]).is_eq() { Cell::Null } else { a[0].clone() })
+                })
+            }
+            ("unnest", [array]) if item_of(&array.data_type).and_then(item_of).is_some() => {
+                return self.call(name, vec![context.apply("flatten", arguments)?]);
+            }
+            ("sha224" | "sha256" | "sha384" | "sha512", [value]) if value.is_untyped() => {
+                context.apply(name, vec![context.cast(value.clone(), &DataType::Binary)?])?
+            }
+            // Beside integers, the signature with doubles would be nearer.
+            ("width_bucket", [value, low, high, count])
+                if value.data_type.is_decimal()
+                    && [low, high].iter().all(|bound| !bound.data_type.is_floating()) =>
+            {
+                context.apply(
+                    name,
+                    vec![
+                        value.clone(),
+                        context.numeric(low.clone())?,
+                        context.numeric(high.clone())?,
+                        count.clone(),
+                    ],
+                )?
+            }
+            ("factorial", [_]) => context.numeric(context.apply(name, arguments)?)?,
             ("nullif", [value, other]) => {
                 let is_equal = context.compare(value.clone(), Operator::Eq, other.clone())?.expr;
                 // The first value gets a wider type of the second one, but an integer stays as it is beside another.
@@ -172,6 +206,12 @@ impl Binder<'_> {
     pub(super) fn coalesce(&self, values: Vec<Typed>) -> Result<Typed> {
         let values = self.context.unify(values, "COALESCE")?;
         let data_type = values[0].data_type.clone();
+        // DataFusion's function computes a value once to test it, and once to return it.
+        if values.iter().any(|value| has_random(&value.expr)) {
+            return Ok(with_nulls("coalesce", values, data_type, |a| {
+                Ok(a.iter().find(|value| !value.is_null()).cloned().unwrap_or(Cell::Null))
+            }));
+        }
         Ok(Typed::new(coalesce(values.into_iter().map(|value| value.expr).collect()), data_type))
     }
 }

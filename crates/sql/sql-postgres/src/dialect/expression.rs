@@ -1,5 +1,6 @@
 //! Literals, operators, casts and the other forms of expressions.
 
+use datafusion::arrow::array::Array;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::logical_expr::utils::{conjunction, disjunction};
 use datafusion::logical_expr::{Case, Expr, Like, Operator, binary_expr, lit};
@@ -18,7 +19,7 @@ use crate::functions::call::{constant, strict, with_nulls};
 use crate::functions::comparison::key;
 use crate::functions::types::{INTERVAL, item_of, list_of};
 use crate::functions::{Mark, Typed, arrays, decimal, system};
-use crate::subplan::Shape;
+use crate::subplan::{Shape, has_random};
 
 /// Operators within each other. DataFusion's time for a plan grows faster than that.
 const DEPTH_MAX: usize = 1000;
@@ -179,6 +180,9 @@ impl Binder<'_> {
             Value::HexStringLiteral(digits) => {
                 self.context.cast(Typed::untyped(Some(format!("\\x{digits}"))), &DataType::Binary)?
             }
+            Value::SingleQuotedByteStringLiteral(_) => {
+                return Err(QueryError::unsupported("a string of bits"));
+            }
             Value::Placeholder(name) => {
                 let index =
                     name.strip_prefix('$').and_then(|number| number.parse::<usize>().ok()?.checked_sub(1));
@@ -193,6 +197,9 @@ impl Binder<'_> {
 
     /// `interval '1 day'`, `interval '90' minute`
     fn interval(&mut self, written: &ast::Interval) -> Result<Typed> {
+        if written.leading_precision.or(written.fractional_seconds_precision).is_some() {
+            return Err(QueryError::unsupported("an interval with a precision"));
+        }
         let mut value = self.expr(&written.value)?;
         let Some(unit) =
             written.last_field.as_ref().or(written.leading_field.as_ref()).map(ToString::to_string)
@@ -241,6 +248,7 @@ impl Binder<'_> {
                     )));
                 }
             },
+            ("interval", [_]) => return Err(QueryError::unsupported("an interval with a precision")),
             ("float8", [..=24]) => DataType::Float32,
             ("int2vector" | "oidvector", _) => list_of(DataType::Int32),
             ("regclass" | "regtype", _) => DataType::Int32,
@@ -278,7 +286,10 @@ impl Binder<'_> {
                 with_number("with_precision", value, digits)
             }
             ("oid", _) => Ok(Typed { mark: Mark::Catalog(Type::OID), ..value }),
-            ("uuid", _) => Ok(strict("uuid", vec![value], DataType::Utf8, |a| uuid(a[0].str()))),
+            ("uuid", _) => Ok(Typed {
+                mark: Mark::Catalog(Type::UUID),
+                ..strict("uuid", vec![value], DataType::Utf8, |a| uuid(a[0].str()))
+            }),
             _ => Ok(value),
         }
     }
@@ -524,27 +535,27 @@ impl Binder<'_> {
         is_all: bool,
     ) -> Result<Typed> {
         let Some(operator) = comparison_of(written) else {
-            let (value, array) = (self.expr(left)?, self.constant(right, &list_of(DataType::Utf8))?);
-            let Some(ScalarValue::List(list)) = array.literal().filter(|list| !list.is_null()) else {
-                return Typed::null(&DataType::Boolean);
+            let value = self.expr(left)?;
+            let patterns = match bare(right) {
+                Written::Array(array) => self.exprs(&array.elem)?,
+                other => match self.constant(other, &list_of(DataType::Utf8))?.literal() {
+                    Some(ScalarValue::List(list)) if list.is_valid(0) => {
+                        let item =
+                            |index| Ok(Typed::constant(ScalarValue::try_from_array(list.values(), index)?));
+                        (0..list.values().len()).map(item).collect::<Result<_>>()?
+                    }
+                    _ => return Typed::null(&DataType::Boolean),
+                },
             };
-            if list.values().len() > EXPANDED_MAX {
+            if patterns.len() > EXPANDED_MAX {
                 return Err(QueryError::new(
                     code::LIMIT,
                     format!("ANY and ALL may have {EXPANDED_MAX} patterns"),
                 ));
             }
-            let mut terms = Vec::new();
-            for index in 0..list.values().len() {
-                terms.push(
-                    self.operator(
-                        value.clone(),
-                        written,
-                        Typed::constant(ScalarValue::try_from_array(list.values(), index)?),
-                    )?
-                    .expr,
-                );
-            }
+            let terms =
+                patterns.into_iter().map(|pattern| Ok(self.operator(value.clone(), written, pattern)?.expr));
+            let terms = terms.collect::<Result<Vec<_>>>()?;
             return Ok(Typed::condition(
                 if is_all { conjunction(terms) } else { disjunction(terms) }.unwrap_or_else(|| lit(is_all)),
             ));
@@ -580,8 +591,22 @@ impl Binder<'_> {
         otherwise: Option<&Written>,
     ) -> Result<Typed> {
         let operand = operand.map(|operand| self.row(operand)).transpose()?;
-        let mut conditions = Vec::new();
-        for branch in branches {
+        let (mut tested, mut conditions) = (None, Vec::new());
+        // Each comparison would draw another value.
+        if let Some([value]) = operand.as_deref()
+            && has_random(&value.expr)
+        {
+            let values =
+                [vec![value.clone()], self.exprs(branches.iter().map(|branch| &branch.condition))?].concat();
+            conditions.extend(
+                self.context
+                    .comparable(values, Operator::Eq)?
+                    .into_iter()
+                    .map(|value| Box::new(key(value).expr)),
+            );
+            tested = Some(conditions.remove(0));
+        }
+        for branch in branches.iter().filter(|_| tested.is_none()) {
             let condition = match &operand {
                 Some(operand) => {
                     let value = self.row(&branch.condition)?;
@@ -598,7 +623,7 @@ impl Binder<'_> {
         let data_type = results[0].data_type.clone();
         let mut results = results.into_iter().map(|result| Box::new(result.expr));
         let branches = conditions.into_iter().zip(results.by_ref()).collect();
-        Ok(Typed::new(Expr::Case(Case::new(None, branches, results.next())), data_type))
+        Ok(Typed::new(Expr::Case(Case::new(tested, branches, results.next())), data_type))
     }
 }
 

@@ -19,7 +19,7 @@ use super::query::{Rows, SortKey};
 use super::scope::{Column, Level, Scope, find};
 use super::{Binder, Need, TableName, plans};
 use crate::catalog;
-use crate::cells::Cell;
+use crate::cells::{Cell, JSONB};
 use crate::error::{QueryError, Result, code};
 use crate::functions::types::{item_of, list_of};
 use crate::functions::{Called, Typed, arrays};
@@ -46,9 +46,7 @@ impl Binder<'_> {
     pub(super) fn from(&mut self, from: &[TableWithJoins]) -> Result<Relation> {
         let mut all: Option<Relation> = None;
         for item in from {
-            let is_chained = |join: &ast::Join| {
-                matches!(kind_of(&join.join_operator), Ok((JoinType::Inner | JoinType::Left, _)))
-            };
+            let is_chained = |join: &ast::Join| matches!(kind_of(&join.join_operator), Ok((JoinType::Inner | JoinType::Left, on)) if *on != JoinConstraint::Natural);
             let has_lateral =
                 is_lateral(&item.relation) || item.joins.iter().any(|join| is_lateral(&join.relation));
             all = Some(match all {
@@ -299,6 +297,17 @@ impl Binder<'_> {
         }
         let level = Level::of_clause(Scope::default(), "functions in FROM");
         let arguments = self.within(level, |binder| binder.exprs(written))?;
+        if let Some(kind @ ("record" | "recordset")) =
+            name.strip_prefix("jsonb_to_").or_else(|| name.strip_prefix("json_to_"))
+        {
+            let alias = alias.filter(|_| !has_ordinality);
+            let rows = self.items(
+                if kind == "record" { "to_jsonb" } else { "jsonb_array_elements" },
+                self.as_json(arguments)?,
+                false,
+            )?;
+            return self.members(rows, name, alias);
+        }
         let mut rows = match self.long_series(name, &arguments, written).filter(|_| !has_ordinality) {
             Some(rows) => rows?,
             None => self.items(name, arguments, has_ordinality)?,
@@ -314,11 +323,33 @@ impl Binder<'_> {
         Ok(relation)
     }
 
+    fn as_json(&self, values: Vec<Typed>) -> Result<Vec<Typed>> {
+        values.into_iter().map(|value| self.context.cast(value, &JSONB)).collect()
+    }
+
+    /// A column for each member of some JSON objects that the alias names with a type.
+    fn members(&mut self, objects: Rows, function: &str, alias: Option<&TableAlias>) -> Result<Relation> {
+        let usage = || QueryError::new(code::SYNTAX, format!("write {function}(value) AS t(name type, …)"));
+        let mut columns = Vec::new();
+        for member in &alias.filter(|alias| !alias.columns.is_empty()).ok_or_else(usage)?.columns {
+            let (name, written) = (folded(&member.name), member.data_type.as_ref().ok_or_else(usage)?);
+            let operands = vec![objects.columns[0].value.clone(), Typed::constant(name.clone())];
+            let (text, json) =
+                (self.context.apply("->>", operands.clone())?, self.context.apply("->", operands)?);
+            let mut value = self.cast(text.clone(), written, false)?;
+            if value.data_type == JSONB {
+                value = json.with_expr(plans::when(text.expr.is_not_null(), json.expr.clone(), None));
+            }
+            columns.push(Column { name, value });
+        }
+        Relation::of(Rows::unordered(objects.plan, columns), function, alias)
+    }
+
     fn topic_view(&mut self, function: &str, arguments: &[ast::Expr]) -> Result<(String, View)> {
         let usage = || {
             QueryError::new(
                 code::SYNTAX,
-                "latest('topic'), latest('topic', time) or history('topic') would be right",
+                "write latest('topic'), latest('topic', time) or history('topic'), with the topic's name as a literal",
             )
         };
         let view = match (function, arguments) {

@@ -10,9 +10,9 @@ use datafusion::sql::sqlparser::ast::{Expr, Statement, UnaryOperator};
 use datafusion::sql::sqlparser::dialect::{Dialect, PostgreSqlDialect, Precedence};
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
-use datafusion::sql::sqlparser::tokenizer::Token;
+use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
 
-use crate::error::Result;
+use crate::error::{QueryError, Result, code};
 
 const NESTING_MAX: usize = 200;
 const POSTGRES: PostgreSqlDialect = PostgreSqlDialect {};
@@ -25,10 +25,55 @@ struct Grammar {
 
 pub(crate) fn parse(text: &str) -> Result<Statement> {
     let grammar = Grammar { expressions_left: Cell::new(10_000 + 2 * text.len()) };
-    let mut parser = Parser::new(&grammar).with_recursion_limit(NESTING_MAX).try_with_sql(text)?;
+    let mut parser = Parser::new(&grammar)
+        .with_recursion_limit(NESTING_MAX)
+        .with_tokens_with_locations(tokens(&grammar, text)?);
     let statement = parser.parse_statement()?;
+    if parser.peek_token_ref().token == Token::Minus {
+        return Err(QueryError::new(
+            code::SYNTAX,
+            "syntax error at -; write a name with a hyphen in double quotes",
+        ));
+    }
     parser.expect_token(&Token::EOF)?;
     Ok(statement)
+}
+
+/// The library takes the sign of `n>-1` for a part of the operator, and `ISNULL` for an alias.
+fn tokens(grammar: &Grammar, text: &str) -> Result<Vec<TokenWithSpan>, ParserError> {
+    let (mut tokens, mut is_name) = (Vec::new(), false);
+    for own in Tokenizer::new(grammar, text).tokenize_with_location()? {
+        let respelt = match &own.token {
+            Token::CustomBinaryOperator(operator)
+                if operator.ends_with(['+', '-'])
+                    && !operator.contains(|mark| "~!@#%^&|`?".contains(mark)) =>
+            {
+                let bare = operator.trim_end_matches(['+', '-']);
+                Some(format!("{bare} {}", operator[bare.len()..].replace('-', " -")))
+            }
+            Token::Word(word)
+                if !is_name && word.quote_style.is_none() && word.value.eq_ignore_ascii_case("isnull") =>
+            {
+                Some("IS NULL".to_owned())
+            }
+            _ => None,
+        };
+        is_name = match &own.token {
+            Token::Whitespace(_) => is_name,
+            Token::Word(word) => word.keyword == Keyword::AS,
+            other => *other == Token::Period,
+        };
+        match respelt {
+            Some(text) => tokens.extend(
+                Tokenizer::new(grammar, &text)
+                    .tokenize()?
+                    .into_iter()
+                    .map(|token| TokenWithSpan::new(token, own.span)),
+            ),
+            None => tokens.push(own),
+        }
+    }
+    Ok(tokens)
 }
 
 macro_rules! as_in_postgres {
@@ -49,10 +94,19 @@ impl Dialect for Grammar {
         if self.expressions_left.get() == 0 {
             return Some(Err(ParserError::RecursionLimitExceeded));
         }
-        let operand = parser
-            .consume_token(&Token::Minus)
-            .then(|| parser.parse_subexpr(self.prec_value(Precedence::AtTz)))?;
-        Some(operand.map(|operand| Expr::UnaryOp { op: UnaryOperator::Minus, expr: operand.into() }))
+        let (op, precedence) = match parser.peek_token_ref().token {
+            Token::Minus => (UnaryOperator::Minus, Precedence::AtTz),
+            Token::Tilde => (UnaryOperator::BitwiseNot, Precedence::PgOther),
+            Token::AtSign => (UnaryOperator::PGAbs, Precedence::PgOther),
+            Token::PGSquareRoot => (UnaryOperator::PGSquareRoot, Precedence::PgOther),
+            _ => return None,
+        };
+        parser.advance_token();
+        Some(
+            parser
+                .parse_subexpr(self.prec_value(precedence))
+                .map(|operand| Expr::UnaryOp { op, expr: operand.into() }),
+        )
     }
 
     fn parse_infix(

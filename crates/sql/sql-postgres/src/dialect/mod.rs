@@ -150,7 +150,7 @@ impl Parameter {
         let value = Typed::untyped(self.text.clone());
         match context.type_named(self.postgres_type.name()) {
             None | Some(DataType::Utf8) => Ok(value),
-            Some(DataType::List(item)) if *item.data_type() == DataType::Utf8 => Ok(value),
+            Some(DataType::List(item)) if item.data_type().is_decimal() => context.numerics(value),
             Some(DataType::Decimal128(..)) => context.numeric(value),
             Some(data_type) => context.cast(value, &data_type),
         }

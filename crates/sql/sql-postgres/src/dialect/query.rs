@@ -311,13 +311,29 @@ impl Binder<'_> {
             columns.push(Column { name: own.name, value });
         }
         let sides = [self.fresh("left"), self.fresh("right")];
-        let mut inputs = Vec::new();
-        for (index, (plan, mut exprs)) in [left.plan, right.plan].into_iter().zip(exprs).enumerate() {
+        let (mut inputs, mut order) = (Vec::new(), Vec::new());
+        // The parts of `UNION ALL` keep their orders, by their number and that of each row.
+        let is_ordered = operator == SetOperator::Union && is_all && left.order.len() + right.order.len() > 0;
+        for (name, data_type) in sides.iter().zip([DataType::Int64, DataType::UInt64]).filter(|_| is_ordered)
+        {
+            order.push(SortKey {
+                value: Typed::new(ident(name), data_type),
+                is_ascending: true,
+                has_nulls_first: false,
+            });
+        }
+        let parts = [(left.plan, left.order), (right.plan, right.order)];
+        for (index, ((mut plan, own_order), mut exprs)) in parts.into_iter().zip(exprs).enumerate() {
+            if is_ordered {
+                let number;
+                (plan, number) = self.numbered(plan, "row_number", &[], &own_order)?;
+                exprs.extend([lit(index as i64).alias(&sides[0]), number.alias(&sides[1])]);
+            }
             let tags = sides.iter().enumerate().map(|(side, name)| lit(i64::from(side == index)).alias(name));
             exprs.extend(tags.filter(|_| operator != SetOperator::Union));
             inputs.push(Arc::new(plans::project(plan, exprs)?));
         }
-        let rows = Rows::unordered(LogicalPlan::Union(Union::try_new(inputs)?), columns);
+        let rows = Rows { plan: LogicalPlan::Union(Union::try_new(inputs)?), columns, order };
         if operator == SetOperator::Union {
             return if is_all { Ok(rows) } else { self.distinct(rows, Vec::new()) };
         }

@@ -4,12 +4,15 @@ use std::sync::Arc;
 
 use datafusion::common::FunctionalDependencies;
 use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::config::ConfigOptions;
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
-use datafusion::logical_expr::{BinaryExpr, Distinct, Expr, LogicalPlan, Operator, lit};
+use datafusion::logical_expr::{BinaryExpr, Distinct, Expr, JoinType, LogicalPlan, Operator, lit};
 use datafusion::optimizer::{ApplyOrder, Optimizer, OptimizerConfig, OptimizerRule};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::joins::{HashJoinExec, PartitionMode};
 
 use super::plans;
 
@@ -57,6 +60,10 @@ struct ForgetDependencies;
 #[derive(Debug)]
 struct PushDownFilter(Arc<dyn OptimizerRule + Send + Sync>);
 
+/// A join has the order of its right side. Unless joins may be reordered, this gives it the order of the table that the query names first.
+#[derive(Debug)]
+struct KeepLeftOrder;
+
 /// Each rule that builds a node computes its dependencies again, so they are removed before each use.
 pub(crate) fn logical_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
     let mut rules: Vec<Arc<dyn OptimizerRule + Send + Sync>> = Vec::new();
@@ -73,6 +80,8 @@ pub(crate) fn logical_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
 pub(crate) fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
     let mut rules = PhysicalOptimizer::new().rules;
     rules.retain(|rule| !rule.name().starts_with("FilterPushdown"));
+    let selection = rules.iter().position(|rule| rule.name() == "join_selection");
+    rules.insert(selection.map_or(0, |index| index + 1), Arc::new(KeepLeftOrder));
     rules
 }
 
@@ -160,6 +169,33 @@ impl OptimizerRule for ForgetDependencies {
         }
         *schema = Arc::new((**schema).clone().with_functional_dependencies(FunctionalDependencies::empty())?);
         Ok(Transformed::yes(plan))
+    }
+}
+
+impl PhysicalOptimizerRule for KeepLeftOrder {
+    fn name(&self) -> &'static str {
+        "keep_left_order"
+    }
+
+    fn schema_check(&self) -> bool {
+        true
+    }
+
+    fn optimize(
+        &self,
+        plan: Arc<dyn ExecutionPlan>,
+        config: &ConfigOptions,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        if config.optimizer.join_reordering {
+            return Ok(plan);
+        }
+        let swapped = plan.transform_up(|node| match node.downcast_ref::<HashJoinExec>() {
+            Some(join) if matches!(join.join_type(), JoinType::Inner | JoinType::Left) => {
+                join.swap_inputs(PartitionMode::CollectLeft).map(Transformed::yes)
+            }
+            _ => Ok(Transformed::no(node)),
+        });
+        Ok(swapped?.data)
     }
 }
 

@@ -1,5 +1,6 @@
 //! One `SELECT`: its list, its groups and its order, and the nodes that compute them one after the other.
 
+use datafusion::functions::math::expr_fn::random;
 use datafusion::functions_aggregate::expr_fn::{count, first_value};
 use datafusion::logical_expr::{Expr, GroupingSet, LogicalPlan, ident, lit};
 use datafusion::sql::sqlparser::ast::{
@@ -10,6 +11,7 @@ use datafusion::sql::sqlparser::ast::{
 use super::names::{bare, column_name, folded, parts};
 use super::query::{Rows, SortKey};
 use super::scope::{Column, Level, find};
+use super::windows::order_windows;
 use super::{Binder, plans};
 use crate::error::{QueryError, Result, code};
 use crate::functions::comparison::{is_own_key, key};
@@ -53,7 +55,7 @@ impl Binder<'_> {
             }
             _ => Vec::new(),
         };
-        let Level { aggregates, mut windows, mut sets, order: input_order, .. } =
+        let Level { aggregates, mut windows, mut sets, order: mut input_order, .. } =
             std::mem::take(self.level());
 
         let is_distinct = !matches!(select.distinct, None | Some(Distinct::All));
@@ -77,8 +79,11 @@ impl Binder<'_> {
             let later = later.chain(windows.iter_mut().chain(&mut sets).map(|(_, call)| call));
             plan = self.grouped(plan, grouping, aggregates, later.collect())?;
             plan = self.filtered(plan, having)?;
-        } else if order.is_empty() && !is_distinct && windows.is_empty() && sets.is_empty() {
-            order = input_order;
+            input_order.clear();
+        }
+        order_windows(&mut windows, &input_order);
+        if order.is_empty() && !is_distinct && sets.is_empty() {
+            order.clone_from(&input_order);
         }
         plan = self.windowed(plan, windows)?;
         plan = self.filtered(plan, qualify)?;
@@ -96,8 +101,8 @@ impl Binder<'_> {
                     "SELECT DISTINCT ON expressions must match initial ORDER BY expressions",
                 ));
             }
-            let (numbered, number) =
-                self.numbered(plan, "row_number", &distinct_on, &order[leading.len()..])?;
+            let choice = [&order[leading.len()..], &input_order].concat();
+            let (numbered, number) = self.numbered(plan, "row_number", &distinct_on, &choice)?;
             plan = plans::filter(numbered, vec![number.eq(lit(1u64))])?;
         } else if is_distinct {
             if !order.iter().all(|key| columns.iter().any(|column| column.value.expr == key.value.expr)) {
@@ -123,6 +128,12 @@ impl Binder<'_> {
                     .into_iter()
                     .map(|(name, value)| Column { name, value })
                     .collect());
+            }
+            SelectItem::ExprWithAlias { alias, .. } if alias.quote_style == Some('\'') => {
+                return Err(QueryError::new(
+                    code::SYNTAX,
+                    format!("syntax error at {alias}: || joins texts, and a name has double quotes"),
+                ));
             }
             SelectItem::ExprWithAlias { expr, alias } => (self.spelling(alias), self.expr(expr)?),
             SelectItem::UnnamedExpr(expr) => {
@@ -283,7 +294,17 @@ impl Binder<'_> {
         let (mut computed, mut aggregates) = (Vec::new(), Vec::new());
         let (mut keys, mut shown) = (Vec::new(), Vec::new());
         for value in &grouping.values {
-            let key = self.computed("key", &key(value.clone()), &mut computed).expr;
+            let mut key = key(value.clone());
+            if grouping.sets.len() > 1 {
+                if value.literal().is_some() {
+                    return Err(QueryError::unsupported(
+                        "a constant among the keys of several grouping sets",
+                    ));
+                }
+                // DataFusion assumes that a key which is constant or sorted stays so when sets replace it by null.
+                key.expr = plans::when(random().lt(lit(2.0)), key.expr, None);
+            }
+            let key = self.computed("key", &key, &mut computed).expr;
             shown.push(if is_own_key(&value.data_type) {
                 key.clone()
             } else {

@@ -29,6 +29,25 @@ pub(super) struct Window {
     frame: WindowFrame,
 }
 
+impl Window {
+    /// Whether rows leave the frame.
+    pub(super) fn is_moving(&self) -> bool {
+        !self.frame.is_ever_expanding()
+    }
+}
+
+/// Windows without an order see the rows in that of `FROM`. For ranks they stay peers.
+pub(super) fn order_windows(calls: &mut [(String, Expr)], order: &[SortKey]) {
+    for (_, call) in calls {
+        if let Expr::WindowFunction(call) = call
+            && call.params.order_by.is_empty()
+            && !["rank", "dense_rank", "percent_rank", "cume_dist"].contains(&call.fun.name())
+        {
+            call.params.order_by = order.iter().map(SortKey::expr).collect();
+        }
+    }
+}
+
 impl Binder<'_> {
     pub(super) fn window(&mut self, over: &WindowType) -> Result<Window> {
         let known = self.level().named_windows.len();

@@ -3,14 +3,15 @@
 use datafusion::arrow::compute::can_cast_types;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::logical_expr::cast;
+use datafusion::scalar::ScalarValue;
 use ottla_columns::time_of_day;
 use ottla_decimal::Decimal;
 
 use super::call::{cells, constant, strict};
-use super::numbers::{float_to_decimal, out_of_range, rescaled};
+use super::numbers::{float_to_decimal, out_of_range, parts, rescaled};
 use super::types::{NUMERIC, TIME, item_of, list_of, numeric_of, rank, scale_of, shown};
 use super::{Context, Mark, Typed, arrays, intervals, json, system, text};
-use crate::cells::{Cell, JSONB};
+use crate::cells::{Cell, JSONB, UNSCALED};
 use crate::error::{QueryError, Result, code};
 use crate::times::{DAY, parse_literal};
 
@@ -67,7 +68,13 @@ impl Context {
     /// A cast to `numeric` without a precision, by which an exact number keeps its digits.
     pub(crate) fn numeric(&self, value: Typed) -> Result<Typed> {
         let from = &value.data_type;
-        let scale = match value.literal_text().and_then(decimal) {
+        let written = match value.literal() {
+            Some(ScalarValue::Float64(Some(number))) if number.abs() < 1e-10 && *number != 0.0 => {
+                decimal(&number.to_string())
+            }
+            _ => value.literal_text().and_then(decimal),
+        };
+        let scale = match written {
             Some(Cell::Decimal(_, scale)) => Some(scale as i8),
             _ => (from.is_integer()
                 || from.is_decimal()
@@ -92,7 +99,12 @@ impl Context {
     pub(crate) fn numerics(&self, value: Typed) -> Result<Typed> {
         let item = match item_of(&value.data_type) {
             Some(exact) if exact.is_integer() || exact.is_decimal() => numeric_of([exact], scale_of(exact)),
-            _ => NUMERIC,
+            _ => {
+                let items =
+                    value.literal_text().into_iter().flat_map(|text| text.split(['{', ',', '"', '}']));
+                let longest = items.filter_map(decimal).map(|item| parts(&item).1 as i8).max();
+                DataType::Decimal128(UNSCALED, longest.unwrap_or(0).max(scale_of(&NUMERIC)))
+            }
         };
         self.cast(value, &list_of(item))
     }
@@ -184,7 +196,7 @@ impl Context {
     /// An offset in the text counts only for a time with a zone.
     fn time(&self, written: &str, to: &DataType) -> Option<Cell<'static>> {
         let today = self.zone().local(self.now).div_euclid(DAY) as i32;
-        Some(match parse_literal(written) {
+        Some(match parse_literal(written).or_else(|| parse_literal(&with_iso_date(written)?)) {
             Some(time) if matches!(to, DataType::Timestamp(_, Some(_))) => {
                 Cell::Instant(self.zone().instant_of(time))
             }
@@ -238,6 +250,16 @@ pub(crate) fn decimal(written: &str) -> Option<Cell<'static>> {
     let Decimal { digits, scale } =
         exact.or_else(cut).or_else(|| Decimal::parse(&format!("{rough:.room$}")))?;
     Some(Cell::Decimal(digits, scale as u8))
+}
+
+/// Respells the dates `20260105` and `2026-1-5`.
+fn with_iso_date(written: &str) -> Option<String> {
+    let (date, rest) = written.split_at(written.find([' ', 'T']).unwrap_or(written.len()));
+    let [year, month, day] = match date.split(['-', '/']).collect::<Vec<_>>()[..] {
+        [year, month, day] => [year, month, day],
+        _ => [date.get(..4)?, date.get(4..6)?, date.get(6..).filter(|day| day.len() == 2)?],
+    };
+    Some(format!("{year}-{month:0>2}-{day:0>2}{rest}"))
 }
 
 fn clock(written: &str) -> Option<i64> {

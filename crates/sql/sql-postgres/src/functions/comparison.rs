@@ -136,6 +136,17 @@ impl Context {
         {
             *none = Typed::constant("-");
         }
+        // A literal beside `char(n)` or `uuid` gets the spelling of these.
+        let respelling = values.iter().find_map(|value| match &value.mark {
+            Mark::Padded(_) => Some("rtrim"),
+            Mark::Catalog(of) if *of == Type::UUID => Some("lower"),
+            _ => None,
+        });
+        for value in values.iter_mut().filter(|value| value.is_untyped()) {
+            if let Some(function) = respelling {
+                *value = self.apply(function, vec![value.clone()])?;
+            }
+        }
         self.unify_by(values, |a, b| compared_type(a, b, operator))
     }
 

@@ -89,7 +89,9 @@ fn pieces(mut pattern: &str) -> Result<Vec<Piece<'_>>> {
         let length = if begins("FM") {
             is_trimmed = true;
             2
-        } else if let Some(&(name, directive)) = FIELDS.iter().find(|(name, _)| begins(name)) {
+        } else if let Some(&(name, directive)) =
+            FIELDS.iter().find(|(name, _)| begins(name) && !begins("IDDD"))
+        {
             pieces.push(Piece::Field {
                 written: &pattern[..name.len()],
                 name,
@@ -220,16 +222,19 @@ fn number_to_char(number: &Cell<'_>, pattern: &str) -> Result<Cell<'static>> {
     text(format_number(digits, scale.into(), pattern)?)
 }
 
-/// Formats `digits` / 10^`scale` by a pattern of `9`, `0`, commas and a point, which may begin with `FM` and end with `%`.
+/// Formats `digits` / 10^`scale` by a pattern of `9`, `0`, commas and a point, which may begin with `FM` and `$`, and end with `%`.
 fn format_number(digits: i128, scale: u32, pattern: &str) -> Result<String> {
     let upper = pattern.to_ascii_uppercase().replace('G', ",").replace('D', ".");
     let (places, is_trimmed) = upper.strip_prefix("FM").map_or((&*upper, false), |places| (places, true));
+    let (prefix, places) = places.split_at(usize::from(places.starts_with('$')));
     let (places, suffix) = places.split_at(places.trim_end_matches(['%', ' ']).len());
     let (whole_places, fraction_places) = places.split_once('.').unwrap_or((places, ""));
     let unsupported = || {
         QueryError::new(
             code::UNSUPPORTED,
-            format!("the pattern '{pattern}' is not supported; FM999,990.00 would be"),
+            format!(
+                "the pattern '{pattern}' is not supported; it may have FM, $, 9, 0, commas, a point and %, as in FM$999,990.00"
+            ),
         )
     };
     if !whole_places.chars().all(|place| "90,".contains(place))
@@ -266,7 +271,7 @@ fn format_number(digits: i128, scale: u32, pattern: &str) -> Result<String> {
         Some(_) => format!("{sign}{}", places.replace(['9', '0'], "#")),
         None => format!("{sign}{}{point}{fraction}", out.iter().rev().collect::<String>()),
     };
-    Ok(format!("{number:>width$}{suffix}", width = if is_trimmed { 0 } else { places.len() + 1 }))
+    Ok(format!("{prefix}{number:>width$}{suffix}", width = if is_trimmed { 0 } else { places.len() + 1 }))
 }
 
 fn format(local: i64, offset: i32, pieces: &[Piece<'_>]) -> Option<String> {

@@ -81,13 +81,26 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     (">>(int8, int) int8", |a, _| Ok(Cell::Integer(a[0].int().wrapping_shr(a[1].int() as u32)))),
     ("to_hex(int4) text", |a, _| text(format!("{:x}", a[0].int() as i32))),
     ("to_hex(int8) text", |a, _| text(format!("{:x}", a[0].int()))),
+    ("width_bucket(numeric, numeric, numeric, int) int4", |a, _| {
+        let scale = a[..3].iter().map(|number| parts(number).1).max().unwrap_or(0);
+        let [value, low, high] = [0, 1, 2].map(|index| aligned(&a[index], &Cell::Decimal(0, scale)).0);
+        let (count, width) = (a[3].int(), high - low);
+        if count < 1 || low == high {
+            return Err(no_buckets());
+        }
+        let share =
+            (value - low).checked_mul(i256::from_i128(count.into())).ok_or_else(|| out_of_range(&NUMERIC))?;
+        let is_below = share.signum() == width.signum().wrapping_neg();
+        Ok(Cell::Integer(if is_below {
+            0
+        } else {
+            (share / width).min(i256::from_i128(count.into())).as_i128() as i64 + 1
+        }))
+    }),
     ("width_bucket(float8, float8, float8, int) int4", |a, _| {
         let [value, low, high, count] = [0, 1, 2, 3].map(|index| a[index].float());
         if count < 1.0 || low == high {
-            return Err(QueryError::new(
-                code::DATA,
-                "width_bucket needs two different bounds and at least one bucket",
-            ));
+            return Err(no_buckets());
         }
         Ok(Cell::Integer(((value - low) * count / (high - low)).floor().clamp(-1.0, count) as i64 + 1))
     }),
@@ -312,6 +325,10 @@ fn rounded(
 fn double_rounded(a: &[Cell<'_>], divide: fn(i256, i256) -> i256) -> Result<Cell<'static>> {
     let Ok(exact) = float_to_decimal(&a[0]) else { return double(a[0].float()) };
     double(rounded(&exact, a.get(1), divide)?.float())
+}
+
+fn no_buckets() -> QueryError {
+    QueryError::new(code::DATA, "width_bucket needs two different bounds and at least one bucket")
 }
 
 fn whole(number: Option<i64>) -> Result<Cell<'static>> {

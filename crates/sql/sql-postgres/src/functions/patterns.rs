@@ -116,12 +116,59 @@ fn compile(pattern: &str, flags: &str) -> Result<Rc<Regex>> {
     })
 }
 
+/// The classes of the crate `regex` have only ASCII.
+const CLASSES: [(&str, &str); 8] = [
+    ("alpha", r"\p{Alphabetic}"),
+    ("alnum", r"\p{Alphabetic}0-9"),
+    ("word", r"\p{Alphabetic}0-9_"),
+    ("upper", r"\p{Uppercase}"),
+    ("lower", r"\p{Lowercase}"),
+    ("space", r"\s"),
+    ("print", r"\P{Cc}"),
+    ("graph", r"[^\p{Cc}\s]"),
+];
+
 /// Writes the escapes and classes that mean something else in PostgreSQL than in the crate `regex`.
 fn translated(pattern: &str) -> Result<String> {
+    let pattern = pattern.replace("[[:<:]]", r"\m").replace("[[:>:]]", r"\M");
     let (mut out, mut characters) = (String::new(), pattern.chars());
+    // Within brackets, where their first member is in `out`.
+    let mut members = None;
     while let Some(character) = characters.next() {
         if character != '\\' {
-            out.push(character);
+            let rest = characters.as_str();
+            match (character, members) {
+                ('[', None) => {
+                    out.push('[');
+                    out.extend(rest.starts_with('^').then(|| characters.next()).flatten());
+                    members = Some(out.len());
+                }
+                ('[', Some(_)) if rest.starts_with([':', '.', '=']) => {
+                    let (name, after) = rest[1..]
+                        .split_once(":]")
+                        .ok_or_else(|| QueryError::unsupported("a collating element"))?;
+                    let class = CLASSES.iter().find(|(known, _)| *known == name);
+                    out.push_str(
+                        &class.map_or_else(|| format!("[:{name}:]"), |(_, class)| (*class).to_owned()),
+                    );
+                    characters = after.chars();
+                }
+                (']', Some(first)) if out.len() > first => {
+                    out.push(']');
+                    members = None;
+                }
+                // The crate has nested brackets, and operators such as && and -- in them.
+                ('[' | ']' | '&' | '~', Some(_)) => out.extend(['\\', character]),
+                ('-', Some(first)) if out.len() == first || out.ends_with('-') || rest.starts_with(']') => {
+                    out.push_str(r"\x2d")
+                }
+                ('{', None)
+                    if !rest.starts_with(|next: char| next.is_ascii_digit()) && !out.ends_with(r"\p") =>
+                {
+                    out.push_str(r"\{")
+                }
+                _ => out.push(character),
+            }
             continue;
         }
         match characters.next() {
@@ -140,13 +187,7 @@ fn translated(pattern: &str) -> Result<String> {
             other => out.extend(['\\'].into_iter().chain(other)),
         }
     }
-    let classes = [
-        ("alpha", r"\p{Alphabetic}"),
-        ("alnum", r"\p{Alphabetic}0-9"),
-        ("upper", r"\p{Uppercase}"),
-        ("lower", r"\p{Lowercase}"),
-    ];
-    Ok(classes.iter().fold(out, |out, (name, class)| out.replace(&format!("[:{name}:]"), class)))
+    Ok(out)
 }
 
 fn is_match(a: &[Cell<'_>], flags: &str, wanted: bool) -> Result<Cell<'static>> {

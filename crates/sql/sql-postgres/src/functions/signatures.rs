@@ -162,6 +162,7 @@ impl Context {
             (Some(low), Some(high)) if low.0 == high.0 && low < high => {
                 Some(if is_preferred { 1 } else { 2 })
             }
+            _ if *from == DataType::Binary => None,
             _ if to == DataType::Utf8 => Some(LENIENT + 1),
             _ if is_text && to == JSONB => Some(LENIENT),
             _ if is_text && to.is_temporal() => Some(LENIENT + u32::from(!is_preferred)),

@@ -47,6 +47,8 @@ pub(super) struct Connection<'a> {
     pub(super) transaction: TransactionStatus,
     /// The settings after a rollback of the open transaction, and those after its commit.
     pub(super) later_settings: Option<[Settings; 2]>,
+    /// The kinds that the fields of topics had when this client could last learn them.
+    field_kinds: HashMap<String, String>,
     key: (i32, i32),
     cancel: Arc<Notify>,
 }
@@ -90,6 +92,7 @@ impl<'a> Connection<'a> {
             portals: HashMap::new(),
             transaction: TransactionStatus::Idle,
             later_settings: None,
+            field_kinds: HashMap::new(),
             key,
             cancel,
         }
@@ -284,6 +287,7 @@ impl<'a> Connection<'a> {
         let (types, columns) = match statement {
             Some(Statement::Question(question)) => {
                 let answer = self.wait(self.session.start(&question, Task::Description(types))).await?;
+                self.field_kinds.extend(answer.fields);
                 (answer.parameters, Some(answer.columns))
             }
             Some(Statement::Declare { question, .. } | Statement::Copy(question, _)) => {
@@ -312,7 +316,13 @@ impl<'a> Connection<'a> {
             _ if portal.answer.is_some() => {}
             Some(Statement::Question(question) | Statement::Copy(question, _)) => {
                 let task = Task::Rows(portal.parameters.clone());
-                portal.answer = Some(self.wait(self.session.start(question, task)).await?);
+                let mut answer = self.wait(self.session.start(question, task)).await?;
+                let fields = std::mem::take(&mut answer.fields);
+                match &portal.statement {
+                    Some(Statement::Copy(_, options)) if options.is_binary() => self.check_kinds(&fields)?,
+                    _ => self.field_kinds.extend(fields),
+                }
+                portal.answer = Some(answer);
             }
             Some(Statement::Show(name)) => portal.answer = Some(self.show(name)?),
             Some(Statement::Fetch(cursor, _)) => {
@@ -323,6 +333,21 @@ impl<'a> Connection<'a> {
         }
         let is_copy = matches!(portal.statement, Some(Statement::Copy(..)));
         Ok(portal.answer.as_ref().filter(|_| !is_copy).map(|answer| answer.columns.clone()))
+    }
+
+    /// A binary `COPY` names no types. The client would read the bytes of a widened column as the type that it knows.
+    fn check_kinds(&self, fields: &[(String, String)]) -> Result<()> {
+        let mut first = HashMap::new();
+        for (field, kind) in fields {
+            if self.field_kinds.get(field).unwrap_or_else(|| *first.entry(field).or_insert(kind)) != kind {
+                let message = format!(
+                    "the type of {field} has changed, since a record needs a wider one; let the client read the types anew and ask \
+                     again (in DuckDB: CALL pg_clear_cache())"
+                );
+                return Err(QueryError::new(code::UNSUPPORTED, message));
+            }
+        }
+        Ok(())
     }
 
     /// Runs a started statement, up to `rows_max` rows.
@@ -398,6 +423,7 @@ impl<'a> Connection<'a> {
                     .map_err(|error| QueryError::new(code::CONNECTION, error.to_string()))?;
             }
         }
+        rest.take_if(|(rows, next)| *next == rows.count());
         answer.take_notices().iter().for_each(|notice| self.socket.send_notice(notice));
         Ok(count)
     }

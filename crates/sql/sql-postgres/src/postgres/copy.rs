@@ -100,9 +100,13 @@ impl CopyOptions {
         Ok(Self { format, has_header, delimiter, null, quote, escape: character(escape, quote), quoted })
     }
 
+    pub(super) fn is_binary(&self) -> bool {
+        self.format == Format::Binary
+    }
+
     /// Writes CopyOutResponse, and the names if they are wanted.
     pub(super) fn begin(&self, out: &mut BytesMut, columns: &[AnswerColumn]) {
-        let is_binary = self.format == Format::Binary;
+        let is_binary = self.is_binary();
         out.put_u8(b'H');
         Socket::with_length(out, 4, |out| {
             out.put_u8(is_binary.into());

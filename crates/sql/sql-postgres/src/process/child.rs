@@ -6,6 +6,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use datafusion::arrow::array::{Array, ArrayRef, AsArray};
 use ottla_service::handover;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -15,6 +16,8 @@ use tokio::net::{UnixListener, UnixStream};
 
 use super::memory;
 use super::messages::{self, FRAME_BYTES, Start, Tag};
+use super::watchdog::{self, Watchdog};
+use crate::cells::Cell;
 use crate::engine::{Engine, Limits};
 use crate::error::{QueryError, Result, code};
 use crate::session::{Place, Session};
@@ -29,9 +32,16 @@ pub(super) const READY: &str = "ready";
 /// How often the clients of callers without a running question are closed.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 
+/// What the items of arrays in a message may take in the node, without room for long rows.
+const ITEM_BYTES_MAX: usize = 4 << 20;
+
+/// The last words of a process that ends to stop a cancelled question.
+pub(super) const STUCK: &str = "a cancelled query did not stop";
+
 struct Server {
     engine: Engine,
     row_bytes_max: usize,
+    watchdog: Mutex<Watchdog>,
     /// The clients of Kafka, by the logins that they use.
     clusters: Mutex<HashMap<String, Arc<Cluster>>>,
 }
@@ -53,12 +63,14 @@ fn listen(argument: &str) -> io::Result<Infallible> {
     let server = Arc::new(Server {
         engine,
         row_bytes_max: messages::row_bytes_max(process_bytes),
+        watchdog: Mutex::default(),
         clusters: Mutex::default(),
     });
     memory::limit(process_bytes)?;
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         let (listener, mut sweep) = (UnixListener::bind(format!("\0{socket}"))?, tokio::time::interval(SWEEP_INTERVAL));
         let parent = rustix::process::getppid().map(|parent| parent.as_raw_nonzero().get());
+        let (mut watch, metrics) = (tokio::time::interval(watchdog::INTERVAL), server.engine.runtime().metrics());
         eprintln!("{READY}");
         loop {
             tokio::select! {
@@ -66,6 +78,12 @@ fn listen(argument: &str) -> io::Result<Infallible> {
                     let (stream, _) = accepted?;
                     if stream.peer_cred().is_ok_and(|peer| peer.pid() == parent) {
                         tokio::spawn(Arc::clone(&server).converse(stream));
+                    }
+                }
+                _ = watch.tick() => {
+                    if server.watchdog.lock().finds_stuck_thread(&metrics) {
+                        eprintln!("{STUCK}");
+                        std::process::exit(1);
                     }
                 }
                 _ = sweep.tick() => server.clusters.lock().retain(|_, cluster| Arc::strong_count(cluster) > 1),
@@ -98,10 +116,14 @@ impl Server {
         let (mut input, mut out) = stream.split();
         let (_, length) = messages::read_head(&mut input).await?;
         let request = messages::read_body(&mut input, length).await?;
+        let _running = self.watchdog.lock().begin_question();
         let result = tokio::select! {
             result = self.answer(&request, &mut out) => result,
             // The node has closed the socket, and dropping the answer cancels the question.
-            _ = input.read_u8() => return Ok(()),
+            _ = input.read_u8() => {
+                self.watchdog.lock().note_cancellation();
+                return Ok(());
+            }
         };
         messages::write(&mut out, Tag::End, &messages::end(&result)).await
     }
@@ -110,7 +132,7 @@ impl Server {
         let (logins, settings, question, task) = messages::read_request(request)?;
         let place = Place::Here(self.engine.clone(), self.cluster(&logins, &settings.user)?);
         let mut answer = Session { place, settings, timeout: Duration::MAX }.start(&question, task).await?;
-        send(out, Tag::Description, &messages::description(&answer.parameters, &answer.columns)).await?;
+        send(out, Tag::Description, &messages::description(&answer)).await?;
         loop {
             let rows = answer.next().await?;
             let notices = answer.notices.drain();
@@ -122,16 +144,19 @@ impl Server {
             let mut pieces = vec![(rows.batch.clone(), rows.batch.get_array_memory_size())];
             while let Some((piece, guessed_bytes)) = pieces.pop() {
                 let count = piece.num_rows();
-                let body = if guessed_bytes > 2 * FRAME_BYTES && count > 1 {
-                    None
-                } else {
-                    Some(messages::rows(&piece)?)
-                };
+                let item_bytes =
+                    piece.columns().iter().map(item_count).sum::<usize>() * size_of::<Cell<'_>>();
+                let has_many_items = item_bytes > ITEM_BYTES_MAX;
+                let is_split = count > 1 && (guessed_bytes > 2 * FRAME_BYTES || has_many_items);
+                let body = (!is_split).then(|| messages::rows(&piece)).transpose()?;
                 match body {
-                    Some(body)
-                        if body.len() <= FRAME_BYTES || count == 1 && body.len() <= self.row_bytes_max =>
-                    {
+                    Some(body) if body.len() <= FRAME_BYTES && !has_many_items => {
                         send(out, Tag::Rows, &body).await?
+                    }
+                    Some(mut body) if count == 1 && body.len() + item_bytes <= self.row_bytes_max => {
+                        // The node makes room by the length of a message, and needs it for the items, too.
+                        body.resize(body.len() + item_bytes, 0);
+                        send(out, Tag::Rows, &body).await?;
                     }
                     Some(_) if count == 1 => {
                         let message = format!(
@@ -167,6 +192,19 @@ impl Server {
             QueryError::new(code::CONNECTION, format!("queries cannot reach their node: {error}"))
         })?;
         Ok(Arc::clone(clusters.entry(key).or_insert_with(|| Arc::new(Cluster::new(source)))))
+    }
+}
+
+/// The items of arrays and the fields of records, at any depth.
+fn item_count(column: &ArrayRef) -> usize {
+    let with_items = |part: &ArrayRef| part.len() + item_count(part);
+    match (column.as_list_opt::<i32>(), column.as_struct_opt()) {
+        (Some(lists), _) => {
+            let [first, end] = [0, lists.len()].map(|index| lists.value_offsets()[index] as usize);
+            with_items(&lists.values().slice(first, end - first))
+        }
+        (_, Some(records)) => records.columns().iter().map(with_items).sum(),
+        _ => 0,
     }
 }
 

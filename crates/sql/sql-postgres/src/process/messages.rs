@@ -13,7 +13,7 @@ use pgwire::api::Type;
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use crate::answer::{AnswerColumn, Description};
+use crate::answer::{Answer, AnswerColumn, Description};
 use crate::dialect::Parameter;
 use crate::engine::Limits;
 use crate::error::{QueryError, Result, code};
@@ -112,19 +112,20 @@ pub(super) fn read_request(body: &[u8]) -> Result<(Value, Settings, Question, Ta
     Ok((logins, settings, Question::new(&text)?, task))
 }
 
-pub(super) fn description(parameters: &[Type], columns: &[AnswerColumn]) -> Vec<u8> {
+pub(super) fn description(Answer { parameters, columns, fields, .. }: &Answer) -> Vec<u8> {
     let parameters: Vec<_> = parameters.iter().map(Type::oid).collect();
     let columns: Vec<_> =
         columns.iter().map(|column| (&column.name, column.postgres_type.oid(), column.digits)).collect();
-    json!([parameters, columns]).to_string().into_bytes()
+    json!([parameters, columns, fields]).to_string().into_bytes()
 }
 
 pub(super) fn read_description(body: &[u8]) -> io::Result<Description> {
-    let (parameters, columns): (Vec<u32>, Vec<_>) = serde_json::from_slice(body)?;
+    let (parameters, columns, fields): (Vec<u32>, Vec<_>, _) = serde_json::from_slice(body)?;
     let column = |(name, oid, digits)| AnswerColumn { name, postgres_type: type_of(oid), digits };
     Ok(Description {
         parameters: parameters.into_iter().map(type_of).collect(),
         columns: columns.into_iter().map(column).collect(),
+        fields,
     })
 }
 

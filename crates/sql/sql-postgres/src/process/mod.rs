@@ -6,6 +6,7 @@
 pub mod child;
 mod memory;
 mod messages;
+mod watchdog;
 
 use std::io::{self, BufRead, BufReader};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
@@ -64,8 +65,8 @@ struct Child {
 enum State {
     Starting,
     Ready,
-    /// With the number of questions that it had.
-    Ended(QueryError, usize),
+    /// With whether it had one question, which thus is the cause.
+    Ended(QueryError, bool),
 }
 
 impl QueryProcess {
@@ -118,7 +119,7 @@ impl QueryProcess {
             let ended =
                 tokio::time::timeout(EXIT_TIMEOUT, state.wait_for(|state| matches!(state, State::Ended(..))))
                     .await;
-            let Some(State::Ended(mut error, questions)) =
+            let Some(State::Ended(mut error, was_alone)) =
                 ended.ok().and_then(Result::ok).map(|state| state.clone())
             else {
                 return Err(QueryError::new(
@@ -127,7 +128,7 @@ impl QueryProcess {
                 ));
             };
             attempts += 1;
-            if running.is_some() && questions == 1 {
+            if running.is_some() && was_alone {
                 return Err(error);
             }
             if output.described.is_none() || attempts == ATTEMPTS_MAX {
@@ -150,10 +151,16 @@ impl QueryProcess {
     ) -> io::Result<Result<()>> {
         let mut stream = tokio::io::BufReader::new(stream);
         messages::write(&mut stream, Tag::Request, request).await?;
+        let mut sent = 0;
         loop {
             let (tag, length) = messages::read_head(&mut stream).await?;
-            let room = Arc::clone(&self.long_rows).acquire_many_owned((length >> 10) as u32);
-            let room = if tag == Tag::Rows && length > FRAME_BYTES { room.await.ok() } else { None };
+            let mut room = None;
+            if tag == Tag::Rows && length > FRAME_BYTES {
+                // A cursor that is not read must not keep the room from other questions.
+                let _ = output.asked.wait_for(|asked| *asked > sent).await;
+                room = Arc::clone(&self.long_rows).acquire_many_owned((length >> 10) as u32).await.ok();
+            }
+            sent += usize::from(tag == Tag::Rows);
             let body = messages::read_body(&mut stream, length).await?;
             match tag {
                 Tag::Description => output.describe(messages::read_description(&body)?),
@@ -216,7 +223,7 @@ impl QueryProcess {
             if questions.strong_count() > 0 {
                 tracing::warn!("{error}");
             }
-            sender.send_replace(State::Ended(error, questions.strong_count().saturating_sub(1)));
+            sender.send_replace(State::Ended(error, questions.strong_count() == 2 && said != child::STUCK));
         })?;
         Ok(child)
     }

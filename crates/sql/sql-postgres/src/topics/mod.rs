@@ -121,6 +121,22 @@ impl Moment {
         Ok(is_found)
     }
 
+    /// The columns of the topics so far, each as `topic.column` with its kind.
+    pub(crate) fn field_kinds(&self) -> Vec<(String, String)> {
+        let mut kinds = Vec::new();
+        for (topic, records, state) in self.topics.lock().values() {
+            // The rows of change events have other columns than their records.
+            let of_state =
+                state.fields.iter().filter(|own| records.fields.iter().all(|other| other.name != own.name));
+            let columns = records.fields.iter().chain(of_state);
+            kinds.extend(
+                columns
+                    .map(|column| (format!("{}.{}", topic.name, column.name), format!("{:?}", column.kind))),
+            );
+        }
+        kinds
+    }
+
     /// The offsets of the largest topic so far.
     pub(crate) fn record_count(&self) -> i64 {
         self.topics.lock().values().map(|(topic, ..)| topic.size()).max().unwrap_or(0)

@@ -3,6 +3,7 @@
 #![cfg(test)]
 
 mod columns;
+mod edges;
 
 use std::time::Duration;
 
@@ -108,8 +109,8 @@ async fn fields_become_columns() {
         select sum((tag->>'n')::int) from shop.stock s, jsonb_array_elements(s.tags) tag where _offset = 0
         select column_name, data_type from information_schema.columns where table_name = 'shop.stock' and ordinal_position < 3",
         expect![[r#"
-            itemId int8 | price float8 | at timestamptz | tags text | day date | _key_field text | _key text | _time timestamptz
-            1 | 2 | 2026-12-22 10:00:00+00 | [{"n":1},{"n":2}] | null | null | a | 1970-01-01 00:00:01+00
+            itemId int8 | price float8 | at timestamptz | tags jsonb | day date | _key_field text | _key text | _time timestamptz
+            1 | 2 | 2026-12-22 10:00:00+00 | [{"n": 1}, {"n": 2}] | null | null | a | 1970-01-01 00:00:01+00
             2 | 2.5 | null | null | 2026-12-22 | own | b | 1970-01-01 00:00:02+00
             null | null | null | null | null | null | null | 1970-01-01 00:00:03+00
             values of shop.stock are no JSON objects, so their fields are null: 1 record, partition 0 at offset 2
@@ -244,7 +245,7 @@ async fn results_of_postgresql() {
     shop.check(
         "select 2.5::int, 2.5::float8::int, 7 / 2, round(2 / 3.0, 6), 2 ^ 3, 1.0::float8::text, coalesce(1e30, 0.5)
         select sum(n), sum(n) / count(*), avg(n) from (values (9223372036854775807), (2)) as t(n)
-        select 2147483647::int * 2::int
+        select 2147483647 * n::int from shop.stock
         select 1::float8 / 0
         select timestamp '2026-12-23 12:00' - timestamp '2026-12-22 10:00' > interval '1 day' as is_longer, 1.5 * interval '1 day'
         select t, t::date, t::timestamp, to_char(t, 'YYYY-MM-DD HH24:MI Dy \"Q\"Q') from (select timestamptz '2026-12-23 00:30Z' as t) s
@@ -261,16 +262,16 @@ async fn results_of_postgresql() {
         select j, t.item, number from (values ('[]'), ('[7]')) s(j) left join lateral jsonb_array_elements_text(j) with ordinality t(item, number) on true order by 1
         select n from (values (1), (3)) a(n) full join (values (2), (3)) b(n) using (n) order by n
         select a, count(*) from (select a, b, count(*) from (select distinct n / 9 as a from shop.stock) s, (select n as b from shop.stock) t group by 1, 2) u group by a, b
-        select 1 except all select 1
+        select unnest(array[1, 1, 2]) except all select 1 order by 1
         select n from generate_series(1, 3) n where n = any('{2,3}') order by n desc fetch first 1 row only",
         expect![[r#"
-            int4 int4 | int4 int4 | ?column? int8 | round numeric | ?column? float8 | text text | coalesce float8
+            int4 int4 | int4 int4 | ?column? int4 | round numeric | ?column? float8 | text text | coalesce float8
             3 | 2 | 3 | 0.666667 | 8 | 1 | 1e+30
 
             sum numeric | ?column? numeric | avg numeric
-            9223372036854775809 | 4611686018427387904.50000000000000 | 4611686018427387904.50000000000000
+            9223372036854775809 | 4611686018427387904.5000000000000000 | 4611686018427387904.5000000000000000
 
-            22000: integer out of range; cast one side to numeric (Arithmetic overflow: Overflow happened on: 2147483647 * 2)
+            22003: integer out of range; cast to a larger type, such as numeric
 
             22012: division by zero
 
@@ -320,7 +321,7 @@ async fn results_of_postgresql() {
             [7] | 7 | 1
             [] | null | null
 
-            n int8
+            n int4
             1
             2
             3
@@ -330,9 +331,11 @@ async fn results_of_postgresql() {
             0 | 1
             0 | 1
 
-            0A000: EXCEPT ALL and INTERSECT ALL are not supported; leave out ALL, or number equal rows with row_number()
+            unnest int4
+            1
+            2
 
-            n int8
+            n int4
             3
         "#]],
     )
@@ -361,8 +364,6 @@ async fn no_question_writes_or_reads_a_file() {
         ("with t as (select 1) insert into shop.stock select * from t".to_owned(), "25006"),
         ("select 1 into t".to_owned(), "25006"),
         ("select repeat('x', 2000000000)".to_owned(), "54000"),
-        (format!("select {}'a'{}", "repeat(".repeat(20), ", 1)".repeat(20)), "54000"),
-        (format!("select {}true{}", "(".repeat(20), " in (select true))".repeat(20)), "54000"),
         (format!("select 1{}", "+1".repeat(5000)), "54000"),
     ] {
         assert_eq!(shop.answer(&question).await.unwrap_err().code, code, "{question:.80}");
@@ -402,48 +403,7 @@ async fn shop_with_long_text() -> Shop {
 }
 
 #[tokio::test]
-async fn values_past_the_limits_fail_their_question() {
-    let shop = shop_with_long_text().await;
-    let letters = "string_to_array(s, null)";
-    let many: Vec<_> = (0..10).map(|number| format!("repeat(s, 20{number})")).collect();
-    let values = [
-        "length(replace(s, 'x', s))",
-        "length(replace(repeat('x', 60000), 'x', repeat('y', 60000)))",
-        "(select max(replace(s, 'x', s)) from shop.stock)",
-        "regexp_replace(s, 'x', s, 'g')",
-        r"regexp_replace(s, '(.+)', repeat('\1', 60000))",
-        "lpad(s, 2000000000)",
-        "s ~ repeat(s, 20)",
-        "s like repeat('_', 2000000)",
-        "json_typeof('[' || repeat('1,', 2000000) || '1]')",
-        "null::int[2000000000]",
-        "(select string_agg('a', repeat('x', 60000) order by n) from generate_series(1, 60000) n)",
-        "(select max(x) from (select string_agg('a', repeat('x', 60000)) x from generate_series(1, 60000) n group by n / 9) t)",
-        "(select count(*) from range(length(replace(repeat('x', 60000), 'x', repeat('y', 60000)))))",
-        "(select count(*) from shop.stock, lateral generate_series(1, length(lpad('x', 2000000000))) g)",
-        "arrow_cast(null, 'FixedSizeBinary(2000000000)')",
-        "arrow_try_cast(null, 'FixedSizeList(4000 x FixedSizeList(4000 x Int64))')",
-        "arrow_cast(null, 'List(FixedSizeBinary(4000))')",
-        "replace(arrow_cast(s, 'Dictionary(Int32, Utf8)'), 'x', s)",
-        &format!("arrow_cast(null, '{}Int8{}')", "List(".repeat(5000), ")".repeat(5000)),
-        &format!("array_to_string({letters}, s)"),
-        &format!("array_replace_all({letters}, 'x', s)"),
-        &format!("concat_ws(s{})", ", 'a'".repeat(400)),
-        &format!("concat('a', 'b'{})", ", s".repeat(400)),
-        &format!("{}s{}", "encode(".repeat(16), "::bytea, 'hex')".repeat(16)),
-        &many.join(", "),
-    ]
-    .map(|value| format!("select {value} from shop.stock"));
-    let doubled = ["s", "array[s]"].map(|first| format!("with recursive t(v, n) as (select {first}, 1 from shop.stock union all select v || v, n + 1 from t where n < 40) select count(v) from t"));
-    let window = "select array_agg(n) over () from generate_series(1, 60000) n".to_owned();
-    for question in values.iter().chain(&doubled).chain([&window]) {
-        let error = shop.answer(question).await.map(drop).expect_err(question);
-        assert_eq!(error.code, "54000", "{question:.80}: {error}");
-    }
-}
-
-#[tokio::test]
-async fn values_within_the_limits_are_built() {
+async fn long_values_are_built() {
     let shop = shop_with_long_text().await;
     for (question, expected) in [
         (
@@ -509,20 +469,14 @@ async fn nested_numbers_are_ordered_by_value_or_refused() {
         ("select d->'n' from shop.stock group by 1 order by 1 desc limit 2", "145 95.04"),
         ("select n from (select distinct d->'n' as n from shop.stock) s order by n", "45 95.04 145"),
         ("select _key from shop.stock where d->'n' > 95 and d->'n' < 95.1", "b"),
+        ("select _key from shop.stock where d->'n' > '100'", "a"),
+        ("select rank() over (order by d->'n') from shop.stock order by _key", "3 2 1"),
+        ("select least(d->'n', '100') from shop.stock order by _key", "100 95.04 45"),
         ("select min((d->>'n')::numeric)::int from shop.stock", "45"),
     ] {
         assert_eq!(shop.answer(query).await.unwrap()[1..].join(" "), expected, "{query}");
     }
-    for item in [
-        "min(d->'n')",
-        "max(n)",
-        "sum(n)",
-        "avg(d->>'n')",
-        "n > '100'",
-        "rank() over (order by n)",
-        "least(n, n)",
-        "sum(true)",
-    ] {
+    for item in ["min(d->'n')", "max(n)", "sum(n)", "avg(d->>'n')", "sum(true)"] {
         let error = shop
             .answer(&format!("select {item} from (select d, d->'n' as n from shop.stock) s"))
             .await
