@@ -13,7 +13,7 @@ use anyhow::{Context, anyhow, ensure};
 use clap::Args;
 use ottla_rival::files::renew;
 use ottla_rival::process::{execute, until};
-use ottla_rival::{Node, Pair, Product, ports};
+use ottla_rival::{Node, Pair, Product, ports, usage};
 
 use self::orders::{PARTITIONS, Question, TOPIC};
 use crate::connection::Connection;
@@ -235,7 +235,13 @@ fn measure_memory(options: &QuestionsOptions, node: &mut Node<'_>, listener: Lis
         // A new process has a new peak.
         node.stop()?;
         listener.start(node)?;
-        let mib = |field| anyhow::Ok(node.server()?.memory_kib(field)? as f64 / 1024.0);
+        let pid = node.server()?.pid();
+        // Questions run in a child of the node.
+        let mib = |field| {
+            let processes = usage::children(pid)?.into_iter().chain([pid]);
+            let kib: anyhow::Result<u64> = processes.map(|pid| usage::memory_kib(pid, field)).sum();
+            anyhow::Ok(kib? as f64 / 1024.0)
+        };
         let before = mib("VmRSS")?;
         let time = seconds(|| listener.ask(&question));
         let peak = mib("VmHWM")?;

@@ -25,6 +25,16 @@ fn sum_of_times(pid: u32, count: usize) -> anyhow::Result<f64> {
     Ok(ticks?.iter().sum::<u64>() as f64 / TICKS_PER_SECOND)
 }
 
+/// The processes that the threads of a process have started.
+pub fn children(pid: u32) -> anyhow::Result<Vec<u32>> {
+    let mut children = Vec::new();
+    for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
+        let listed = fs::read_to_string(thread?.path().join("children")).unwrap_or_default();
+        children.extend(listed.split_whitespace().filter_map(|child| child.parse::<u32>().ok()));
+    }
+    Ok(children)
+}
+
 /// A field of `/proc/PID/status` in KiB, such as `VmRSS`.
 pub fn memory_kib(pid: u32, field: &str) -> anyhow::Result<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;

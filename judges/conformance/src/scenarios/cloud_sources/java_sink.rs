@@ -1,6 +1,5 @@
 //! Google's sink in Java beside ours. It needs TLS, so both publish to the mock.
 
-use std::fs;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -70,13 +69,9 @@ fn publish(site: &Site<'_>, name: &str, runtime: &str) -> anyhow::Result<Vec<Str
 /// The CPU seconds and the resident KiB of a process and its children.
 fn cost(pid: u32) -> anyhow::Result<(f64, u64)> {
     let mut total = (usage::cpu_seconds(pid)?, usage::memory_kib(pid, "VmRSS")?);
-    for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
-        for child in
-            fs::read_to_string(thread?.path().join("children")).unwrap_or_default().split_whitespace()
-        {
-            let (seconds, memory) = cost(child.parse()?)?;
-            total = (total.0 + seconds, total.1 + memory);
-        }
+    for child in usage::children(pid)? {
+        let (seconds, memory) = cost(child)?;
+        total = (total.0 + seconds, total.1 + memory);
     }
     Ok(total)
 }
