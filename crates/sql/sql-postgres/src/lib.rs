@@ -11,6 +11,7 @@
 //! - [`postgres`] is the listener for PostgreSQL's clients.
 
 mod answer;
+mod barrier;
 mod cancellation;
 mod catalog;
 mod cells;

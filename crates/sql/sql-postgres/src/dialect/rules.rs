@@ -15,6 +15,7 @@ use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::joins::{HashJoinExec, PartitionMode};
 
 use super::plans;
+use crate::barrier::AddBarriers;
 
 /// The other rules are for subqueries and lateral joins, which the binder leaves none of, or gain too little for their risk.
 const LOGICAL: [&str; 13] = [
@@ -81,7 +82,9 @@ pub(crate) fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Syn
     let mut rules = PhysicalOptimizer::new().rules;
     rules.retain(|rule| !rule.name().starts_with("FilterPushdown"));
     let selection = rules.iter().position(|rule| rule.name() == "join_selection");
-    rules.insert(selection.map_or(0, |index| index + 1), Arc::new(KeepLeftOrder));
+    let after = selection.map_or(0, |index| index + 1);
+    rules.insert(after, Arc::new(KeepLeftOrder));
+    rules.insert(after + 1, Arc::new(AddBarriers));
     rules
 }
 
@@ -213,6 +216,21 @@ mod tests {
                 "the offset in `limited`",
                 format!("select n from (select * from {values} t(n, k) order by n offset 3) s order by k"),
                 "3",
+            ),
+            (
+                "`is_moving_extreme`",
+                format!("select count(m) from (select max(n) filter (where n = 0) over (order by n rows 1 preceding) m from {values} t(n, k)) s"),
+                "2",
+            ),
+            (
+                "the random keys in `grouped`",
+                "select count(*) from (select k, sum(n) from (select 'a' k, 1 n union all select 'a', 2) t group by rollup(k)) s".to_owned(),
+                "2",
+            ),
+            (
+                "AddBarriers",
+                format!("select max(1) over (order by n rows between 2 preceding and 1 preceding) m from {values} t(n, k) order by m"),
+                "1 1 1 0",
             ),
             ("in_order", format!("select n from {values} t(n, k) where n <> 0 and 6 / n > 5"), "1"),
             (

@@ -122,6 +122,22 @@ const CASES: &[(&str, &str)] = &[
         "select city, floor from orders, jsonb_to_record(addr) as t(city text, floor int) where id = 11",
         "Köln|10",
     ),
+    (
+        "select max(id) filter (where id = 1) over (order by id rows 1 preceding) from customers order by id",
+        "1;1;null",
+    ),
+    (
+        "select max(1) over (order by id rows between 2 preceding and 1 preceding) from customers order by 1",
+        "1;1;null",
+    ),
+    (
+        "select 'a' from customers group by () union select min(city) over (partition by interval '0') from customers order by 1 desc",
+        "a;Köln",
+    ),
+    (
+        "select count(*) over (partition by k) from (select id, 0 k from customers) c full join orders o on c.id = o.coupon order by 1",
+        "3;3;3;3;3;3",
+    ),
 ];
 
 #[tokio::test]
