@@ -209,13 +209,9 @@ impl Binder<'_> {
     fn accumulate(&mut self, name: &str, arguments: Vec<Typed>, options: &Options) -> Result<Typed> {
         let function = LIBRARY.aggregates.get(name).ok_or_else(|| missing(name, &arguments))?;
         let data_type = result_type(name, &arguments, &|arguments| function.call(arguments))?;
-        // DataFusion keeps the last extreme of a moving window if the filter leaves it no row. Nulls do what the filter should.
-        let is_moving_extreme = ["min", "max"].contains(&name) && options.window.is_some();
         // DataFusion also computes the arguments of the rows that the filter leaves out.
         let guarded = |value: Typed| match &options.filter {
-            Some(filter) if is_moving_extreme || can_fail(&value.expr) => {
-                plans::when(filter.clone(), value.expr, None)
-            }
+            Some(filter) if can_fail(&value.expr) => plans::when(filter.clone(), value.expr, None),
             _ => value.expr,
         };
         let is_of_doubles = arguments.iter().all(|value| value.data_type.is_floating())
@@ -229,9 +225,7 @@ impl Binder<'_> {
                 true => AggregateUDF::new_from_impl(Moving(function.clone())).into(),
                 false => function.clone(),
             };
-            let options =
-                Options { filter: options.filter.clone().filter(|_| !is_moving_extreme), ..options.clone() };
-            self.over_window(WindowFunctionDefinition::AggregateUDF(function), arguments, &options)?
+            self.over_window(WindowFunctionDefinition::AggregateUDF(function), arguments, options)?
         } else {
             let (filter, order) =
                 (options.filter.clone().map(Box::new), options.order.iter().map(SortKey::expr).collect());

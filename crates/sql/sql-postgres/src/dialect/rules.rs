@@ -218,11 +218,6 @@ mod tests {
                 "3",
             ),
             (
-                "`is_moving_extreme`",
-                format!("select count(m) from (select max(n) filter (where n = 0) over (order by n rows 1 preceding) m from {values} t(n, k)) s"),
-                "2",
-            ),
-            (
                 "the random keys in `grouped`",
                 "select count(*) from (select k, sum(n) from (select 'a' k, 1 n union all select 'a', 2) t group by rollup(k)) s".to_owned(),
                 "2",
