@@ -204,12 +204,15 @@ impl PhysicalOptimizerRule for KeepLeftOrder {
 
 #[cfg(test)]
 mod tests {
+    use datafusion::prelude::{SessionConfig, SessionContext};
+
     use super::*;
 
     /// Each fails once DataFusion is mended. Then the code that it names can go.
     #[tokio::test]
     async fn datafusion_still_has_its_faults() {
         let values = "(values (3, 1), (1, 1), (2, 2), (0, 2))";
+        let mut needless = Vec::new();
         for (remedy, query, right) in [
             ("PushDownFilter", format!("select count(*) from {values} t(n, k) having random() > 2"), ""),
             (
@@ -219,12 +222,15 @@ mod tests {
             ),
             (
                 "the random keys in `grouped`",
-                "select count(*) from (select k, sum(n) from (select 'a' k, 1 n union all select 'a', 2) t group by rollup(k)) s".to_owned(),
-                "2",
+                "select sum(n), k from (select 'a' k, 1 n union all select 'a', 2) t group by rollup(k)"
+                    .to_owned(),
+                "3 3",
             ),
             (
                 "AddBarriers",
-                format!("select max(1) over (order by n rows between 2 preceding and 1 preceding) m from {values} t(n, k) order by m"),
+                format!(
+                    "select max(1) over (order by n rows between 2 preceding and 1 preceding) m from {values} t(n, k) order by m"
+                ),
                 "1 1 1 0",
             ),
             ("in_order", format!("select n from {values} t(n, k) where n <> 0 and 6 / n > 5"), "1"),
@@ -236,14 +242,15 @@ mod tests {
                 "1 1",
             ),
         ] {
-            let context = datafusion::prelude::SessionContext::new();
+            let context = SessionContext::new_with_config(SessionConfig::new().with_target_partitions(1));
             let batches = context.sql(&query).await.unwrap().collect().await.unwrap_or_default();
             let columns: Vec<_> =
                 batches.iter().map(|batch| crate::cells::Cells::new(batch.column(0)).unwrap()).collect();
             let numbers: Vec<_> =
                 columns.iter().flat_map(|column| column.iter()).map(|cell| cell.int().to_string()).collect();
-            assert_ne!(numbers.join(" "), right, "{remedy} is no longer needed");
+            needless.extend((numbers.join(" ") == right).then_some(remedy));
         }
+        assert!(needless.is_empty(), "no longer needed: {needless:?}");
     }
 
     #[test]
