@@ -8,6 +8,7 @@ import { ask } from "./dialog.js";
 import { button, concern, fill, h, heading, Part, place, refresh, renew } from "./dom.js";
 import { figuresOf, figuresText, flowPlace, graphOf } from "./flow-graph.js";
 import { plural } from "./format.js";
+import { pipelineCard, pipelineOf } from "./pipelines.js";
 
 /**
  * @typedef {object} Connector
@@ -19,6 +20,7 @@ import { plural } from "./format.js";
  * @property {{id: number, state: string}[]} tasks
  * @property {Failure[]} failures
  * @property {string[]} warnings
+ * @property {{topic: string, state: string}[]} tables those that are copied or wait
  * @property {{topic: string, count: number, cause: string | null}} [deadLetters]
  * @property {string | null} waiting
  * @property {string | null} lastRetry
@@ -98,11 +100,20 @@ export class ConnectorsPage extends Part {
           h("p", null, this.only ? `There is no connector ${this.only}.` : "There are no connectors yet."),
         );
       } else {
-        const drawn = answer.connectors.map((/** @type {Connector} */ each) => {
-          const card = this.connector(each, load);
-          const before = cards.get(each.name);
+        /** @type {Map<string, Connector[]>} the connectors of each card */
+        const groups = new Map();
+        for (const each of answer.connectors) {
+          const key = pipelineOf(each) && !this.only ? `pipeline:${pipelineOf(each)}` : `connector:${each.name}`;
+          groups.set(key, [...(groups.get(key) ?? []), each]);
+        }
+        /** @type {[string, HTMLElement][]} */
+        const drawn = [...groups].map(([key, parts]) => {
+          const own = parts.map((each) => this.connector(each, load));
+          const pipeline = key.startsWith("pipeline:") && key.slice("pipeline:".length);
+          const card = pipeline ? pipelineCard(pipeline, parts, this.flow, own) : own[0];
+          const before = cards.get(key);
           if (before) renew(before, card);
-          return [each.name, before ?? card];
+          return [key, before ?? card];
         });
         cards = new Map(drawn);
         const elements = [...cards.values()];
@@ -220,6 +231,7 @@ export class ConnectorsPage extends Part {
       warnings.length
         ? h("p", { class: "hint" }, "Warnings about past events stay until ", h("code", null, ottla("connector", "clear-warnings", name)))
         : null,
+      connector.tables.map(({ topic, state }) => h("p", { class: "hint" }, `${topic} ${state}`)),
       connector.waiting ? h("p", { class: "hint" }, connector.waiting) : null,
       connector.lastRetry ? h("p", { class: "hint" }, `Last retry of dead letters: ${connector.lastRetry}.`) : null,
       deadLetters &&

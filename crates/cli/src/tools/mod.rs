@@ -24,6 +24,7 @@ pub(crate) static GROUPS: &[(&str, &[&Tool])] = &[
             &platform::query::TOOL,
             &platform::sql::SHELL,
             &platform::connector::TOOL,
+            &platform::connector::pipeline::TOOL,
             &daily::lag::TOOL,
             &daily::top::TOOL,
         ],

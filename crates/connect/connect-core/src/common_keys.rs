@@ -5,6 +5,9 @@ use crate::config_key::{ConfigKey, ConfigType, Importance, Validator, Width};
 /// The setting that pins a connector to a runtime.
 pub const RUNTIME: &str = "ottla.runtime";
 
+/// The setting that names the pipeline of a connector.
+pub const PIPELINE: &str = "ottla.pipeline";
+
 /// For sinks that write columns.
 #[rustfmt::skip]
 pub const GUESS_COLUMNS: ConfigKey = ConfigKey::new("ottla.guess.columns", ConfigType::Boolean, "Whether JSON without a schema gets columns that also hold later values, such as 19.99 after 20.").with_default("false");
@@ -38,6 +41,7 @@ pub const COMMON_KEYS: &[ConfigKey] = &[
     ConfigKey::new("errors.log.enable", ConfigType::Boolean, "Whether skipped records are logged.").with_default("false").grouped(ERRORS, 4).shown("Log Errors", Width::Short),
     ConfigKey::new("errors.log.include.messages", ConfigType::Boolean, "Whether the log has the content of skipped records.").with_default("false").grouped(ERRORS, 5).shown("Log Error Details", Width::Short),
     ConfigKey::new(RUNTIME, ConfigType::String, "With java, the connector runs in Apache's worker, even if it is built in.").valid_if(Validator::OneOf(&["ottla", "java"])).importance(Importance::Low).grouped(COMMON, 15).shown("Runtime", Width::Short),
+    ConfigKey::new(PIPELINE, ConfigType::String, "The pipeline that the connector is part of. ottla pipeline and the console show its source and its sinks as one.").importance(Importance::Low).grouped(COMMON, 16).shown("Pipeline", Width::Short),
 ];
 
 /// The further settings of all sources.

@@ -8,7 +8,7 @@ use bytestring::ByteString;
 use ottla_connect_data::topics::Settings;
 use ottla_connect_data::{Bytes, SinkRecord, SourceOffset, SourceRecord};
 
-use crate::{Batches, ConnectorClass, Deliveries, TaskError, Warnings};
+use crate::{Batches, ConnectorClass, Deliveries, TableCopies, TaskError, Trouble, Warnings};
 
 /// The outcome of work that may wait for another system.
 pub type Work<'a, T> = Pin<Box<dyn Future<Output = Result<T, TaskError>> + Send + 'a>>;
@@ -92,6 +92,8 @@ pub struct TaskContext {
     pub offsets: Vec<(SourceOffset, SourceOffset)>,
     /// For sinks: whether the task goes on after records that the other system refuses. Otherwise it ends with the first of them.
     pub leaves_out: bool,
+    /// For sinks: whether the runtime [takes troubles](Sink::take_troubles). Otherwise each of them ends the task.
+    pub holds_tables: bool,
     /// For sources that also take records from Kafka, such as signals of users. None for sinks.
     pub topics: Option<Arc<dyn Topics>>,
     /// Whether users may have the task connect to addresses that only the worker's network reaches.
@@ -238,6 +240,21 @@ pub trait Sink: Send {
 
     /// For sinks whose records are still on their way when [`Sink::put`] returns.
     fn deliveries(&mut self) -> Option<&mut dyn Deliveries> {
+        None
+    }
+
+    /// The troubles of single tables in the last [`Sink::put`].
+    fn take_troubles(&mut self) -> Vec<Trouble> {
+        Vec::new()
+    }
+
+    /// Whether the target has the rows of its source, and not each of their changes.
+    fn keeps_rows(&mut self) -> bool {
+        self.copies().is_some()
+    }
+
+    /// For such sinks, if they know what becomes of a new copy.
+    fn copies(&mut self) -> Option<&mut dyn TableCopies> {
         None
     }
 

@@ -58,6 +58,12 @@ pub fn due_statuses(connectors: &Connectors, statuses: &Statuses, teller: Teller
             partition: partition.clone(),
             start: None,
         }));
+        let copies = known.copies.keys();
+        due.extend(copies.map(|topic| StatusRecord::Copy {
+            connector: connector(),
+            topic: topic.clone(),
+            state: None,
+        }));
         due.extend(statuses.rewind_positions(name));
         due.extend(statuses.clear_incidents(name));
         due.extend(
@@ -90,6 +96,7 @@ impl Teller<'_> {
             generation: self.generation,
             version: class.map(|class| class.version.to_owned()),
             waiting: None,
+            tables: Vec::new(),
             warnings: Vec::new(),
         }
     }

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use ottla_connect_data::topics::{Incident, LetterState, SinkPosition, State, Status, StatusRecord};
+use ottla_connect_data::topics::{
+    CopyState, Incident, LetterState, SinkPosition, State, Status, StatusRecord,
+};
 
 use crate::TaskId;
-use crate::warnings::{MORE, SHOWN_MAX};
+use crate::warnings::{MORE, SHOWN_MAX, is_meant};
 
 /// The states of all connectors.
 #[derive(Debug, Clone, Default)]
@@ -28,6 +30,8 @@ pub struct ConnectorStatuses {
     pub reset_starts: BTreeMap<(String, i32), i64>,
     /// For sinks: the position in each partition. They outlast the connector, as its target does.
     pub positions: BTreeMap<(String, i32), SinkPosition>,
+    /// For sinks: the topics whose tables need or get a new copy.
+    pub copies: BTreeMap<String, CopyState>,
     /// For sinks: which dead letters are handled.
     pub letters: Option<LetterState>,
 }
@@ -61,6 +65,13 @@ impl Statuses {
                 match status {
                     Some(status) => topics.insert(topic, status.task),
                     None => topics.remove(&topic),
+                };
+            }
+            StatusRecord::Copy { connector, topic, state } => {
+                let copies = &mut self.connectors.entry(connector).or_default().copies;
+                match state {
+                    Some(state) => copies.insert(topic, state),
+                    None => copies.remove(&topic),
                 };
             }
             StatusRecord::Letters { connector, state } => {
@@ -119,6 +130,15 @@ impl Statuses {
             incident: None,
         };
         keys.map(deletion).collect()
+    }
+
+    /// The same for those that are [mended](crate::Warnings::end_incidents).
+    pub fn end_incidents(&self, connector: &str, mended: &[String]) -> Vec<StatusRecord> {
+        let mut records = self.clear_incidents(connector);
+        records.retain(|record| {
+            matches!(record, StatusRecord::Incident { key, .. } if mended.iter().any(|mended| is_meant(mended, key)))
+        });
+        records
     }
 
     /// The records after which only the offsets of a sink's group say where it goes on, also in a restored topic.
@@ -189,6 +209,7 @@ mod tests {
                 generation,
                 version: None,
                 waiting: None,
+                tables: Vec::new(),
                 warnings: Vec::new(),
             };
             let connector =

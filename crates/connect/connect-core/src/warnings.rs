@@ -23,6 +23,10 @@ pub struct Warnings(Arc<Mutex<Lists>>);
 struct Lists {
     conditions: BTreeMap<String, String>,
     incidents: BTreeMap<String, String>,
+    /// The keys of stored incidents that are mended, as [`Warnings::end_incidents`] takes them.
+    mended: Vec<String>,
+    /// What happens to tables besides their changes, by their topics.
+    tables: BTreeMap<String, String>,
     /// Grows with each change.
     revision: u64,
 }
@@ -38,6 +42,47 @@ impl Warnings {
         self.change(|lists| lists.conditions.remove(key).is_some());
     }
 
+    /// Puts these conditions in the place of all whose keys begin with `prefix`, which their keys get, too.
+    pub fn set_conditions(&self, prefix: &str, conditions: Vec<(String, String)>) {
+        self.change(|lists| {
+            let before: BTreeMap<_, _> =
+                lists.conditions.extract_if(.., |key, _| key.starts_with(prefix)).collect();
+            let mut after = BTreeMap::new();
+            for (key, text) in conditions {
+                put(&mut after, format!("{prefix}{key}"), text);
+            }
+            let has_changed = before != after;
+            lists.conditions.extend(after);
+            has_changed
+        });
+    }
+
+    /// Notes what happens to tables besides their changes, each by its topic. These are no warnings.
+    pub fn set_tables(&self, tables: Vec<(String, String)>) {
+        let tables = tables.into_iter().collect();
+        self.change(|lists| std::mem::replace(&mut lists.tables, tables) != lists.tables);
+    }
+
+    /// See [`set_tables`](Self::set_tables).
+    pub fn tables(&self) -> Vec<(String, String)> {
+        self.lock().tables.iter().take(SHOWN_MAX).map(|(topic, text)| (topic.clone(), text.clone())).collect()
+    }
+
+    /// Notes that incidents are mended. A `*` at the start or the end of the key stands for any text.
+    pub fn end_incidents(&self, key: impl Into<String>) {
+        let key = key.into();
+        self.change(|lists| {
+            lists.incidents.retain(|known, _| !is_meant(&key, known));
+            lists.mended.push(key);
+            true
+        });
+    }
+
+    /// Hands these keys over to the runtime, which deletes the incidents before it stores new ones.
+    pub fn take_mended(&self) -> Vec<String> {
+        std::mem::take(&mut self.lock().mended)
+    }
+
     /// Notes something that has happened once and left topic or target wrong, such as a change that was skipped. It outlasts
     /// restarts and crashes, until the user clears it.
     pub fn incident(&self, key: impl Into<String>, text: impl Into<String>) {
@@ -46,6 +91,7 @@ impl Warnings {
 
     /// Forgets the conditions, before a start that finds them again.
     pub fn end_conditions(&self) {
+        self.set_tables(Vec::new());
         self.change(|lists| !std::mem::take(&mut lists.conditions).is_empty());
     }
 
@@ -83,6 +129,15 @@ impl Warnings {
 
     fn lock(&self) -> MutexGuard<'_, Lists> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Whether a key of [`Warnings::end_incidents`] means this one.
+pub(crate) fn is_meant(mended: &str, key: &str) -> bool {
+    match (mended.strip_prefix('*'), mended.strip_suffix('*')) {
+        (Some(end), _) => key.ends_with(end),
+        (_, Some(start)) => key.starts_with(start),
+        _ => key == mended,
     }
 }
 

@@ -10,7 +10,7 @@ use crate::file_converters::converters;
 use crate::java::catalog;
 use crate::settings::DECIMAL_FORMAT;
 use crate::short_names::mysql::EXACT_UNSIGNED;
-use crate::short_names::{postgres, sinks, tables};
+use crate::short_names::{COMPRESSION, COPIES_ANEW, LARGE_ROWS, postgres, sinks, tables};
 use crate::worker_variables::{KnownVariables, SERVERS};
 
 const CLASS: &str = "connector.class";
@@ -174,6 +174,18 @@ impl ConnectorConfig {
         if is_built_in(&all) && tables::earlier_class(&self.settings).is_none() {
             defaults.into_iter().for_each(|(key, value)| self.set(key, value));
         }
+    }
+
+    /// Has a source of changes with a short name take large rows, and compress its schemas. Comes before
+    /// [`complete`](Self::complete), for a worker of Ottla that lets connectors override settings of clients.
+    pub fn add_source_defaults(&mut self) {
+        if !self.defaults.iter().any(|(key, _)| key == COPIES_ANEW.0) {
+            return;
+        }
+        let has_schemas = text(self.settings.get("value.converter.schemas.enable")) == "true";
+        let compresses = has_schemas && !self.settings.contains_key(COMPRESSION[0].0);
+        let more = LARGE_ROWS.iter().chain(COMPRESSION.iter().filter(|_| compresses));
+        self.defaults.extend(more.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
     }
 
     /// Whether [`complete`](Self::complete) needs to know the worker's variables.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytestring::ByteString;
+use ottla_connect_core::{COPY_HEADER, CopyMark, SKIP_HEADER};
 use ottla_connect_data::{
     Headers, Kind, Record, Schema, SchemaAndValue, SourceOffset, SourceRecord, Struct, Value,
 };
@@ -77,6 +78,21 @@ impl RowChange<'_> {
             (Self::Update(..), _, key) => vec![change("u", key, before, after, None)],
         }
     }
+}
+
+/// Gives an event its place in a new copy of its table, if it has one.
+pub fn add_mark(event: &mut SourceRecord, mark: Option<CopyMark>) {
+    if let Some(mark) = mark {
+        event
+            .record
+            .headers
+            .add(COPY_HEADER, SchemaAndValue::new(Schema::new(Kind::String), mark.to_string()));
+    }
+}
+
+/// Tells copies that they must not apply an event.
+pub fn add_skip(event: &mut SourceRecord) {
+    event.record.headers.add(SKIP_HEADER, SchemaAndValue::new(Schema::new(Kind::String), "true"));
 }
 
 /// Writes records for one run of a task.

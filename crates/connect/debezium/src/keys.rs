@@ -9,7 +9,7 @@ use super::{Adjustment, BinaryMode, DecimalMode, FailureMode};
 pub(super) const CHANNELS: &str = "source,kafka";
 
 /// The number of [`KEYS`].
-pub const COUNT: usize = 23;
+pub const COUNT: usize = 25;
 
 /// The settings, besides `column.mask.with.N.chars` and `column.truncate.to.N.chars`.
 pub const KEYS: [ConfigKey; COUNT] = [
@@ -39,6 +39,8 @@ pub const KEYS: [ConfigKey; COUNT] = [
     .importance(Importance::Low),
     ConfigKey::new("topic.heartbeat.name", ConfigType::String, "The whole name of the topic for heartbeats.")
         .importance(Importance::Low),
+    crate::anew::MODE,
+    crate::anew::PER_HOUR,
     ConfigKey::new(
         "snapshot.include.collection.list",
         ConfigType::List,

@@ -3,9 +3,11 @@
 
 #![allow(missing_docs, reason = "its items are public only for the connectors")]
 
+pub mod anew;
 pub mod batch;
 pub mod chunk_size;
 pub mod clock;
+pub mod document;
 pub mod envelope;
 mod event;
 pub mod filter;
@@ -13,6 +15,7 @@ pub mod keys;
 mod mask;
 pub(crate) mod modes;
 pub(crate) mod names;
+mod pacer;
 pub mod requests;
 pub mod schemas;
 pub mod settings;
@@ -30,14 +33,15 @@ pub mod window;
 
 pub use modes::{BinaryMode, DecimalMode, FailureMode, TimeMode};
 pub use names::Adjustment;
-pub use requests::{Requests, signal_problems};
+pub use pacer::CopyPacer;
+pub use requests::{Requests, SnapshotPlan, signal_problems};
 pub use settings::{EventSettings, SignalSettings, signal_topic};
 pub use shared_topics::shared_topics;
 pub use timestamp::Timestamp;
 pub use transaction::Counted;
 
-pub use event::{Change, EventWriter, Place, RowChange};
-pub use snapshot::{SnapshotMarks, read_row};
+pub use event::{Change, EventWriter, Place, RowChange, add_mark, add_skip};
+pub use snapshot::{SnapshotMarks, read_row, truncate};
 pub use table::{ColumnSchema, TableSchema};
 
 /// The version of the events' format, which is that of the Debezium that they equal.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytestring::ByteString;
 use ottla_connect_core::KeyValues;
 
+use super::anew::AnewSettings;
 use super::filter::{Patterns, TableKeys};
 use super::keys::CHANNELS;
 use super::mask::Mask;
@@ -51,6 +52,8 @@ pub struct EventSettings {
     pub keys: TableKeys,
     /// `column.mask.with.N.chars` and `column.truncate.to.N.chars`
     pub masks: Vec<(Patterns, Mask)>,
+    /// `ottla.snapshot.anew`
+    pub anew: AnewSettings,
 }
 
 impl EventSettings {
@@ -75,7 +78,20 @@ impl EventSettings {
             columns: patterns(keys, "column"),
             keys: keys.parse("message.key.columns", TableKeys::read),
             masks: masks(keys),
+            anew: AnewSettings::read(keys.all()),
         }
+    }
+
+    /// The topic of a table with its full name, such as `public.orders`.
+    pub fn topic_of(&self, table: &str) -> ByteString {
+        let (schema, name) = table.split_once('.').unwrap_or(("", table));
+        self.topic(schema, name)
+    }
+
+    /// Whether the topic of a table has the rows of no other one among `captured`.
+    pub fn has_own_topic<'a>(&self, table: &str, mut captured: impl Iterator<Item = &'a str>) -> bool {
+        let topic = self.topic_of(table);
+        captured.all(|other| other == table || self.topic_of(other) != topic)
     }
 
     /// What becomes of a value that no event can hold: the error, or null or the column's default in its place.

@@ -22,6 +22,8 @@ pub(crate) enum Signal {
     Stop(Vec<String>),
     Pause,
     Resume,
+    /// A sink needs a new copy of the table that has this topic, for this cause.
+    Copy(String, String),
     /// Write this to the log.
     Log(String),
 }
@@ -35,6 +37,14 @@ pub(crate) struct SnapshotOrder {
     pub(crate) tables: Vec<String>,
     /// Regular expressions or names, each with the rows that are wanted: a condition, or a whole query.
     pub(crate) conditions: Vec<(String, String)>,
+}
+
+/// The type of the signal that sinks send.
+const COPY: &str = "ottla-copy-anew";
+
+/// The value of the record by which a sink asks for a new copy of the table that has this topic.
+pub fn copy_signal(sink: &str, topic: &str, cause: &str) -> String {
+    serde_json::json!({"id": sink, "type": COPY, "data": {"topic": topic, "cause": cause}}).to_string()
 }
 
 impl RawSignal {
@@ -73,6 +83,12 @@ impl RawSignal {
             }
             "pause-snapshot" => Ok(Signal::Pause),
             "resume-snapshot" => Ok(Signal::Resume),
+            COPY => match (data["topic"].as_str(), data["cause"].as_str()) {
+                (Some(topic), Some(cause)) => {
+                    Ok(Signal::Copy(topic.to_owned(), cause.chars().take(300).collect()))
+                }
+                _ => Err("its data lacks the texts 'topic' and 'cause'".to_owned()),
+            },
             "log" => {
                 let message = data["message"].as_str().ok_or("its data has no text 'message'")?;
                 Ok(Signal::Log(message.replace("{}", &self.id)))

@@ -11,6 +11,11 @@ pub fn read_row(table: &TableSchema, values: &[Value]) -> Change {
     Change { operation: "r", key, before: Value::Null, after, other_key: None }
 }
 
+/// A table that has no rows any more.
+pub const fn truncate() -> Change {
+    Change { operation: "t", key: None, before: Value::Null, after: Value::Null, other_key: None }
+}
+
 /// Names the places of rows. It holds the last row back until it knows whether others follow.
 #[derive(Debug)]
 pub struct SnapshotMarks<T> {

@@ -122,6 +122,14 @@ impl TableSchema {
         self.key.as_ref().map_or(&[], |key| &key.places)
     }
 
+    /// The places of the key's columns in a row, as far as rows have them.
+    pub fn key_in_row(&self) -> Vec<usize> {
+        let is_in_row =
+            |column: &&Option<ColumnSchema>| column.as_ref().is_some_and(|column| column.is_in_row);
+        let places = self.key_places().iter().filter(|place| is_in_row(&&self.columns[**place]));
+        places.map(|place| self.columns[..*place].iter().filter(is_in_row).count()).collect()
+    }
+
     /// Whether events have the column at this place, in rows or in keys.
     pub fn has_column(&self, place: usize) -> bool {
         let is_in_row = |column: &ColumnSchema| column.is_in_row;

@@ -1,10 +1,11 @@
 //! The rows of a table's chunk, from when they are read until the log has caught up with them.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
 use bytestring::ByteString;
 
+use super::anew::Stage;
 use super::requests::{Requests, TableProgress};
 
 /// What tells a row from all others of its table: the values of its key, in one form for the chunk and the log.
@@ -81,19 +82,74 @@ impl<R> Window<R> {
 #[derive(Debug)]
 pub struct OpenChunk<T, R> {
     pub table: Arc<T>,
-    /// What was read before.
-    pub before: TableProgress,
     pub window: Window<R>,
+    /// What was read before.
+    before: Option<TableProgress>,
+    /// See [`Requests::copy`].
+    copy: Option<(i64, Stage)>,
     /// The key of its last row; none if no rows follow.
-    pub end: Option<Vec<ByteString>>,
+    end: Option<Vec<ByteString>>,
+    has_rows: bool,
 }
 
 impl<T, R> OpenChunk<T, R> {
-    /// The log has caught up: returns the rows to send. None if a signal has stopped the table, or the chunk must be read
-    /// again.
-    pub fn close(self, requests: &Requests) -> Option<impl Iterator<Item = ChunkRow<R>> + use<T, R>> {
-        let is_wanted = requests.progress() == Some(&self.before);
-        self.window.close().filter(|_| is_wanted)
+    /// The rows that follow what `requests` has. `is_last` says that no others do.
+    pub fn new(table: Arc<T>, requests: &Requests, rows: Vec<ChunkRow<R>>, is_last: bool) -> Self {
+        let (before, copy) = (requests.progress().cloned(), requests.copy());
+        let end = rows.last().filter(|_| !is_last).map(|last| last.place.clone());
+        Self { table, before, copy, end, has_rows: !rows.is_empty(), window: Window::open(rows) }
+    }
+
+    /// The log has caught up: returns what to send. None if a signal has stopped the table, or the chunk must be read again.
+    pub fn close(self, requests: &Requests) -> Option<ClosedChunk<R>> {
+        let is_wanted = requests.progress() == self.before.as_ref() && requests.copy() == self.copy;
+        let rows = self.window.close().filter(|_| is_wanted)?.collect();
+        let stage = self.copy.map(|(_, stage)| stage);
+        Some(ClosedChunk { rows, stage, end: self.end, has_rows: self.has_rows, is_done: false })
+    }
+}
+
+/// The events of a chunk.
+#[derive(Debug)]
+pub struct ClosedChunk<R> {
+    rows: VecDeque<ChunkRow<R>>,
+    stage: Option<Stage>,
+    end: Option<Vec<ByteString>>,
+    has_rows: bool,
+    is_done: bool,
+}
+
+/// An event of a chunk.
+#[derive(Debug, PartialEq, Eq)]
+pub enum ChunkEvent<R> {
+    Row(R),
+    /// The table that is copied anew has no rows: see [`Requests::mark_empty`].
+    Empty,
+}
+
+impl<R> ClosedChunk<R> {
+    /// Moves `requests` behind the next event. The caller gets its [mark](Requests::mark) before it asks for another.
+    pub fn next_event(&mut self, requests: &mut Requests) -> Option<ChunkEvent<R>> {
+        if std::mem::replace(&mut self.is_done, true) {
+            return None;
+        }
+        match (self.stage, self.rows.pop_front()) {
+            (Some(Stage::Opening), _) => requests.open_copy(),
+            (Some(Stage::Closing), _) if !self.has_rows => return Some(ChunkEvent::Empty),
+            (Some(Stage::Closing), _) if requests.is_announcement() => requests.end_table(),
+            // If the row was deleted meanwhile, another one is read.
+            (Some(Stage::Closing), row) => return row.map(|row| ChunkEvent::Row(row.row)),
+            (_, None) => requests.end_chunk(self.end.take()),
+            (_, Some(row)) => {
+                self.is_done = self.rows.is_empty();
+                match self.is_done {
+                    true => requests.end_chunk(self.end.take()),
+                    false => requests.advance(row.place),
+                }
+                return Some(ChunkEvent::Row(row.row));
+            }
+        }
+        None
     }
 }
 
@@ -203,7 +259,7 @@ mod tests {
             let rows = rows.into_iter().map(|(id, row)| ChunkRow { key: key(id), place: key(id), row });
             let rows: Vec<_> = rows.filter(|row| is_next(&row.key)).take(3).collect();
             let end = rows.last().filter(|_| rows.len() == 3).map(|row| row.place.clone());
-            let chunk = OpenChunk { table: Arc::new(()), before, window: Window::open(rows), end };
+            let chunk = OpenChunk::new(Arc::new(()), &self.requests, rows, end.is_none());
             self.open = Some((chunk, self.visible));
             self.close();
         }
@@ -234,7 +290,7 @@ mod tests {
             let data = r#"{"data-collections": ["a.b"]}"#.to_owned();
             let signal = RawSignal { id: "1".into(), kind: "execute-snapshot".into(), data };
             prop_assert!(matches!(signal.read(), Ok(Signal::Execute(_))));
-            world.requests.handle(&signal, &["a.b".to_owned()]);
+            world.requests.handle(&signal, &["a.b".to_owned()], &crate::test_events(&[]));
             for step in steps {
                 match step {
                     Step::Change { .. } | Step::Truncate => world.log.push(step),

@@ -142,6 +142,7 @@ fn connector(name: &str, known: &Value, settings: Value) -> Value {
         "tasks": tasks.map(|task| json!({"id": task["id"], "state": task["state"]})).collect::<Vec<_>>(),
         "failures": failures,
         "warnings": warnings(status),
+        "tables": status["tasks"].as_array().into_iter().flatten().filter_map(|task| task["tables"].as_array()).flatten().collect::<Vec<_>>(),
         "waiting": connector_health::waiting(status),
         "lastRetry": retry_summary(status),
         "settings": settings,

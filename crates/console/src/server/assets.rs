@@ -46,6 +46,7 @@ const FILES: &[File] = files! {
     "/command.js" SCRIPT "command.js",
     "/connector-form.js" SCRIPT "connector-form.js",
     "/connector-letters.js" SCRIPT "connector-letters.js",
+    "/pipelines.js" SCRIPT "pipelines.js",
     "/connectors.js" SCRIPT "connectors.js",
     "/copies.js" SCRIPT "copies.js",
     "/dialog.js" SCRIPT "dialog.js",

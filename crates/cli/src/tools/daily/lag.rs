@@ -162,7 +162,7 @@ fn unread_offsets(row: &OffsetRow) -> Option<Range<i64>> {
 }
 
 /// The lag in a partition, if it has a leader.
-fn lag(row: &OffsetRow, tails: &EmptyTails) -> Option<i64> {
+pub(crate) fn lag(row: &OffsetRow, tails: &EmptyTails) -> Option<i64> {
     let Range { start, end } = unread_offsets(row)?;
     Some(if tails.contains(&row.partition, start) { 0 } else { end - start })
 }

@@ -200,6 +200,10 @@ impl<'a> View<'a> {
         if let Some(waiting) = &status.waiting {
             answer["waiting"] = json!({"records": waiting.records, "until": waiting.until});
         }
+        if !status.tables.is_empty() {
+            let table = |(topic, state): &(String, String)| json!({"topic": topic, "state": state});
+            answer["tables"] = status.tables.iter().map(table).collect();
+        }
         if !warnings.is_empty() {
             answer["warnings"] = json!(warnings);
         }

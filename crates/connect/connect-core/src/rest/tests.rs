@@ -49,6 +49,7 @@ impl Worker {
             generation: 1,
             version: Some("4.3.1".to_owned()),
             waiting: None,
+            tables: Vec::new(),
             warnings: Vec::new(),
         };
         worker
@@ -184,6 +185,7 @@ fn states_and_tasks_of_java_connectors_are_those_of_apaches_worker() {
             generation: 1,
             version: None,
             waiting: None,
+            tables: Vec::new(),
             warnings: Vec::new(),
         })
     };

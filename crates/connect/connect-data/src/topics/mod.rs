@@ -5,6 +5,7 @@
 //! bytes of a key. They are read as leniently as there: unknown fields do no harm.
 
 mod configs;
+mod copies;
 mod letters;
 mod offsets;
 mod positions;
@@ -14,6 +15,7 @@ use bytes::Bytes;
 use indexmap::IndexMap;
 
 pub use self::configs::{ConfigRecord, TargetState};
+pub use self::copies::{CopyState, Filling};
 pub use self::letters::{LetterState, RetryCounts};
 pub use self::offsets::{OffsetKey, offset_value, read_offset_value};
 pub use self::positions::{Shifts, SinkPosition};

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 
 use super::{
-    LetterState, RecordError, SinkPosition, json, member, number_member, object, read_in_order, task_id,
-    text_member,
+    CopyState, LetterState, RecordError, SinkPosition, json, member, number_member, object, read_in_order,
+    task_id, text_member,
 };
 use crate::Value;
 
@@ -12,6 +12,7 @@ const CONNECTOR: &str = "status-connector-";
 const TASK: &str = "status-task-";
 const TOPIC: &str = "status-topic-";
 const TOPIC_CONNECTOR: &str = ":connector-";
+const COPY: &str = "ottla-copy-";
 const INCIDENT: &str = "ottla-incident-";
 const LETTERS: &str = "ottla-letters-";
 const POSITION: &str = "ottla-position-";
@@ -72,6 +73,15 @@ pub enum StatusRecord {
         /// The position.
         position: Option<SinkPosition>,
     },
+    /// `ottla-copy-T:connector-N`: the table of a sink needs or gets a new copy. Apache's worker ignores the record.
+    Copy {
+        /// The connector.
+        connector: String,
+        /// The table's topic.
+        topic: String,
+        /// How far that is.
+        state: Option<CopyState>,
+    },
     /// `ottla-letters-N`: which dead letters of a sink are handled. Apache's worker ignores the record.
     Letters {
         /// The connector.
@@ -116,6 +126,8 @@ pub struct Status {
     pub warnings: Vec<String>,
     /// The records that a sink holds on purpose. Apache's worker ignores the field.
     pub waiting: Option<Waiting>,
+    /// The topics whose tables are copied or wait, each with a sentence. Apache's worker ignores the field.
+    pub tables: Vec<(String, String)>,
 }
 
 /// What a connector or a task does.
@@ -194,10 +206,19 @@ impl Status {
                 object([("records", (*records).into()), ("until", until.as_str().into())]),
             ));
         }
+        if let Value::Map(members) = &mut value
+            && !self.tables.is_empty()
+        {
+            let tables =
+                self.tables.iter().map(|(topic, text)| (topic.as_str().into(), text.as_str().into()));
+            members.push(("tables".into(), Value::Map(tables.collect())));
+        }
         value
     }
 
     fn read(value: &Value) -> Option<Self> {
+        let table =
+            |(topic, text): &(Value, Value)| Some((topic.as_str()?.to_owned(), text.as_str()?.to_owned()));
         let name = text_member(value, "state")?;
         Some(Self {
             state: State::ALL.into_iter().find(|state| state.name() == name)?,
@@ -206,6 +227,10 @@ impl Status {
             generation: number_member(value, "generation")?,
             version: text_member(value, "version"),
             warnings: member(value, "warnings").map(texts).unwrap_or_default(),
+            tables: match member(value, "tables") {
+                Some(Value::Map(tables)) => tables.iter().filter_map(table).collect(),
+                _ => Vec::new(),
+            },
             waiting: member(value, "waiting").and_then(|waiting| {
                 Some(Waiting {
                     records: number_member(waiting, "records")?,
@@ -241,6 +266,7 @@ impl StatusRecord {
             Self::Position { connector, partition: (topic, index), .. } => {
                 format!("{POSITION}{topic}{TOPIC_CONNECTOR}{connector}-{index}")
             }
+            Self::Copy { connector, topic, .. } => format!("{COPY}{topic}{TOPIC_CONNECTOR}{connector}"),
             Self::Letters { connector, .. } => format!("{LETTERS}{connector}"),
             // Both names may have any character.
             Self::Incident { connector, key, .. } => {
@@ -264,6 +290,7 @@ impl StatusRecord {
                 ]);
                 object([("topic", fields)])
             }
+            Self::Copy { state, .. } => state.as_ref()?.value(),
             Self::Letters { state, .. } => state.as_ref()?.value(),
             Self::Position { position, .. } => position.as_ref()?.value(),
             Self::Reset { start, .. } => object([("start", (*start)?.into())]),
@@ -307,6 +334,11 @@ impl StatusRecord {
             let state = value.as_ref().map(|value| LetterState::read(value).ok_or_else(|| lacks("handled")));
             return Ok(Self::Letters { connector: connector.to_owned(), state: state.transpose()? });
         }
+        if let Some(names) = key.strip_prefix(COPY) {
+            let (topic, connector) = names.split_once(TOPIC_CONNECTOR).ok_or_else(wrong_key)?;
+            let state = value.as_ref().map(CopyState::read);
+            return Ok(Self::Copy { connector: connector.to_owned(), topic: topic.to_owned(), state });
+        }
         if let Some(names) = key.strip_prefix(POSITION) {
             let (connector, partition) = connector_and_partition(names).ok_or_else(wrong_key)?;
             let position =
@@ -347,6 +379,7 @@ mod tests {
             generation: 1,
             version: None,
             waiting: None,
+            tables: Vec::new(),
             warnings,
         };
         let incident =
@@ -370,6 +403,7 @@ mod tests {
             generation: 3,
             version: None,
             waiting: None,
+            tables: Vec::new(),
             warnings: Vec::new(),
         };
         let running = Status {

@@ -157,7 +157,7 @@ pub const CONNECTORS: &[Connector] = &[
         )),
         sha256: "3986da4072fe8ecb3a631fefa5dbd95306bb284c0c4a62e76c108fee3483efb9",
         licence: "Apache-2.0",
-        defaults: &[("topic.prefix", "{name}")],
+        defaults: &[("topic.prefix", "{name}"), short_names::COPIES_ANEW],
     },
     Connector {
         name: "jdbc",

@@ -6,11 +6,17 @@ use ottla_client::TopicPartition;
 use ottla_client::consumer::{AutoReset, Consumer, OffsetReset};
 use ottla_connect_core::{ConnectorStatuses, TaskError, TaskId};
 
+use super::sink::Writing;
 use super::worker::Worker;
 
-/// Stores a warning for each gap that the consumer has passed. After an error the task must not commit: its next start then meets
+/// Stores a warning, or the need of a new copy, for each gap that the consumer has passed. After an error the task must not commit: its next start then meets
 /// the gap again.
-pub(super) async fn report(worker: &Worker, id: &TaskId, consumer: &mut Consumer) -> Result<(), TaskError> {
+pub(super) async fn report(
+    worker: &Worker,
+    id: &TaskId,
+    consumer: &mut Consumer,
+    writing: &mut Writing,
+) -> Result<(), TaskError> {
     let resets = consumer.take_auto_resets();
     if resets.iter().all(|(_, reset)| reset.to.0 == 0) {
         return Ok(());
@@ -18,8 +24,12 @@ pub(super) async fn report(worker: &Worker, id: &TaskId, consumer: &mut Consumer
     // Another worker may have noted a reset by the user just now.
     worker.statuses.catch_up().await.map_err(TaskError::retriable)?;
     let known = worker.state.read().statuses.find(&id.connector).cloned().unwrap_or_default();
-    let incidents =
-        resets.iter().filter_map(|(partition, reset)| incident(partition, reset, &known)).collect();
+    let mut incidents = Vec::new();
+    for (partition, reset) in &resets {
+        let found = incident(partition, reset, &known);
+        incidents.extend(found.filter(|_| !writing.handle_gap(&partition.topic, reset.from.is_some())));
+    }
+    writing.store_copies().await?;
     worker.report_incidents(id, incidents).await.map_err(TaskError::retriable)
 }
 

@@ -14,6 +14,7 @@ mod checks;
 mod clients;
 mod config;
 mod connector_offsets;
+mod copies;
 mod dead_letters;
 mod deliveries;
 mod gaps;

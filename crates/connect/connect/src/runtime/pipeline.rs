@@ -9,8 +9,10 @@ use ottla_connect_data::topics::Settings;
 use ottla_connect_data::{
     ByteString, Bytes, DataError, Headers, Record, SchemaAndValue, SinkRecord, TimestampType,
 };
+use ottla_debezium::envelope::sample_row;
 use ottla_service::Caller;
 
+use super::copies::mark_of;
 use super::null_check::NullCheck;
 use super::sink_keys::{Shape, SinkKeys};
 use super::sink_topics::PartitionShifts;
@@ -227,6 +229,11 @@ impl Pipeline {
         if let Some(keys) = &mut self.sink_keys {
             let read = keys.read(&mut self.key.converter, raw, offset, &mut value, self.uses_keys).await;
             key = read.map_err(|error| self.key.refusal(error))?;
+        }
+        if let Some(places) = mark_of(raw).and_then(|mark| mark.empty)
+            && let Some(sample) = sample_row(&value, &places)
+        {
+            (key, value) = sample;
         }
         let mut headers = Headers::default();
         for (name, bytes) in raw.headers() {

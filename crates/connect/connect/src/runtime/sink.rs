@@ -1,5 +1,6 @@
 //! Runs a task of a sink: a member of the group `connect-NAME` whose records go to another system.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use super::clients::Clients;
+use super::copies::{ATTENTION, Copies};
 use super::dead_letters::DeadLetters;
 use super::deliveries::{KeptRecords, name_of};
 use super::gaps;
@@ -62,7 +64,7 @@ pub(super) const CONNECT_EXCEPTION: &str = "org.apache.kafka.connect.errors.Conn
 pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start) -> Result<(), TaskError> {
     let settings = context.settings.clone();
     let tolerance = Tolerance::new(&settings);
-    context.leaves_out = tolerance.leaves_out();
+    (context.leaves_out, context.holds_tables) = (tolerance.leaves_out(), true);
     let clients = Clients::new(&task.worker, &task.owner.with_group(&task.id.connector), &settings);
     if task.id.task == 0 {
         tell_topics(task, &clients, &settings).await?;
@@ -80,6 +82,7 @@ pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start)
             () = task.stopped() => return Ok(()),
         },
         positions: SinkPositions::default(),
+        copies: Copies::default(),
         memory: Memory::new(&task.worker.memory),
         kept: KeptRecords::default(),
         clients: clients.clone(),
@@ -89,6 +92,7 @@ pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start)
         is_paused: false,
         failure: None,
     };
+    task.set_problem(None);
     // A user who sees the task run may write to its topics at once.
     missing.create(|_| true).await;
     task.show().await;
@@ -221,7 +225,7 @@ async fn copy(
             if writing.is_paused {
                 writing.hold().await;
                 // An offset before a marker would look like a gap once retention has removed the marker.
-                gaps::report(&task.worker, &task.id, consumer).await?;
+                gaps::report(&task.worker, &task.id, consumer, &mut writing).await?;
                 writing.pass_markers(consumer);
                 writing.flush(Some(task), consumer, Sealing::Last).await?;
             }
@@ -232,12 +236,21 @@ async fn copy(
         }
         last = order;
         task.check_rights()?;
-        let has_room = writing.lock().await.attend(task, consumer).await?;
-        pause(consumer, order == Order::Pause || !has_room)?;
+        let mut attended = writing.lock().await;
+        let has_room = attended.attend(task, consumer).await?;
+        Box::pin(attended.attend_copies(task, consumer)).await?;
+        pause(consumer, |partition| {
+            order == Order::Pause || !has_room || attended.copies.is_held(&name_of(partition))
+        })?;
+        let longest = if attended.copies.needs_attention() { ATTENTION } else { POLL };
+        drop(attended);
         task.show().await;
         let has_partitions = !consumer.assignment().is_empty();
-        let wait =
-            next_flush.saturating_duration_since(Instant::now()).min(if has_room { POLL } else { ROOM_POLL });
+        let wait = next_flush.saturating_duration_since(Instant::now()).min(if has_room {
+            longest
+        } else {
+            ROOM_POLL
+        });
         let polled = tokio::select! {
             polled = consumer.poll(wait) => polled,
             _ = task.orders.changed() => continue,
@@ -253,14 +266,15 @@ async fn copy(
         }
         missing.check(consumer.subscription()).await;
         let polled = polled.map_err(|error| consumer_error(&error))?;
-        gaps::report(&task.worker, &task.id, consumer).await?;
+        gaps::report(&task.worker, &task.id, consumer, &mut writing).await?;
         if !polled.is_empty() {
             let records: Vec<ConsumerRecord<'_>> = polled.iter().collect();
             for partition in polled.partitions() {
                 task.worker.report_topic(&task.id, &partition.partition().topic).await;
+                writing.find_source(&partition.partition().topic);
             }
             let start = Instant::now();
-            task.watched(writing.put(task, &records)).await?;
+            task.watched(writing.put(task, consumer, &records)).await?;
             task.show().await;
             let partitions = consumer.assignment().len();
             task.meter.note(|metrics, now| {
@@ -307,13 +321,10 @@ async fn copy(
 }
 
 /// A paused task stays in its group, and keeps its partitions.
-fn pause(consumer: &mut Consumer, is_paused: bool) -> Result<(), TaskError> {
-    let partitions: Vec<TopicPartition> = match is_paused {
-        true => consumer.assignment().into_iter().collect(),
-        false => consumer.paused().into_iter().collect(),
-    };
-    let changed = if is_paused { consumer.pause(&partitions) } else { consumer.resume(&partitions) };
-    changed.map_err(|error| consumer_error(&error))
+fn pause(consumer: &mut Consumer, is_paused: impl Fn(&TopicPartition) -> bool) -> Result<(), TaskError> {
+    let resumed: Vec<_> = consumer.paused().into_iter().filter(|partition| !is_paused(partition)).collect();
+    let paused: Vec<_> = consumer.assignment().into_iter().filter(is_paused).collect();
+    consumer.resume(&resumed).and_then(|()| consumer.pause(&paused)).map_err(|error| consumer_error(&error))
 }
 
 pub(super) fn consumer_error(error: &ConsumerError) -> TaskError {
@@ -333,7 +344,8 @@ pub(super) struct Writing {
     tolerance: Tolerance,
     letters: Option<DeadLetters>,
     pub(super) sink: Box<dyn Sink>,
-    positions: SinkPositions,
+    pub(super) positions: SinkPositions,
+    pub(super) copies: Copies,
     pub(super) memory: Memory,
     /// For sinks that go on with records later.
     pub(super) kept: KeptRecords,
@@ -351,10 +363,27 @@ pub(super) struct Writing {
 
 impl Writing {
     /// Passes records to the connector. Those that it refuses become dead letters.
-    async fn put(&mut self, task: &Task, records: &[ConsumerRecord<'_>]) -> Result<(), TaskError> {
+    async fn put(
+        &mut self,
+        task: &Task,
+        consumer: &mut Consumer,
+        records: &[ConsumerRecord<'_>],
+    ) -> Result<(), TaskError> {
         let mut is_out = vec![false; records.len()];
+        // The partitions whose records come again, each from its offset on.
+        let mut stops = BTreeMap::<Partition, i64>::new();
+        let partition_of = |raw: &ConsumerRecord<'_>| (ByteString::from(raw.topic()), raw.partition());
         let (mut places, mut read) = (Vec::with_capacity(records.len()), Vec::with_capacity(records.len()));
         for (place, raw) in records.iter().enumerate() {
+            let is_stopped = !stops.is_empty() && stops.contains_key(&partition_of(raw));
+            let admitted = if is_stopped { None } else { self.admit(raw).await? };
+            if admitted != Some(true) {
+                if admitted.is_none() {
+                    stops.entry(partition_of(raw)).or_insert_with(|| raw.offset().0);
+                }
+                is_out[place] = true;
+                continue;
+            }
             match self.pipeline.read(raw).await {
                 Ok(Some(record)) => {
                     places.push(place);
@@ -378,15 +407,17 @@ impl Writing {
             self.leave_out(task, &records[place], &failure).await?;
             is_out[place] = true;
         }
+        self.handle_troubles(consumer, &mut stops)?;
         self.keep(records, &is_out);
         for (raw, is_out) in records.iter().zip(is_out) {
-            let partition = (ByteString::from(raw.topic()), raw.partition());
+            let partition = partition_of(raw);
             match is_out {
+                _ if stops.get(&partition).is_some_and(|stop| raw.offset().0 >= *stop) => {}
                 true => self.positions.left_out(&partition, raw.offset().0),
                 false => self.positions.passed(&partition, raw.offset().0),
             }
         }
-        Ok(())
+        self.end_put(consumer, &stops).await
     }
 
     pub(super) async fn leave_out(
@@ -409,7 +440,7 @@ impl Writing {
     }
 
     /// Notes the positions of the consumer, all of whose records were put and all of whose gaps were reported.
-    fn pass_markers(&mut self, consumer: &Consumer) {
+    pub(super) fn pass_markers(&mut self, consumer: &Consumer) {
         for partition in consumer.assignment() {
             if let Some(offset) = consumer.known_position(&partition) {
                 let name = name_of(&partition);
@@ -422,7 +453,7 @@ impl Writing {
     }
 
     /// Has the connector write what it holds, and commits up to where it is done.
-    async fn flush(
+    pub(super) async fn flush(
         &mut self,
         task: Option<&Task>,
         consumer: &mut Consumer,
@@ -470,6 +501,9 @@ impl Writing {
             // A sink sees by itself that it has another partition than the first.
             if partition.partition == 0 {
                 self.sink.partitioned(&name.0, start.partitions);
+            }
+            if start.partitions == 1 {
+                self.take_up_copy(&name.0);
             }
             self.recall(&name, start.offset.map(|offset| (offset, &*start.note)));
         }
@@ -542,6 +576,7 @@ impl Writing {
         let partitions: Vec<Partition> = partitions.iter().map(name_of).collect();
         self.sink.revoked(&partitions);
         self.positions.revoked(&partitions);
+        self.copies.forget(&partitions);
         self.forget(&partitions);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ottla_connect_core::{Source, TaskContext, TaskError, Warnings, Work};
+use ottla_connect_core::{COPY_HEADER, CopyMark, Source, TaskContext, TaskError, Warnings, Work};
 use ottla_connect_data::{SourceOffset, SourceRecord};
 use tokio::time::{Instant, sleep_until};
 
@@ -149,10 +149,17 @@ impl Reading {
     async fn write(&mut self, task: &Task, record: SourceRecord) -> Result<(), TaskError> {
         let SourceRecord { record, source_partition, source_offset } = record;
         let topic = record.topic.clone();
+        // The truncate that only says that a table is there removes no rows.
+        let mark =
+            record.headers.last(COPY_HEADER).and_then(|mark| CopyMark::read(mark.value.as_str()?.as_bytes()));
+        let is_harmless = mark.is_some_and(|mark| mark.empty.is_some() && !mark.has_surplus);
         let truncated = truncated_table(&record);
         match (self.pipeline.write(record).await, truncated) {
             (Err(Refusal::Task(error)), _) => return Err(error),
-            (Ok(Some(written)), Some(table)) => Box::pin(self.write_truncate(task, &written, &table)).await?,
+            (Ok(Some(written)), Some(table)) => {
+                Box::pin(self.write_truncate(task, &written, &table, is_harmless)).await?
+            }
+            (_, Some(_)) if is_harmless => {}
             (Ok(None) | Err(Refusal::Record(_)), Some(table)) => {
                 Obstacle::Transform.report(&table, &self.warnings)
             }
@@ -167,10 +174,16 @@ impl Reading {
         Ok(())
     }
 
-    async fn write_truncate(&mut self, task: &Task, event: &Written, table: &str) -> Result<(), TaskError> {
+    async fn write_truncate(
+        &mut self,
+        task: &Task,
+        event: &Written,
+        table: &str,
+        is_harmless: bool,
+    ) -> Result<(), TaskError> {
         self.writer.prepare_topic(&event.topic, task).await?;
         let obstacle = truncates::obstacle(&self.writer.admin, &event.topic).await?;
-        if let Some(obstacle) = obstacle {
+        if let Some(obstacle) = obstacle.filter(|_| !is_harmless) {
             obstacle.report(table, &self.warnings);
         }
         if obstacle == Some(Obstacle::Compaction) && event.key.is_none() {

@@ -353,6 +353,16 @@ impl Task {
 
     /// Waits until Kafka has the new incidents, or the task is told to stop.
     pub(super) async fn store_incidents(&self) {
+        let mended = self.warnings.take_mended();
+        if !mended.is_empty()
+            && let Err(error) = self.worker.end_incidents(&self.id.connector, &mended).await
+        {
+            tracing::warn!(
+                error,
+                connector = self.id.connector,
+                "a warning stays, although its cause is mended"
+            );
+        }
         let incidents = self.warnings.take_incidents().into_iter();
         let incidents: Vec<_> =
             incidents.map(|(key, text)| (self.variables.hide(&key), self.variables.hide(&text))).collect();
@@ -397,6 +407,7 @@ impl Task {
             generation: self.generation,
             version: Some(self.built_in.class.version.to_owned()),
             waiting: self.waiting_in(state).cloned(),
+            tables: self.warnings.tables(),
             warnings: self.warnings.conditions().iter().map(|text| self.variables.hide(text)).collect(),
         }
     }

@@ -66,6 +66,12 @@ impl Worker {
         self.statuses.write(&statuses(&records)).await
     }
 
+    /// Deletes the incidents that are [mended](ottla_connect_core::Warnings::end_incidents).
+    pub(super) async fn end_incidents(&self, connector: &str, mended: &[String]) -> Result<(), String> {
+        let records = self.state.read().statuses.end_incidents(connector, mended);
+        if records.is_empty() { Ok(()) } else { self.statuses.write(&statuses(&records)).await }
+    }
+
     /// Whether a connector is known to use a topic.
     pub(super) fn uses_topic(&self, connector: &str, topic: &str) -> bool {
         self.state.read().statuses.topics(connector).any(|known| known == topic)

@@ -6,3 +6,19 @@ pub(crate) mod mysql;
 pub(crate) mod postgres;
 pub(crate) mod sinks;
 pub(crate) mod tables;
+
+/// For the sources of changes. Debezium ignores it.
+pub(crate) const COPIES_ANEW: (&str, &str) = ("ottla.snapshot.anew", "auto");
+
+/// What a source of changes needs for rows of 16 MB. An update has its row twice, and base64 adds a third.
+pub(crate) const LARGE_ROWS: [(&str, &str); 5] = [
+    ("producer.override.max.request.size", "50331648"),
+    ("producer.override.buffer.memory", "67108864"),
+    ("topic.creation.default.max.message.bytes", "50331648"),
+    ("topic.creation.default.partitions", "-1"),
+    ("topic.creation.default.replication.factor", "-1"),
+];
+
+/// For events that each bring their schema, and are a thirtieth of their size then. All clients can read this codec.
+pub(crate) const COMPRESSION: [(&str, &str); 2] =
+    [("producer.override.compression.type", "gzip"), ("producer.override.compression.gzip.level", "1")];

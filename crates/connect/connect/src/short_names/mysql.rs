@@ -14,6 +14,7 @@ pub(crate) const DEFAULTS: &[(&str, &str)] = &[
     ("skipped.operations", "none"),
     // Debezium ignores this key.
     ("ottla.json.format", "server"),
+    super::COPIES_ANEW,
     ("schema.history.internal.kafka.bootstrap.servers", "${env:OTTLA_BOOTSTRAP_SERVERS}"),
     ("schema.history.internal.kafka.topic", "{name}.schema-history"),
 ];

@@ -17,6 +17,7 @@ pub(crate) const DEFAULTS: &[(&str, &str)] = &[
     // Debezium ignores these.
     ("ottla.events", "consistent"),
     (TYPES_HEADER, "true"),
+    super::COPIES_ANEW,
 ];
 
 const PUBLICATION: &str = "publication.name";

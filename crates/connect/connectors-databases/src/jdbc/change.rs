@@ -6,6 +6,7 @@ use std::sync::{Arc, LazyLock};
 use bytestring::ByteString;
 use ottla_connect_data::vector::check_key;
 use ottla_connect_data::{Kind, Record, Schema, SchemaAndValue, SinkRecord, Struct, Value};
+use ottla_debezium::document;
 use ottla_debezium::envelope::{member, operation};
 use ottla_debezium::unavailable::has_new_key;
 
@@ -33,6 +34,8 @@ pub(super) struct Change<'a> {
     pub(super) is_ignored: bool,
     /// Whether the record is a row of another table, or a change of one.
     pub(super) is_copy: bool,
+    /// Whether it is a document of MongoDB, which lacks the fields that it no longer has.
+    pub(super) is_document: bool,
     /// Whether the table cannot have a row with this key yet.
     pub(super) is_new: bool,
     /// The schema of the row that is written.
@@ -69,7 +72,9 @@ impl<'a> Change<'a> {
     }
 }
 
-const NO_KEY: &str = "the record has no key: give the source's table a primary key, or name its key in the source's message.key.columns";
+pub(super) const NO_KEY: &str = "the record has no key: give the source's table a primary key, or name its key in the source's message.key.columns";
+
+const MONGODB: &str = "mongodb";
 
 const KAFKA_COLUMNS: [&str; 3] = ["__connect_topic", "__connect_partition", "__connect_offset"];
 
@@ -104,12 +109,27 @@ pub(super) fn read<'a>(settings: &Settings, record: &'a SinkRecord) -> Result<Op
     let Some((table, full_name)) = names else { return Ok(None) };
     // Debezium's transform leaves this name to the rows that it takes out of events.
     let is_row = schema_name.is_some_and(|name| name.ends_with(".Value"));
+    let is_event_of = |source: &Value| member(source, "connector").and_then(Value::as_str) == Some(MONGODB);
+    let connector =
+        record.headers.last("__debezium.context.connectorName").and_then(|name| name.value.as_str());
+    let is_document = source.is_some_and(is_event_of) || connector == Some(MONGODB);
+    // A transform that makes rows of documents also gives them a plain key.
+    let is_raw_key = record
+        .key
+        .schema
+        .as_ref()
+        .and_then(|schema| schema.name())
+        .is_some_and(|name| name.ends_with(".Key"));
+    let has_raw_key =
+        source.is_some_and(is_event_of) || is_document && is_raw_key && record.value.value.is_null();
+    let origin = if has_raw_key { Origin::Plain } else { origin };
     let change = Change {
         table,
         full_name,
         action,
         is_ignored: !is_wanted,
-        is_copy: origin != Origin::Plain || is_row,
+        is_copy: origin != Origin::Plain || is_row || has_raw_key,
+        is_document,
         is_new: has_new_key(record),
         schema: schema.filter(|_| action == Action::Write),
         key: Vec::new(),
@@ -119,7 +139,12 @@ pub(super) fn read<'a>(settings: &Settings, record: &'a SinkRecord) -> Result<Op
     if action == Action::Truncate || !is_wanted {
         return Ok(Some(change));
     }
-    let key = key(settings, record, *offset, &row)?;
+    let key = match member(&record.key.value, "id").and_then(Value::as_str) {
+        Some(id) if has_raw_key && settings.key_mode == KeyMode::RecordKey => {
+            vec![Field { name: "_id".into(), schema: None, value: Cow::Owned(document::id(id)?) }]
+        }
+        _ => key(settings, record, *offset, &row)?,
+    };
     let is_for_vectors = !settings.vector_fields.is_empty() && settings.key_mode == KeyMode::RecordKey;
     // SQL writes its names in upper case.
     let is_same = |key: &Field<'_>, field: &Field<'_>| {
@@ -194,6 +219,15 @@ fn content<'a>(settings: &Settings, value: &'a SchemaAndValue) -> Result<Content
         other => return Err(format!("the event has the unknown operation '{other}'")),
     };
     let row = match member(value, part).filter(|row| !row.is_null()) {
+        Some(Value::String(text)) => {
+            let row = document::row(text)?;
+            let owned = |field: Field<'_>| Field {
+                name: field.name.into_owned().into(),
+                schema: None,
+                value: Cow::Owned(field.value.into_owned()),
+            };
+            fields(settings, None, &row)?.into_iter().map(owned).collect()
+        }
         Some(row) => fields(settings, None, row)?,
         None if action == Action::Write => return Err(format!("the event with op={operation} has no after")),
         None => Vec::new(),
@@ -349,6 +383,7 @@ pub(super) fn test_change(schema: &Arc<Schema>, values: Vec<Value>) -> Change<'_
         action: Action::Write,
         is_ignored: false,
         is_copy: true,
+        is_document: false,
         is_new: false,
         schema: Some(schema),
         key: fields.next().into_iter().collect(),

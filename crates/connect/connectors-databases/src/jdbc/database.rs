@@ -38,6 +38,14 @@ pub(super) trait Database: Send {
         self.define(statement)
     }
 
+    /// Gives the fresh table the name of `table`, at once for readers. If that exists, it has the name `old` until it is dropped.
+    fn swap<'a>(
+        &'a mut self,
+        old: Option<&'a TableName>,
+        table: &'a TableName,
+        fresh: &'a TableName,
+    ) -> Answer<'a, ()>;
+
     /// Takes steps in a transaction of their own: all or none.
     fn write<'a>(&'a mut self, steps: &'a [Step<'a>]) -> Answer<'a, ()>;
 

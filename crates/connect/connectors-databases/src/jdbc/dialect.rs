@@ -4,7 +4,7 @@ use bytestring::ByteString;
 use ottla_connect_data::Schema;
 
 use super::settings::Settings;
-use super::table::TableName;
+use super::table::{Table, TableName};
 use super::text::Form;
 use super::{mysql, postgres};
 use crate::databases::mysql::Product;
@@ -46,6 +46,25 @@ impl Dialect {
     pub(super) fn table(self, name: &TableName) -> String {
         let schema = name.schema.as_deref().map_or_else(String::new, |schema| self.quoted(schema) + ".");
         schema + &self.quoted(&name.name)
+    }
+
+    /// The statement that creates an empty table like another, for a collection without documents.
+    pub(super) fn create_like(self, name: &TableName, other: &Table) -> String {
+        let (name, like) = (self.table(name), self.table(&other.name));
+        match self {
+            Self::MySql(_) => format!("CREATE TABLE {name} LIKE {like}"),
+            Self::Postgres => {
+                let key = if other.columns.iter().any(|column| column.name == "_id") {
+                    ", PRIMARY KEY (_id)"
+                } else {
+                    ""
+                };
+                format!(
+                    "CREATE TABLE {name} (LIKE {like}{key}); COMMENT ON TABLE {name} IS {}",
+                    postgres::literal(&other.comment)
+                )
+            }
+        }
     }
 
     /// What the server keeps of a name. PostgreSQL cuts a long one; MySQL refuses it.

@@ -9,6 +9,21 @@ pub(super) enum Fault {
     Table(String),
     /// Only other settings help. The task fails.
     Settings(String),
+    /// Only a new table can take the record.
+    Outgrown(String),
+    /// The table goes on without the record, and is wrong until it is replaced.
+    Stale(String),
+}
+
+impl Fault {
+    pub(super) fn into_cause(self) -> String {
+        let (Self::Record(cause)
+        | Self::Table(cause)
+        | Self::Settings(cause)
+        | Self::Outgrown(cause)
+        | Self::Stale(cause)) = self;
+        cause
+    }
 }
 
 /// A warning about a table. Its text is the same for each record, so that the task's status does not change with each.

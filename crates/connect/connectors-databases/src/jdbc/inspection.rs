@@ -24,7 +24,7 @@ pub(super) async fn inspect(mut settings: Settings, context: &TaskContext) -> Re
     if !setting("transforms").is_empty() {
         return Ok(());
     }
-    let stop = |(Fault::Record(cause) | Fault::Table(cause) | Fault::Settings(cause))| TaskError::Stop(cause);
+    let stop = |fault: Fault| TaskError::Stop(fault.into_cause());
     let mut names = HashMap::new();
     for topic in setting("topics").split(',').map(str::trim).filter(|topic| !topic.is_empty()) {
         let Some((name, full_name)) =

@@ -34,6 +34,7 @@ mod batch;
 mod capacity;
 mod cell;
 mod change;
+mod copies;
 mod creation;
 mod database;
 mod definition;

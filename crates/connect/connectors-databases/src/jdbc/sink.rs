@@ -1,17 +1,21 @@
 //! The shell: reads the catalogue, creates and widens what is needed, and writes.
 
-use std::collections::HashMap;
+use std::borrow::Cow;
+use std::collections::{BTreeSet, HashMap};
 use std::fmt::Debug;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytestring::ByteString;
 use ottla_connect_core::Progress;
 use ottla_connect_core::{
-    OffsetUse, Refused, Sink, SinkOffsets, TaskContext, TaskError, Warnings, Work, is_table_row,
+    CopyRoute, OffsetUse, Refused, Sink, SinkOffsets, TableCopies, TaskContext, TaskError, Trouble,
+    TroubleKind, Warnings, Work, is_table_row,
 };
-use ottla_connect_data::{Schema, SinkRecord};
+use ottla_connect_data::{Schema, SinkRecord, Value};
 
-use super::change::{self, Action, Change, is_event, source_name};
+use super::change::{self, Action, Change, Field, is_event, source_name};
+use super::copies::fresh_name;
 use super::creation::{addition, addition_notes, creation};
 use super::database::{Database, Failure, FailureKind, Opened, limited};
 use super::definition::alter_columns;
@@ -31,17 +35,20 @@ type Schemas = HashMap<(ByteString, i32), Arc<Schema>>;
 
 /// Writes records to tables.
 pub(super) struct JdbcSink {
-    settings: Settings,
+    pub(super) settings: Settings,
     /// Whether the task goes on after refused records.
     leaves_out: bool,
-    warnings: Warnings,
-    connection: Box<dyn Database>,
-    tables: HashMap<TableName, Arc<Table>>,
+    pub(super) warnings: Warnings,
+    pub(super) connection: Box<dyn Database>,
+    pub(super) tables: HashMap<TableName, Arc<Table>>,
     /// How often tables were read anew within a batch.
     definitions: u64,
     feeds: Feeds,
-    schemas: Schemas,
+    pub(super) schemas: Schemas,
     progress: Progress,
+    pub(super) routes: HashMap<ByteString, CopyRoute>,
+    /// None if the runtime takes none.
+    troubles: Option<Vec<Trouble>>,
 }
 
 /// How many statements a row may need. Another task may change the same table at the same moment.
@@ -49,6 +56,8 @@ const ATTEMPTS: usize = 10;
 
 /// How often a batch is tried if other transactions are in its way.
 const CONFLICTS_MAX: usize = 10;
+
+const PING_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl JdbcSink {
     /// Connects to the database.
@@ -74,6 +83,8 @@ impl JdbcSink {
             feeds: Feeds::default(),
             schemas: Schemas::new(),
             progress: Progress::default(),
+            routes: HashMap::new(),
+            troubles: context.holds_tables.then(Vec::new),
         })
     }
 
@@ -83,6 +94,65 @@ impl JdbcSink {
         if rows.is_empty() || !refused.is_empty() && !self.leaves_out {
             return Ok(refused);
         }
+        match self.write_rows(&indices, &rows).await {
+            Ok(more) => refused.extend(more),
+            Err(error) if !self.is_trouble_of_table().await => return Err(error),
+            // Each partition is tried alone.
+            Err(_) => {
+                for partition in
+                    indices.iter().map(|index| &records[*index].original).collect::<BTreeSet<_>>()
+                {
+                    let own = indices
+                        .iter()
+                        .copied()
+                        .zip(rows.iter().cloned())
+                        .filter(|(index, _)| records[*index].original == *partition);
+                    let (indices, rows): (Vec<_>, Vec<_>) = own.unzip();
+                    match self.write_rows(&indices, &rows).await {
+                        Ok(more) => refused.extend(more),
+                        Err(error) => {
+                            refused.retain(|refused| {
+                                records[refused.index].original != *partition || refused.index < indices[0]
+                            });
+                            self.add_trouble(
+                                &records[indices[0]],
+                                TroubleKind::Waits { error, is_replaceable: false },
+                            );
+                        }
+                    }
+                }
+            }
+        }
+        refused.sort_unstable_by_key(|refused| refused.index);
+        Ok(refused)
+    }
+
+    /// Whether other tables can go on after an error.
+    async fn is_trouble_of_table(&mut self) -> bool {
+        let ping = async { self.connection.rollback().await.and(self.connection.define("SELECT 1").await) };
+        self.troubles.is_some()
+            && limited(self.settings.target.timeout.or(Some(PING_TIMEOUT)), ping).await.is_ok()
+    }
+
+    /// It stands for all later troubles of the partition, which the sink has not come to.
+    fn add_trouble(&mut self, record: &SinkRecord, kind: TroubleKind) {
+        let troubles = self.troubles.get_or_insert_default();
+        troubles.retain(|later| later.partition != record.original || later.offset < record.offset);
+        troubles.push(Trouble { partition: record.original.clone(), offset: record.offset, kind });
+    }
+
+    fn is_stopped(&self, record: &SinkRecord) -> bool {
+        let stops = |trouble: &Trouble| {
+            trouble.partition == record.original
+                && trouble.offset <= record.offset
+                && !matches!(trouble.kind, TroubleKind::Stale(_))
+        };
+        self.troubles.iter().flatten().any(stops)
+    }
+
+    /// Writes rows in one transaction. `indices` has the places of their records.
+    async fn write_rows(&mut self, indices: &[usize], rows: &[Row]) -> Result<Vec<Refused>, TaskError> {
+        let mut refused = Vec::new();
         let (mode, timeout) = (self.settings.insert_mode, self.settings.target.timeout);
         let rules = Rules { mode, leaves_out: self.leaves_out, checks_at_once: false };
         let parts: Vec<&[Row]> = rows.chunks(self.settings.batch_size).collect();
@@ -101,7 +171,6 @@ impl JdbcSink {
                 if is_repeated { "; insert.mode=upsert would replace the row that has this key" } else { "" };
             refused.push(Refused { index: indices[row], cause: failure.cause + hint });
         }
-        refused.sort_unstable_by_key(|refused| refused.index);
         Ok(refused)
     }
 
@@ -116,6 +185,9 @@ impl JdbcSink {
             let (mut indices, mut rows, mut refused) =
                 (Vec::with_capacity(records.len()), Vec::with_capacity(records.len()), Vec::new());
             for (index, record) in records.iter().enumerate() {
+                if self.is_stopped(record) {
+                    continue;
+                }
                 match self.row_of(record, &mut schemas).await {
                     Ok(Some(row)) => {
                         indices.push(index);
@@ -123,14 +195,24 @@ impl JdbcSink {
                     }
                     Ok(None) => {}
                     Err(Fault::Record(cause)) => refused.push(Refused { index, cause }),
-                    Err(Fault::Table(cause)) => {
-                        let cause = format!("{}: {cause}", source_name(record));
-                        // With this, the task is RESTARTING at its first failure.
-                        self.warnings.condition("waits", &cause);
-                        return Err(TaskError::retriable(cause));
+                    Err(fault @ Fault::Stale(_)) => {
+                        let is_known = |trouble: &Trouble| trouble.partition == record.original;
+                        if !self.troubles.iter().flatten().any(is_known) {
+                            self.add_trouble(record, self.trouble(fault, record));
+                        }
                     }
-                    Err(Fault::Settings(cause)) => {
-                        return Err(TaskError::Stop(format!("{}: {cause}", source_name(record))));
+                    Err(fault) => {
+                        let fault = match fault {
+                            Fault::Table(cause) => Fault::Table(format!("{}: {cause}", source_name(record))),
+                            Fault::Settings(cause) => {
+                                Fault::Settings(format!("{}: {cause}", source_name(record)))
+                            }
+                            other => other,
+                        };
+                        if !self.is_trouble_of_table().await {
+                            return Err(fault.into());
+                        }
+                        self.add_trouble(record, self.trouble(fault, record));
                     }
                 }
             }
@@ -149,9 +231,29 @@ impl JdbcSink {
 
     /// The row of a record. `schemas` has those that are new in this batch.
     async fn row_of(&mut self, record: &SinkRecord, schemas: &mut Schemas) -> Result<Option<Row>, Fault> {
-        let Some(change) = change::read(&self.settings, record).map_err(Fault::Record)? else {
+        let (keyed, route) = (self.keyed(record), self.route(record));
+        let Some(mut change) = change::read(&self.settings, &keyed).map_err(Fault::Record)? else {
             return Ok(None);
         };
+        let name = change.table.clone();
+        if route.is_fresh {
+            change.table = fresh_name(&name);
+        }
+        let has_fields = |change: &Change<'_>| change.is_document && change.action == Action::Write;
+        if route.can_ask || route.is_fresh || has_fields(&change) {
+            match self.table(&change.table).await? {
+                None if route.is_fresh => {
+                    return Err(Fault::Outgrown(format!("the new copy of {name} was dropped")));
+                }
+                None => {}
+                Some(table) => {
+                    self.check_copy(&table, &change, record)?;
+                    if has_fields(&change) && table.is_own() {
+                        add_nulls(&self.settings, &table, &mut change);
+                    }
+                }
+            }
+        }
         if change.is_ignored {
             self.report(record, &change.table, self.ignored(&change));
             return Ok(None);
@@ -168,7 +270,9 @@ impl JdbcSink {
                 .or_else(|| self.schemas.get(&record.original).cloned())
         });
         let row = self.row(&change, before.as_ref().map(Option::as_deref), &mut notes).await;
-        for note in notes {
+        // Such a source copies the table anew if its older rows have values in a new column.
+        for mut note in notes.into_iter().filter(|note| !(route.can_ask && note.key.starts_with("added:"))) {
+            note.text = note.text.replace(&change.table.name, &name.name);
             self.report(record, &change.table, note);
         }
         row
@@ -245,7 +349,7 @@ impl JdbcSink {
     }
 
     /// The table as the catalogue has it; none if it does not exist.
-    async fn table(&mut self, name: &TableName) -> Result<Option<Arc<Table>>, Fault> {
+    pub(super) async fn table(&mut self, name: &TableName) -> Result<Option<Arc<Table>>, Fault> {
         if let Some(table) = self.tables.get(name) {
             return Ok(Some(Arc::clone(table)));
         }
@@ -261,7 +365,7 @@ impl JdbcSink {
     }
 
     /// Creates or changes a table, unless another task has just done so.
-    async fn define(&mut self, name: &TableName, statement: &str) -> Result<(), Fault> {
+    pub(super) async fn define(&mut self, name: &TableName, statement: &str) -> Result<(), Fault> {
         tracing::info!(statement, "change the structure of the database");
         self.forget(name);
         match limited(self.settings.target.timeout, self.connection.alter(statement)).await {
@@ -295,7 +399,7 @@ impl JdbcSink {
 }
 
 impl Sink for JdbcSink {
-    fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Vec<Refused>> {
+    fn put(&mut self, mut records: Vec<SinkRecord>) -> Work<'_, Vec<Refused>> {
         Box::pin(async move {
             let mut refused = self.write(&records).await?;
             // The name of a topic may not tell its table.
@@ -304,6 +408,7 @@ impl Sink for JdbcSink {
             {
                 *cause = format!("{}: {cause}", source_name(&records[*index]));
             }
+            records.retain(|record| !self.is_stopped(record));
             self.progress.handle_done(&records);
             Ok(refused)
         })
@@ -319,6 +424,16 @@ impl Sink for JdbcSink {
         self.feeds.set_partitions(topic, count);
     }
 
+    fn take_troubles(&mut self) -> Vec<Trouble> {
+        self.troubles.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
+    fn copies(&mut self) -> Option<&mut dyn TableCopies> {
+        let is_copy =
+            self.settings.insert_mode != InsertMode::Insert && self.settings.key_mode != KeyMode::Kafka;
+        if is_copy && self.settings.deletes { Some(self) } else { None }
+    }
+
     fn offset_use(&self) -> OffsetUse {
         if self.settings.key_mode == KeyMode::Kafka { OffsetUse::Records } else { OffsetUse::None }
     }
@@ -327,6 +442,22 @@ impl Sink for JdbcSink {
         self.progress.forget(partitions);
         self.schemas.retain(|partition, _| !partitions.contains(partition));
     }
+}
+
+/// Gives a document null for each column that it has no field for, since it may have had one.
+fn add_nulls(settings: &Settings, table: &Table, change: &mut Change<'_>) {
+    let filled: BTreeSet<_> =
+        change.fields().filter_map(|(field, _)| table.place(settings, &field.name)).collect();
+    let empty = table
+        .columns
+        .iter()
+        .enumerate()
+        .filter(|(place, column)| !filled.contains(place) && column.is_nullable && !column.is_generated);
+    change.rest.extend(empty.map(|(_, column)| Field {
+        name: column.name.clone().into(),
+        schema: None,
+        value: Cow::Owned(Value::Null),
+    }));
 }
 
 /// Connects to the first host that accepts changes, and notes which dialect it speaks.

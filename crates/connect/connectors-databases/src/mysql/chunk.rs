@@ -136,14 +136,30 @@ impl ChunkTable {
             self.selected_key(),
             self.source(request),
             begin.unwrap_or_default(),
-            self.compared(&progress.maximum, "<", "<="),
+            if progress.maximum.is_empty() {
+                "true".to_owned()
+            } else {
+                self.compared(&progress.maximum, "<", "<=")
+            },
             order.join(", ")
         )
     }
 
+    /// The statement that returns all rows in the order of the chunks, each with its key behind it.
+    pub(super) fn whole_statement(&self) -> String {
+        let order: Vec<_> = self.key.iter().map(|column| &*column.expression).collect();
+        let (columns, table) = (columns(&self.described), self.described.quoted_name());
+        format!("SELECT {columns}, {} FROM {table} ORDER BY {}", self.selected_key(), order.join(", "))
+    }
+
+    /// Takes the key off a row of these statements, and returns its place.
+    pub(super) fn split_place(&self, row: &mut Row) -> Vec<ByteString> {
+        self.place(&row.split_off(row.len().saturating_sub(self.key.len())))
+    }
+
     /// A row that such a statement returned.
     pub(super) fn row(&self, mut row: Row, settings: &Settings) -> Result<ChunkRow<Vec<Value>>, TableError> {
-        let place = self.place(&row.split_off(row.len().saturating_sub(self.key.len())));
+        let place = self.split_place(&mut row);
         let values = self.table.copied_values(&row, settings)?;
         Ok(ChunkRow { key: self.key_of(&values), place, row: values })
     }

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_core::TaskError;
-use ottla_debezium::Requests;
 use ottla_debezium::batch::Step;
 use ottla_debezium::clock::now;
+use ottla_debezium::{Requests, SnapshotPlan};
 
 use super::Product;
 use super::catalog::{self, NO_RIGHTS, NO_SUCH_DATABASE, NO_SUCH_TABLE, UNKNOWN_COLUMN, refused};
+use super::chunk::ChunkTable;
 use super::inspection;
 use super::inventory::Listing;
 use super::log::{Log, OpenError, prove};
@@ -25,12 +26,15 @@ use crate::databases::mysql::{Connection, quoted};
 
 pub(super) struct Copying {
     snapshot: Snapshot,
-    tables: VecDeque<(SnapshotTable, Arc<Table>)>,
+    /// Each with its key, if it is read in the order of its chunks.
+    tables: VecDeque<(SnapshotTable, Arc<Table>, Option<ChunkTable>)>,
     start: Position,
     listing: Listing,
     /// Keeps others from writing, with `snapshot.locking.mode=extended`.
     lock: Option<Connection>,
 }
+
+pub(super) const BEGIN: &str = "START TRANSACTION WITH CONSISTENT SNAPSHOT";
 
 /// MySQL logs a transaction before others see it, and does not tell when they do. It is soon.
 const VISIBLE_AFTER: Duration = Duration::from_secs(1);
@@ -53,7 +57,6 @@ impl BinlogSource {
 
     /// Opens the transaction of a snapshot. Returns a position behind which the log has all that the transaction does not see.
     async fn begin(&mut self) -> Result<(Position, Option<Connection>), TaskError> {
-        const BEGIN: &str = "START TRANSACTION WITH CONSISTENT SNAPSHOT";
         let (settings, queries) = (&self.settings, &mut self.queries);
         queries.query("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
         if settings.locking != LockingMode::None {
@@ -106,6 +109,16 @@ impl BinlogSource {
             Some(position) => Box::pin(self.resumable(position)).await?,
             None => None,
         };
+        let mut requests = requests;
+        if let Some(position) = resumed.as_ref().filter(|_| settings.events.anew.is_on()) {
+            let listing = list(&mut self.queries, &settings, &self.facts).await?;
+            if requests.continue_snapshot(&plan(&listing.tables, &settings), settings.events.anew.announces) {
+                // The changes since its start bring the rows that it has sent up to date.
+                return Ok(
+                    Box::pin(self.stream(Position { requests, ..position.clone() }, Some(listing))).await?
+                );
+            }
+        }
         let (position, lock) = self.begin().await?;
         let listing = list(&mut self.queries, &settings, &self.facts).await?;
         let tables = listing.tables.clone();
@@ -117,6 +130,7 @@ impl BinlogSource {
         }
         let start = Position { requests, has_copied, ..start };
         let mut snapshot = Snapshot::new(Arc::clone(&settings), &self.run_id, start.clone());
+        snapshot.plan = settings.events.anew.is_on().then(|| plan(&tables, &settings));
         self.ready.extend(snapshot.structure(variables, &databases, &tables, has_rows, now()));
         self.history.append(&std::mem::take(&mut snapshot.history), &settings.warnings).await?;
         let wants_rows = |table: &SnapshotTable| {
@@ -128,11 +142,14 @@ impl BinlogSource {
             if made.events.key_places().is_empty() {
                 inspection::repetitions(&settings, &table, &start);
             }
-            (table, Arc::new(made))
+            let made = Arc::new(made);
+            let chunks =
+                ChunkTable::new(table.clone(), Arc::clone(&made)).filter(|_| settings.events.anew.is_on());
+            (table, made, chunks)
         };
         let tables: VecDeque<_> = tables.into_iter().filter(wants_rows).map(with_schemas).collect();
-        if let Some((first, _)) = tables.front() {
-            select(&mut self.queries, first, &settings).await?;
+        if let Some((first, _, chunks)) = tables.front() {
+            select(&mut self.queries, first, chunks.as_ref(), &settings).await?;
         }
         self.phase = Phase::Copying(Box::new(Copying { snapshot, tables, start, listing, lock }));
         Ok(())
@@ -142,21 +159,23 @@ impl BinlogSource {
     pub(super) async fn copy(&mut self) -> Result<Step, TaskError> {
         let Phase::Copying(copying) = &mut self.phase else { return Ok((0, Vec::new())) };
         let Copying { snapshot, tables, .. } = &mut **copying;
-        if let Some((_, table)) = tables.front() {
-            if let Some(row) = self.queries.row().await? {
+        if let Some((_, table, chunks)) = tables.front() {
+            if let Some(mut row) = self.queries.row().await? {
                 let length = row.iter().flatten().map(|value| value.len() + 8).sum();
-                let record = snapshot.row(table, row, now())?;
+                let place = chunks.as_ref().map(|chunks| chunks.split_place(&mut row)).unwrap_or_default();
+                let record = snapshot.placed_row(table, row, place, now())?;
                 return Ok((length, record.into_iter().collect()));
             }
             snapshot.end_table();
             tables.pop_front();
-            if let Some((next, _)) = tables.front() {
-                Box::pin(select(&mut self.queries, next, &self.settings)).await?;
+            if let Some((next, _, chunks)) = tables.front() {
+                Box::pin(select(&mut self.queries, next, chunks.as_ref(), &self.settings)).await?;
             }
             return Ok((0, Vec::new()));
         }
         let last = snapshot.end(now())?;
-        let (start, listing) = (copying.start.clone(), std::mem::take(&mut copying.listing));
+        let start = Position { requests: copying.snapshot.requests().clone(), ..copying.start.clone() };
+        let listing = std::mem::take(&mut copying.listing);
         drop(copying.lock.take());
         self.queries.query("COMMIT").await?;
         if self.settings.snapshot == SnapshotMode::InitialOnly {
@@ -171,7 +190,7 @@ impl BinlogSource {
 }
 
 /// Keeps others from writing until the connection ends: to all tables, or to those that are read.
-async fn lock(settings: &Settings, tables: &BTreeSet<TableName>) -> Result<Connection, TaskError> {
+pub(super) async fn lock(settings: &Settings, tables: &BTreeSet<TableName>) -> Result<Connection, TaskError> {
     let mut lock = catalog::connect(settings).await?;
     let seconds = settings.lock_timeout.as_secs().max(1);
     lock.query(&format!("SET SESSION lock_wait_timeout={seconds}")).await?;
@@ -195,13 +214,24 @@ async fn lock(settings: &Settings, tables: &BTreeSet<TableName>) -> Result<Conne
     }
 }
 
+/// The tables of a first snapshot, each with the key of its chunks.
+fn plan(tables: &[SnapshotTable], settings: &Settings) -> SnapshotPlan {
+    let planned = |table: &SnapshotTable| {
+        let made = Table::of_definition([&table.name.0, &table.name.1], &table.definition, settings);
+        let key = ChunkTable::new(table.clone(), Arc::new(made)).map(|_| table.definition.key.clone());
+        (format!("{}.{}", table.name.0, table.name.1), key.unwrap_or_default())
+    };
+    SnapshotPlan::new(tables.iter().map(planned).collect())
+}
+
 /// Begins to read a table for the snapshot.
 async fn select(
     queries: &mut Connection,
     table: &SnapshotTable,
+    chunks: Option<&ChunkTable>,
     settings: &Settings,
 ) -> Result<(), TaskError> {
-    let statement = select_statement(table, settings);
+    let statement = chunks.map_or_else(|| select_statement(table, settings), ChunkTable::whole_statement);
     let name = format!("{}.{}", table.name.0, table.name.1);
     queries.select(&statement).await.map_err(|error| {
         let has_changed =

@@ -20,7 +20,7 @@ pub struct Definition {
     /// Its storage engine, in capitals.
     pub engine: String,
     /// Its foreign keys that change its rows when a row of the parent changes.
-    pub cascades: Vec<String>,
+    pub cascades: Vec<Cascade>,
     /// Whether MariaDB keeps old versions of its rows in it.
     pub is_versioned: bool,
     /// Whether it is a sequence of MariaDB.
@@ -68,6 +68,21 @@ pub enum DefaultValue {
     Text(String),
     /// The time at which the row is written.
     Now,
+}
+
+/// A foreign key with `CASCADE` or `SET NULL`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Cascade {
+    /// The name of the constraint.
+    pub name: String,
+    /// The table that it refers to, behind its database if that is another one.
+    pub parent: Vec<String>,
+    /// The columns of that table.
+    pub columns: Vec<String>,
+    /// Whether it changes rows when their parent is deleted.
+    pub follows_deletes: bool,
+    /// Whether it does so when one of these columns changes.
+    pub follows_updates: bool,
 }
 
 impl Definition {
@@ -208,17 +223,29 @@ impl Tokens {
     }
 
     /// The name of a constraint, if it is a foreign key that changes rows.
-    fn cascade(&mut self) -> Option<String> {
-        let name = self.name()?;
-        while !matches!(self.peek()?, Token::Symbol(',' | ')')) {
-            if self.skip_any(&["CASCADE", "SET"]) {
-                return Some(name);
-            }
-            if !self.skip_group() {
+    fn cascade(&mut self) -> Option<Cascade> {
+        let mut cascade = Cascade { name: self.name()?, ..Cascade::default() };
+        while self.peek().is_some_and(|token| !matches!(token, Token::Symbol(',' | ')'))) {
+            if self.skip_words(&["REFERENCES"]) {
+                while !self.skip_symbol('(') {
+                    if let Token::Name(part) = self.next()? {
+                        cascade.parent.push(part);
+                    }
+                }
+                while !self.skip_symbol(')') {
+                    if let Token::Name(column) = self.next()? {
+                        cascade.columns.push(column);
+                    }
+                }
+            } else if self.skip_words(&["ON", "DELETE"]) {
+                cascade.follows_deletes = self.skip_any(&["CASCADE", "SET"]);
+            } else if self.skip_words(&["ON", "UPDATE"]) {
+                cascade.follows_updates = self.skip_any(&["CASCADE", "SET"]);
+            } else if !self.skip_group() {
                 self.next();
             }
         }
-        None
+        (cascade.follows_deletes || cascade.follows_updates).then_some(cascade)
     }
 
     /// The name of an application's period, and its two columns.
@@ -346,7 +373,10 @@ mod tests {
             CONSTRAINT `c` CHECK (`id` > 0)) ENGINE=InnoDB WITH SYSTEM VERSIONING";
         let table = Definition::read(statement).unwrap();
         assert_eq!(table.key, ["id", "e", "s"]);
-        assert_eq!(table.cascades, ["b"]);
+        let (parent, columns) = (vec!["o".to_owned()], vec!["id".to_owned()]);
+        let cascade =
+            Cascade { name: "b".to_owned(), parent, columns, follows_deletes: false, follows_updates: true };
+        assert_eq!(table.cascades, [cascade]);
         assert!(table.is_versioned && table.column("until").unwrap().is_row_end);
         assert_eq!(table.engine, "INNODB");
     }

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use ottla_connect_data::{SourceRecord, Value};
+use ottla_debezium::anew::{Need, NeedKind};
 use ottla_debezium::requests::RequestedTable;
 use ottla_debezium::signal::RawSignal;
-use ottla_debezium::window::OpenChunk;
-use ottla_debezium::{Timestamp, read_row};
+use ottla_debezium::window::{ChunkEvent, OpenChunk};
+use ottla_debezium::{Timestamp, add_mark, read_row, truncate};
 
 use super::binlog::{Event, Header, Rows, RowsKind};
 use super::chunk::{ChunkTable, LogPlace};
@@ -14,12 +15,23 @@ use super::datum::Datum;
 use super::event::SourceInfo;
 use super::statement::TableName;
 use super::stream::Stream;
+use super::table::Table;
 
 /// A chunk with the place that the log must reach.
 #[derive(Debug)]
 pub(super) struct WaitingChunk {
     pub(super) chunk: OpenChunk<ChunkTable, Vec<Value>>,
     pub(super) until: LogPlace,
+}
+
+/// What a statement has seen, for [`Requests::set_seen`](ottla_debezium::Requests::set_seen).
+pub(super) fn seen_text(server: &str, end: &LogPlace) -> String {
+    format!("{server}\n{}\n{}", end.file, end.position)
+}
+
+fn read_seen(text: &str) -> Option<(&str, LogPlace)> {
+    let mut parts = text.split('\n');
+    Some((parts.next()?, LogPlace { file: parts.next()?.into(), position: parts.next()?.parse().ok()? }))
 }
 
 impl Stream {
@@ -46,27 +58,63 @@ impl Stream {
         let has_caught_up =
             |waiting: &mut WaitingChunk| !is_in_transaction && place.has_reached(&waiting.until);
         let Some(WaitingChunk { chunk, .. }) = self.waiting.take_if(has_caught_up) else { return Vec::new() };
-        let (table, end) = (Arc::clone(&chunk.table.table), chunk.end.clone());
-        let Some(rows) = chunk.close(&self.progress.position.requests) else { return Vec::new() };
+        let table = Arc::clone(&chunk.table.table);
+        let Some(mut chunk) = chunk.close(&self.progress.position.requests) else { return Vec::new() };
         let mut records = Vec::new();
         // These rows belong to no event of the log.
         self.progress.row = 0;
-        for row in rows {
+        while let Some(event) = chunk.next_event(&mut self.progress.position.requests) {
             let position = &mut self.progress.position;
-            position.requests.advance(row.place);
             position.seconds = Some(now.seconds());
-            let change = read_row(&table.events, &row.row);
+            let (change, mark) = match event {
+                ChunkEvent::Row(row) => {
+                    (read_row(&table.events, &row), position.requests.mark(|| table.full_name(), "r"))
+                }
+                ChunkEvent::Empty => (truncate(), position.requests.mark_empty(table.events.key_in_row())),
+            };
             let (database, name) = (&table.database, Some(&*table.name));
             let info = SourceInfo { database, table: name, snapshot: "incremental", time: now };
-            records.push(self.writer.event(&table, change, &self.progress, info, now));
+            let mut record = self.writer.event(&table, change, &self.progress, info, now);
+            add_mark(&mut record, mark);
+            records.push(record);
         }
-        self.progress.position.requests.end_chunk(end);
         self.has_moved = true;
         // The last rows of the chunk may have been left out.
         if let Some(last) = records.last_mut() {
             last.source_offset = Arc::new(self.progress.position.write());
         }
         records
+    }
+
+    /// Whether the statement that last read the whole table has seen the transaction at hand.
+    pub(super) fn is_seen(&self, table: &Table) -> bool {
+        let seen = self.progress.position.requests.seen(|| table.full_name());
+        seen.and_then(read_seen).is_some_and(|(_, end)| !self.place.has_reached(&end))
+    }
+
+    /// Forgets that once the log has come there.
+    pub(super) fn forget_seen(&mut self) {
+        let place = &self.place;
+        self.progress
+            .position
+            .requests
+            .forget_seen(|seen| read_seen(seen).is_none_or(|(_, end)| place.has_reached(&end)));
+    }
+
+    /// A place means nothing in the log of another server, so such tables are copied once more.
+    pub(super) fn forget_seen_elsewhere(&mut self, server: &str) {
+        let requests = &mut self.progress.position.requests;
+        for table in requests.forget_seen(|seen| read_seen(seen).is_none_or(|(known, _)| known != server)) {
+            let cause = format!("{table} was being copied when another server took over");
+            requests.need(&table, Need::new(NeedKind::Rows, cause).with_surplus(true));
+        }
+    }
+
+    /// Asks for the copies that the event at hand has made necessary.
+    pub(super) fn take_needs(&mut self) {
+        for (table, need) in self.inventory.take_needs() {
+            self.progress.position.requests.need(&table, need);
+        }
     }
 
     /// The structure of a table changes.
@@ -95,7 +143,7 @@ impl Stream {
         };
         let signal = RawSignal { id: text(0), kind: text(1), data: text(2) };
         let captured = self.captured.as_deref().unwrap_or_default();
-        self.progress.position.requests.handle(&signal, captured);
+        self.progress.position.requests.handle(&signal, captured, &self.settings.events);
     }
 }
 
@@ -124,11 +172,11 @@ mod tests {
         let requests = &mut stream.progress.position.requests;
         let data = r#"{"data-collections": ["shop.a"]}"#.to_owned();
         let signal = RawSignal { id: "1".into(), kind: "execute-snapshot".into(), data };
-        requests.handle(&signal, &["shop.a".to_owned()]);
+        requests.handle(&signal, &["shop.a".to_owned()], &stream.settings.events);
         requests.begin_table(vec!["7".into()]);
         let before = requests.progress().cloned().unwrap();
         let row = table.row(vec![Some("7".into()), Some("7".into())], &settings).unwrap();
-        let chunk = OpenChunk { table, before, window: Window::open(vec![row]), end: None };
+        let chunk = OpenChunk::new(table, &stream.progress.position.requests, vec![row], true);
         stream.waiting = Some(WaitingChunk { chunk, until: LogPlace::default() });
         // The last event of the log had several rows.
         stream.progress.at_row(12);

@@ -104,7 +104,8 @@ pub(super) fn table(
     };
     let checks: [(&str, Check<'_>); 6] = [
         ("cascade", &|definition| {
-            let keys = listed(definition.cascades.iter().map(String::as_str)).filter(|_| !logs_cascades)?;
+            let keys = listed(definition.cascades.iter().map(|cascade| &*cascade.name));
+            let keys = keys.filter(|_| !logs_cascades && !settings.events.anew.is_on())?;
             Some(format!(
                 "has foreign keys with CASCADE or SET NULL ({keys}), and the log lacks the rows that they change, so these have no \
                  events: let the application change those rows itself, or give copies the same foreign keys"

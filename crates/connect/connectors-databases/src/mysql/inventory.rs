@@ -4,10 +4,11 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use bytestring::ByteString;
+use ottla_debezium::anew::{Need, NeedKind};
 use ottla_debezium::shared_topics;
 
 use super::chunk::LogPlace;
-use super::definition::Definition;
+use super::definition::{Cascade, Definition};
 use super::effect::Effect;
 use super::inspection;
 use super::settings::Settings;
@@ -37,6 +38,12 @@ pub(super) struct Inventory {
     listed_at: LogPlace,
     /// The tables that have had no rows since the log created or truncated them.
     empty: HashSet<TableName>,
+    /// The names that tables have given up, and whose topics keep their rows.
+    gone: HashSet<TableName>,
+    /// For each table, the foreign keys by which it changes rows of captured tables, if these are then copied anew.
+    children: HashMap<TableName, Vec<(TableName, Cascade)>>,
+    /// The copies that statements have made necessary.
+    needs: Vec<(String, Need)>,
 }
 
 #[derive(Debug)]
@@ -58,6 +65,9 @@ impl Inventory {
             topics: HashMap::new(),
             listed_at: LogPlace::default(),
             empty: HashSet::new(),
+            gone: HashSet::new(),
+            children: HashMap::new(),
+            needs: Vec::new(),
         }
     }
 
@@ -86,6 +96,19 @@ impl Inventory {
 
     fn define(&mut self, name: TableName, definition: Option<Definition>, read_at: LogPlace) {
         inspection::table(&self.settings, &name, definition.as_ref(), self.logs_cascades);
+        let is_followed = self.settings.events.anew.is_on() && !self.logs_cascades;
+        // Keys that are dropped stay, since the log may have changes from before that.
+        for cascade in definition.iter().flat_map(|definition| &definition.cascades).filter(|_| is_followed) {
+            let parent = match &cascade.parent[..] {
+                [database, table] => (database.as_str().into(), table.as_str().into()),
+                other => (name.0.clone(), other.concat().into()),
+            };
+            let (children, child) =
+                (self.children.entry(parent).or_default(), (name.clone(), cascade.clone()));
+            if !children.contains(&child) {
+                children.push(child);
+            }
+        }
         self.definitions.insert(name, Known { definition: definition.map(Arc::new), read_at });
     }
 
@@ -115,6 +138,44 @@ impl Inventory {
         }
     }
 
+    /// Whether foreign keys change rows of captured tables with those of this one.
+    pub(super) fn has_children(&self, parent: &TableName) -> bool {
+        self.children.contains_key(parent)
+    }
+
+    /// Rows of a table were deleted, or else updated: then `has_changed` says it of each column.
+    pub(super) fn handle_cascades(&mut self, parent: &TableName, has_changed: Option<&dyn Fn(&str) -> bool>) {
+        let follows = |cascade: &Cascade| match has_changed {
+            Some(has_changed) => {
+                cascade.follows_updates && cascade.columns.iter().any(|column| has_changed(column))
+            }
+            None => cascade.follows_deletes,
+        };
+        let children = |table: &TableName| self.children.get(table).into_iter().flatten();
+        let mut open: Vec<_> =
+            children(parent).filter(|(_, cascade)| follows(cascade)).map(|(child, _)| child).collect();
+        let mut changed = BTreeSet::new();
+        while let Some(child) = open.pop() {
+            if changed.insert(child.clone()) {
+                open.extend(children(child).map(|(child, _)| child));
+            }
+        }
+        let problem = format!(
+            "has a foreign key by which {}.{} may have changed its rows without events",
+            parent.0, parent.1
+        );
+        for child in changed {
+            if self.exists(&child) {
+                self.report("cascaded", &child, &problem, Remedy::Refill);
+            }
+        }
+    }
+
+    /// See [`Requests::need`](ottla_debezium::Requests::need).
+    pub(super) fn take_needs(&mut self) -> Vec<(String, Need)> {
+        std::mem::take(&mut self.needs)
+    }
+
     /// Takes what the statement at `place` does to a table.
     pub(super) fn handle_effect(&mut self, name: &TableName, effect: &Effect, place: &LogPlace) {
         let is_listed = place.has_reached(&self.listed_at);
@@ -125,10 +186,12 @@ impl Inventory {
             Effect::Written if !is_wanted => self.write_other(&name.0),
             _ if !is_wanted => {}
             Effect::Created { is_conditional } => {
-                if !is_conditional || is_listed && !self.exists(name) {
-                    self.empty.insert(name.clone());
-                }
+                let is_new = !is_conditional || is_listed && !self.exists(name);
                 self.add(name);
+                if is_new {
+                    self.empty.insert(name.clone());
+                    self.begin_topic(name);
+                }
             }
             Effect::Dropped { is_conditional } => {
                 if !is_conditional || !is_listed || self.exists(name) {
@@ -164,9 +227,9 @@ impl Inventory {
     }
 
     /// Reports a clause of `ALTER TABLE`, unless the definitions show that it left all rows alone.
-    fn alter(&self, name: &TableName, effect: &Effect) {
+    fn alter(&mut self, name: &TableName, effect: &Effect) {
         let (old, new) = (self.fresh.get(name).cloned().flatten(), self.definition(name));
-        let rewritten = |clause: &str| {
+        let mut rewritten = |clause: &str| {
             let problem =
                 format!("was changed by ALTER TABLE ({clause}), and no event tells what its rows have now");
             self.report("alter", name, &problem, Remedy::Read);
@@ -237,6 +300,7 @@ impl Inventory {
             self.add(new);
             if is_empty {
                 self.empty.insert(new.clone());
+                self.begin_topic(new);
             } else {
                 let problem =
                     format!("got the rows of {}.{} by RENAME, and its topic lacks them", old.0, old.1);
@@ -259,14 +323,43 @@ impl Inventory {
         }
     }
 
-    fn report_removal(&self, name: &TableName, what: &str) {
+    /// A table without rows has got this name.
+    fn begin_topic(&mut self, name: &TableName) {
+        let (anew, table) = (&self.settings.events.anew, format!("{}.{}", name.0, name.1));
+        if anew.is_on() && self.gone.remove(name) {
+            self.report(
+                "replaced",
+                name,
+                "is another table than the one whose rows its topic has",
+                Remedy::Refill,
+            );
+        } else if anew.is_on() && anew.announces {
+            self.needs.push((table, Need::default()));
+        }
+    }
+
+    fn report_removal(&mut self, name: &TableName, what: &str) {
         if !self.empty.contains(name) {
+            self.gone.insert(name.clone());
             self.report("drop", name, &format!("{what}, and its topic keeps the rows"), Remedy::Empty);
         }
     }
 
-    fn report(&self, kind: &str, (database, table): &TableName, problem: &str, remedy: Remedy) {
-        let name = format!("{database}.{table}");
+    fn report(&mut self, kind: &str, (database, table): &TableName, problem: &str, remedy: Remedy) {
+        let (name, events) = (format!("{database}.{table}"), &self.settings.events);
+        let is_alone =
+            self.topics.get(&events.topic(database, table)).is_some_and(|tables| tables.len() == 1);
+        if events.anew.is_on() && is_alone && !matches!(remedy, Remedy::Empty) && kind != "truncate" {
+            let may_recur = ["cascaded", "statement"].contains(&kind);
+            let need = Need::new(
+                if may_recur { NeedKind::Rows } else { NeedKind::Migration },
+                format!("{name} {problem}"),
+            );
+            if ["rename", "replaced"].contains(&kind) {
+                self.settings.warnings.end_incidents(format!("drop:{name}"));
+            }
+            return self.needs.push((name, need.with_surplus(matches!(remedy, Remedy::Refill))));
+        }
         let read =
             format!("read the table again with 'ottla connector snapshot {} {name}'", self.settings.name);
         let remedy = match remedy {

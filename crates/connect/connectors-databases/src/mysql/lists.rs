@@ -2,6 +2,8 @@
 
 use ottla_connect_core::{NOTES, TaskContext};
 use ottla_connect_data::{SourceOffset, Value};
+use ottla_debezium::Requests;
+use ottla_debezium::anew::{Need, NeedKind};
 
 use super::inventory::Listing;
 use super::settings::Settings;
@@ -40,11 +42,16 @@ impl Lists {
     }
 
     /// Names the tables that the last run left out, for a task that goes on without a snapshot.
-    pub(super) fn report_gained(&self, settings: &Settings, listing: &Listing) {
+    pub(super) fn report_gained(&self, settings: &Settings, listing: &Listing, requests: &mut Requests) {
         let Some(earlier) = self.earlier.as_ref().filter(|_| settings.snapshot.reads_rows()) else { return };
         let names = listing.tables.iter().map(|table| &table.name);
         for (database, table) in names.filter(|(database, table)| !earlier.wants_table(database, table)) {
             let name = format!("{database}.{table}");
+            if settings.events.anew.is_on() {
+                requests
+                    .need(&name, Need::new(NeedKind::Order, format!("{name} is captured only from now on")));
+                continue;
+            }
             let text = format!(
                 "{name} is captured since the include or exclude lists changed, and its topic lacks its earlier rows: read it with \
                  'ottla connector snapshot {} {name}'",

@@ -63,7 +63,7 @@ use ottla_connect_data::{SourceOffset, SourceRecord, Value};
 pub use crate::databases::mysql::Product;
 pub use charset::Collations;
 pub use datum::{Datum, Day};
-pub use definition::{ColumnDefinition, DefaultValue, Definition};
+pub use definition::{Cascade, ColumnDefinition, DefaultValue, Definition};
 pub use gtids::{GtidSet, InvalidGtids};
 pub use keys::{needs_java, without_effect};
 pub use lists::Lists;

@@ -4,16 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_core::{TaskError, TopicRecord};
+use ottla_debezium::anew::Stage;
 use ottla_debezium::batch::{SnapshotError, Step};
 use ottla_debezium::chunk_size::ChunkSize;
 use ottla_debezium::clock::now;
 use ottla_debezium::requests::RequestedTable;
-use ottla_debezium::window::{OpenChunk, Window};
+use ottla_debezium::window::OpenChunk;
 
 use super::Product;
 use super::catalog;
 use super::chunk::{ChunkTable, LogPlace};
-use super::incremental::WaitingChunk;
+use super::copy::{BEGIN, lock};
+use super::incremental::{WaitingChunk, seen_text};
 use super::settings::Settings;
 use super::snapshot::{Snapshot, SnapshotTable, columns};
 use super::source::{BinlogSource, Phase, reopen};
@@ -44,7 +46,7 @@ impl BinlogSource {
             return Ok(None);
         };
         let read = if request.is_blocking {
-            self.begin_copy(&request).await
+            self.begin_copy(&request, seen).await
         } else {
             self.read_chunk(&request, seen).await
         };
@@ -53,7 +55,7 @@ impl BinlogSource {
             Err(SnapshotError::Task(error)) => Err(error),
             Err(SnapshotError::Table(problem)) => {
                 let text = format!("{} is not read again: {problem}", request.name);
-                self.settings.warnings.incident(format!("signal:{}", request.name), text);
+                self.settings.warnings.incident(format!("unread:{}", request.name), text);
                 self.incremental = None;
                 self.queries.query("ROLLBACK").await?;
                 if let Phase::Streaming(streaming) = &mut self.phase {
@@ -75,7 +77,7 @@ impl BinlogSource {
         if let Phase::Streaming(streaming) = &mut self.phase {
             let requests = &mut streaming.stream.progress.position.requests;
             if let Some(signal) = signal {
-                requests.handle(&signal, &names);
+                requests.handle(&signal, &names, &self.settings.events);
             }
             requests.handled_signals(record.offset + 1);
             streaming.stream.has_moved = true;
@@ -97,7 +99,13 @@ impl BinlogSource {
         };
         // Its columns may have changed since the last chunk.
         let (described, table) = self.described(incremental.name.clone()).await?;
-        let table = ChunkTable::new(described, table).ok_or_else(|| {
+        let table = ChunkTable::new(described, table);
+        if table.is_none()
+            && matches!(&self.phase, Phase::Streaming(streaming) if streaming.stream.position().requests.copy().is_some())
+        {
+            return self.begin_copy(request, seen).await;
+        }
+        let table = table.ok_or_else(|| {
             let problem = "it has no primary key, and no unique index whose columns are NOT NULL: add one, or send the signal with the type blocking";
             SnapshotError::Table(problem.to_owned())
         })?;
@@ -115,7 +123,8 @@ impl BinlogSource {
     ) -> Result<Step, SnapshotError> {
         let Phase::Streaming(streaming) = &mut self.phase else { return Ok((0, Vec::new())) };
         let requests = &mut streaming.stream.progress.position.requests;
-        if requests.progress().is_none() {
+        let stage = requests.copy().map(|(_, stage)| stage);
+        if requests.progress().is_none() && matches!(stage, None | Some(Stage::Reading)) {
             let greatest = self.queries.query(&table.maximum_statement(request)).await?;
             let Some(greatest) = greatest.first() else {
                 requests.end_chunk(None);
@@ -124,23 +133,25 @@ impl BinlogSource {
             requests.begin_table(table.place(greatest));
         }
         let before = requests.progress().cloned().unwrap_or_default();
-        let rows = self.queries.query(&table.statement(request, &before, size.rows)).await?;
+        let limit = match stage {
+            Some(Stage::Opening) => 0,
+            Some(Stage::Closing) => 1,
+            Some(Stage::Reading) | None => size.rows,
+        };
+        let rows = self.queries.query(&table.statement(request, &before, limit)).await?;
         let until = match seen {
             Seen::Until(place) => place,
             Seen::All => catalog::position(&mut self.queries, self.settings.product).await?.place(),
         };
         self.queries.query("COMMIT").await?;
         let bytes = rows.iter().flatten().flatten().map(|value| value.len()).sum();
-        let is_last = rows.len() < size.rows;
-        *size = size.after(bytes);
+        let is_last = rows.len() < limit;
+        if !rows.is_empty() {
+            *size = size.after(bytes);
+        }
         let rows = rows.into_iter().map(|row| table.row(row, &self.settings)).collect::<Result<Vec<_>, _>>();
         let rows = rows.map_err(TaskError::from)?;
-        let Some(last) = rows.last() else {
-            requests.end_chunk(None);
-            return Ok((0, Vec::new()));
-        };
-        let end = Some(last.place.clone()).filter(|_| !is_last);
-        let chunk = OpenChunk { table: Arc::clone(table), before, window: Window::open(rows), end };
+        let chunk = OpenChunk::new(Arc::clone(table), requests, rows, is_last);
         streaming.stream.waiting = Some(WaitingChunk { chunk, until });
         // A quiet log may be there already.
         Ok((bytes, streaming.stream.close_chunk(now())))
@@ -161,16 +172,44 @@ impl BinlogSource {
     }
 
     /// Begins a blocking snapshot of a table.
-    async fn begin_copy(&mut self, request: &RequestedTable) -> Result<Step, SnapshotError> {
+    async fn begin_copy(&mut self, request: &RequestedTable, seen: Seen) -> Result<Step, SnapshotError> {
         let name = self.name(request).await?;
         let (described, table) = self.described(name).await?;
-        let source = request.source(&described.quoted_name());
-        self.queries.select(&format!("SELECT {} FROM {source}", columns(&described))).await?;
-        if let Phase::Streaming(streaming) = &mut self.phase {
-            let position = streaming.stream.position().clone();
-            let snapshot = Snapshot::on_request(Arc::clone(&self.settings), &self.run_id, position);
-            streaming.copying = Some((snapshot, table));
+        let Phase::Streaming(streaming) = &mut self.phase else { return Ok((0, Vec::new())) };
+        let (requests, source) =
+            (&mut streaming.stream.progress.position.requests, request.source(&described.quoted_name()));
+        if requests.is_announcement()
+            && !self.queries.query(&format!("SELECT 1 FROM {source} LIMIT 1")).await?.is_empty()
+        {
+            requests.end_table();
+            self.queries.query("COMMIT").await?;
+            return Ok((0, Vec::new()));
         }
+        if requests.copy().is_some() {
+            let end = match seen {
+                Seen::Until(place) => place,
+                // Only a lock says which changes a transaction of MySQL sees.
+                Seen::All => {
+                    self.queries.query("COMMIT").await?;
+                    let _lock =
+                        lock(&self.settings, &[described.name.clone()].into()).await.map_err(|error| {
+                            match error {
+                                TaskError::Stop(cause) => SnapshotError::Table(cause),
+                                passing => SnapshotError::Task(passing),
+                            }
+                        })?;
+                    let end = catalog::position(&mut self.queries, self.settings.product).await?.place();
+                    self.queries.query(BEGIN).await?;
+                    end
+                }
+            };
+            requests.restart_copy(now());
+            requests.set_seen(&request.name, seen_text(&self.facts.identity, &end));
+        }
+        self.queries.select(&format!("SELECT {} FROM {source}", columns(&described))).await?;
+        let position = streaming.stream.position().clone();
+        streaming.copying =
+            Some((Snapshot::on_request(Arc::clone(&self.settings), &self.run_id, position), table));
         Ok((0, Vec::new()))
     }
 
@@ -183,9 +222,8 @@ impl BinlogSource {
             return Ok((length, snapshot.row(table, row, now())?.into_iter().collect()));
         }
         self.queries.query("COMMIT").await?;
-        let requests = &mut streaming.stream.progress.position.requests;
-        requests.end_chunk(None);
-        let last = snapshot.end_again(requests.clone(), now())?;
+        let last = snapshot.end_again(table, now())?;
+        streaming.stream.progress.position.requests = snapshot.requests().clone();
         streaming.copying = None;
         streaming.stream.has_moved = true;
         Ok((0, last.into_iter().collect()))
@@ -211,7 +249,6 @@ async fn begin(
     settings: &Settings,
     stream: &Stream,
 ) -> Result<Option<Seen>, ConnectionError> {
-    const BEGIN: &str = "START TRANSACTION WITH CONSISTENT SNAPSHOT";
     queries.query("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
     if settings.product == Product::MariaDb {
         queries.query(BEGIN).await?;

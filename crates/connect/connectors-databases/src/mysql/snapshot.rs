@@ -2,8 +2,12 @@
 
 use std::sync::Arc;
 
+use bytestring::ByteString;
+use ottla_connect_core::CopyMark;
 use ottla_connect_data::SourceRecord;
-use ottla_debezium::{Requests, SnapshotMarks, Timestamp, read_row};
+use ottla_debezium::{
+    Change, Requests, SnapshotMarks, SnapshotPlan, Timestamp, add_mark, read_row, truncate,
+};
 
 use super::definition::Definition;
 use super::event::{EventWriter, SourceInfo, StructureChange};
@@ -23,7 +27,11 @@ pub struct Snapshot {
     settings: Arc<Settings>,
     writer: EventWriter,
     progress: Progress,
-    marks: SnapshotMarks<(Arc<Table>, Row)>,
+    /// Each row with its place among the chunks, if that is known.
+    marks: SnapshotMarks<(Arc<Table>, Row, Vec<ByteString>)>,
+    /// For a first snapshot that can go on after a crash.
+    pub(super) plan: Option<SnapshotPlan>,
+    is_requested: bool,
     /// Records for the history of structures.
     pub(super) history: Vec<String>,
 }
@@ -55,8 +63,9 @@ impl Snapshot {
     }
 
     fn at(settings: Arc<Settings>, writer: EventWriter, position: Position) -> Self {
+        let is_requested = !position.is_snapshot;
         let (progress, marks) = (Progress::new(position, None), SnapshotMarks::default());
-        Self { settings, writer, progress, marks, history: Vec::new() }
+        Self { settings, writer, progress, marks, plan: None, is_requested, history: Vec::new() }
     }
 
     /// A snapshot that a user wants while the log waits at `position`. If it breaks off, streaming goes on there.
@@ -65,14 +74,23 @@ impl Snapshot {
         Self::at(settings, writer, position)
     }
 
-    /// The last record of such a snapshot, with what is still to be read.
+    /// What is still to be read.
+    pub(super) const fn requests(&self) -> &Requests {
+        &self.progress.position.requests
+    }
+
+    /// The last record of a snapshot on request.
     pub(super) fn end_again(
         &mut self,
-        requests: Requests,
+        table: &Table,
         now: Timestamp,
     ) -> Result<Option<SourceRecord>, TableError> {
-        self.progress.position.requests = requests;
-        self.end(now)
+        self.progress.position.requests.end_chunk(None);
+        if let Some((held, mark)) = self.marks.end() {
+            return self.record(held, mark, now).map(Some);
+        }
+        let mark = self.progress.position.requests.mark_empty(table.events.key_in_row());
+        Ok(mark.map(|mark| self.event(table, truncate(), "last", Some(mark), now)))
     }
 
     /// The structure of all tables, as statements that would create them. `variables` sets the server's character set; `databases`
@@ -137,8 +155,19 @@ impl Snapshot {
         row: Row,
         now: Timestamp,
     ) -> Result<Option<SourceRecord>, TableError> {
-        let before = self.marks.add((Arc::clone(table), row));
-        before.map(|((table, row), mark)| self.record(&table, &row, mark, now)).transpose()
+        self.placed_row(table, row, Vec::new(), now)
+    }
+
+    /// The same with its place among the chunks.
+    pub(super) fn placed_row(
+        &mut self,
+        table: &Arc<Table>,
+        row: Row,
+        place: Vec<ByteString>,
+        now: Timestamp,
+    ) -> Result<Option<SourceRecord>, TableError> {
+        let before = self.marks.add((Arc::clone(table), row, place));
+        before.map(|(held, mark)| self.record(held, mark, now)).transpose()
     }
 
     /// The table has no more rows.
@@ -153,22 +182,46 @@ impl Snapshot {
     /// A value has no place in an event.
     pub fn end(&mut self, now: Timestamp) -> Result<Option<SourceRecord>, TableError> {
         self.progress.position.is_snapshot = false;
-        self.marks.end().map(|((table, row), mark)| self.record(&table, &row, mark, now)).transpose()
+        let (last, requests) = (self.marks.end(), &mut self.progress.position.requests);
+        if let Some(mut plan) = self.plan.take() {
+            if let Some(((table, ..), _)) = &last {
+                requests.pass_row(&mut plan, &table.full_name(), Vec::new());
+            }
+            requests.end_snapshot(&plan, self.settings.events.anew.announces);
+        }
+        last.map(|(held, mark)| self.record(held, mark, now)).transpose()
     }
 
     fn record(
         &mut self,
-        table: &Table,
-        row: &Row,
+        (table, row, place): (Arc<Table>, Row, Vec<ByteString>),
         snapshot: &'static str,
         now: Timestamp,
     ) -> Result<SourceRecord, TableError> {
-        let values = table.copied_values(row, &self.settings)?;
-        self.progress.position.has_copied = true;
+        let values = table.copied_values(&row, &self.settings)?;
+        let position = &mut self.progress.position;
+        position.has_copied = true;
+        if let Some(plan) = &mut self.plan {
+            position.requests.pass_row(plan, &table.full_name(), place);
+        }
+        // A copy that was running when the first snapshot became necessary goes on behind that.
+        let mark = self.is_requested.then(|| position.requests.mark(|| table.full_name(), "r")).flatten();
+        Ok(self.event(&table, read_row(&table.events, &values), snapshot, mark, now))
+    }
+
+    fn event(
+        &mut self,
+        table: &Table,
+        change: Change,
+        snapshot: &'static str,
+        mark: Option<CopyMark>,
+        now: Timestamp,
+    ) -> SourceRecord {
         self.progress.position.seconds = Some(now.seconds());
-        let change = read_row(&table.events, &values);
         let info = SourceInfo { database: &table.database, table: Some(&table.name), snapshot, time: now };
-        Ok(self.writer.event(table, change, &self.progress, info, now))
+        let mut event = self.writer.event(table, change, &self.progress, info, now);
+        add_mark(&mut event, mark);
+        event
     }
 }
 

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use bytestring::ByteString;
 use ottla_connect_core::{TaskError, Topics};
 use ottla_connect_data::{SourceOffset, SourceRecord};
-use ottla_debezium::Timestamp;
 use ottla_debezium::batch::{IDLE, Step, Steps, next_batch};
 use ottla_debezium::clock::now;
 use ottla_debezium::signal_topic::SignalTopic;
+use ottla_debezium::{CopyPacer, Timestamp};
 
 use super::Product;
 use super::catalog::{self, refused};
@@ -45,6 +45,7 @@ pub struct BinlogSource {
     pub(super) signals: SignalTopic,
     /// The table that is read again in chunks.
     pub(super) incremental: Option<IncrementalSnapshot>,
+    pacer: CopyPacer,
 }
 
 pub(super) enum Phase {
@@ -119,6 +120,7 @@ impl BinlogSource {
         let signals = SignalTopic::open(topics.clone(), signals, prefix, &mut requests).await?;
         let mut source = Self {
             history: HistoryTopic::new(settings.history.as_ref(), topics),
+            pacer: CopyPacer::new(&settings.name, &settings.events, &settings.warnings),
             settings,
             queries,
             phase: Phase::Done(None),
@@ -162,7 +164,7 @@ impl BinlogSource {
     /// As for [`start`](Self::start).
     pub async fn next(&mut self, room: usize) -> Result<Vec<SourceRecord>, TaskError> {
         // While changes keep coming, a batch does not look for signals.
-        if matches!(self.phase, Phase::Streaming(_))
+        if matches!(&self.phase, Phase::Streaming(streaming) if streaming.copying.is_none())
             && let Ok(record) = tokio::time::timeout(Duration::ZERO, self.signals.next()).await
         {
             self.handle_record(record).await?;
@@ -232,13 +234,14 @@ impl BinlogSource {
             Some(listing) => listing,
             None => {
                 let listing = list(&mut self.queries, settings, &self.facts).await?;
-                self.lists.report_gained(settings, &listing);
+                self.lists.report_gained(settings, &listing, &mut position.requests);
                 listing
             }
         };
         let collations = catalog::collations(&mut self.queries).await?;
         let mut stream = Stream::new(Arc::clone(settings), &self.run_id, collations, position, gtids);
         stream.inventory.list(&listing, &self.facts);
+        stream.forget_seen_elsewhere(&self.facts.identity);
         stream.progress.reads = Some((self.facts.identity.clone(), self.facts.server_id));
         let streaming =
             Streaming { stream, log, heartbeat: now(), stored: Some(Instant::now()), copying: None };
@@ -303,7 +306,12 @@ impl Steps for BinlogSource {
         }
         match self.phase {
             Phase::Copying(_) => self.copy().await.map(Some),
-            Phase::Streaming(ref streaming) => {
+            Phase::Streaming(ref mut streaming) => {
+                let requests = &mut streaming.stream.progress.position.requests;
+                let wait = match streaming.copying {
+                    Some(_) => wait,
+                    None => self.pacer.attend(requests, &self.settings.events, wait, now),
+                };
                 // Rare work is in boxes: the future of each message is as large as the largest that it may wait for.
                 let reads_again = streaming.copying.is_some() || streaming.stream.due().is_some();
                 if reads_again && let Some(read) = Box::pin(self.reread()).await? {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use bytestring::ByteString;
-use ottla_connect_data::{SourceOffset, SourceRecord, Value};
-use ottla_debezium::{Change, Counted, RowChange, Timestamp};
+use ottla_connect_data::{SourceOffset, SourceRecord};
+use ottla_debezium::{Change, Counted, RowChange, Timestamp, add_mark, add_skip, truncate};
 
 use super::binlog::{DecodeError, Event, Header, LogGtid, RowImages, Rows, TableMap};
 use super::charset::Collations;
@@ -224,6 +224,7 @@ impl Stream {
             self.captured = None;
             self.inventory.end_event();
             self.move_to(header, event);
+            self.forget_seen();
             records.extend(self.close_chunk(now));
             if !records.is_empty() {
                 (self.unsent_commit, self.resumed, self.has_sent) = (None, None, true);
@@ -402,6 +403,7 @@ impl Stream {
                 self.spoil_chunk(name);
             }
         }
+        self.take_needs();
         if let Statement::Tables(tables) = &statement {
             tables.iter().for_each(|table| self.spoil_chunk(&table.table));
         }
@@ -519,10 +521,8 @@ impl Stream {
             let definition = self.inventory.definition(&(database.clone(), name.clone())).unwrap_or_default();
             Arc::new(Table::of_definition([database, name], &definition, &self.settings))
         });
-        let change =
-            Change { operation: "t", key: None, before: Value::Null, after: Value::Null, other_key: None };
         let mut records = Vec::new();
-        self.emit(&table, change, time, now, &mut records);
+        self.emit(&table, truncate(), time, now, &mut records);
         records.pop()
     }
 
@@ -578,13 +578,17 @@ impl Stream {
         };
         let map = Arc::clone(&mapped.map);
         self.inventory.handle_rows(&map.database, &map.table);
+        let table = mapped.table.clone();
+        if operation != 'c' {
+            self.watch_cascades(rows, &map, table.is_some())?;
+        }
         let is_skipped = self.settings.events.skipped.contains(operation);
         let is_read = |waiting: &WaitingChunk| {
             let (database, table) = &waiting.chunk.table.described.name;
             *database == map.database && *table == map.table
         };
         let is_read = self.waiting.as_ref().is_some_and(is_read);
-        let table = mapped.table.clone().filter(|_| !self.is_filtered && (!is_skipped || is_read));
+        let table = table.filter(|_| !self.is_filtered && (!is_skipped || is_read));
         let Some(table) = table else { return Ok(Vec::new()) };
         let images = self.images(rows, &map)?;
         let time = self.time();
@@ -626,6 +630,28 @@ impl Stream {
         Ok(records)
     }
 
+    /// The log lacks the rows that foreign keys change, so their tables are copied anew.
+    fn watch_cascades(&mut self, rows: &Rows, map: &TableMap, is_decoded: bool) -> Result<(), StreamError> {
+        let parent = (map.database.clone(), map.table.clone());
+        let is_update = rows.kind == super::binlog::RowsKind::Update;
+        if !self.inventory.has_children(&parent) {
+            return Ok(());
+        }
+        let images = if is_update && is_decoded { Some(self.images(rows, map)?) } else { None };
+        let has_changed = |column: &str| {
+            let place = map.columns.iter().position(|known| known.name.eq_ignore_ascii_case(column));
+            let differs = |(images, place): (&Vec<RowImages>, usize)| {
+                images.iter().any(|(before, after)| {
+                    before.as_ref().map(|row| row.get(place)) != after.as_ref().map(|row| row.get(place))
+                })
+            };
+            images.as_ref().zip(place).is_none_or(differs)
+        };
+        self.inventory.handle_cascades(&parent, is_update.then_some(&has_changed));
+        self.take_needs();
+        Ok(())
+    }
+
     /// The records of a row behind the first. Kafka may have them already, but a repeated one does no harm.
     fn rest(
         &mut self,
@@ -662,7 +688,14 @@ impl Stream {
         self.progress.position.seconds = Some(time.seconds());
         self.progress.position.counted.add(&table.full_name());
         let is_delete = change.operation == "d";
-        let event = self.event(table, change, time, now);
+        let is_seen = self.is_seen(table);
+        let requests = &mut self.progress.position.requests;
+        let mark = (!is_seen).then(|| requests.mark(|| table.full_name(), change.operation)).flatten();
+        let mut event = self.event(table, change, time, now);
+        add_mark(&mut event, mark);
+        if is_seen {
+            add_skip(&mut event);
+        }
         let tombstone = if is_delete { self.writer.tombstone(&event) } else { None };
         records.push(event);
         records.extend(tombstone);

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use bytestring::ByteString;
 
+use super::settings::Settings;
 use super::table::{ColumnFacts, KeyFlaw, TableFacts};
 use super::types::{Form, Oid, PgType, Types};
 use crate::databases::postgres::{Connection, ConnectionError, Row};
@@ -30,6 +31,7 @@ pub(super) async fn read_types(queries: &mut Connection) -> Result<Types, Connec
 pub(super) async fn read_facts(
     queries: &mut Connection,
     tables: &[Oid],
+    settings: &Settings,
 ) -> Result<BTreeMap<Oid, TableFacts>, ConnectionError> {
     let tables = oids(tables);
     let columns = format!(
@@ -49,7 +51,14 @@ pub(super) async fn read_facts(
          WHERE i.indrelid = ANY ({tables}) AND i.indisunique AND i.indexprs IS NULL \
          ORDER BY i.indrelid, NOT i.indisprimary, NOT i.indisclustered, c.relname COLLATE \"C\""
     );
-    Ok(facts(&queries.query(&columns).await?, &queries.query(&indexes).await?))
+    let mut tables = facts(&queries.query(&columns).await?, &queries.query(&indexes).await?);
+    // Debezium takes an index that is partial or allows null for the key, so that rows replace each other.
+    let is_unsound =
+        |table: &&mut TableFacts| settings.events.anew.is_on() && table.key_flaw == Some(KeyFlaw::NotUnique);
+    for table in tables.values_mut().filter(is_unsound) {
+        (table.key, table.key_flaw) = (table.row_key.clone(), None);
+    }
+    Ok(tables)
 }
 
 /// The numbers as an array, for use in a statement.

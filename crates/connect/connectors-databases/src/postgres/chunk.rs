@@ -61,10 +61,13 @@ impl ChunkTable {
         let values =
             |key: &[ByteString]| key.iter().map(|value| literal(value)).collect::<Vec<_>>().join(", ");
         let begin = progress.last.as_ref().map(|last| format!("({key}) > ({}) AND ", values(last)));
+        let end = match progress.maximum.is_empty() {
+            true => "true".to_owned(),
+            false => format!("({key}) <= ({})", values(&progress.maximum)),
+        };
         format!(
-            "SELECT {columns} FROM {source} WHERE {}({key}) <= ({}) ORDER BY {key} LIMIT {rows}",
-            begin.unwrap_or_default(),
-            values(&progress.maximum)
+            "SELECT {columns} FROM {source} WHERE {}{end} ORDER BY {key} LIMIT {rows}",
+            begin.unwrap_or_default()
         )
     }
 
@@ -173,7 +176,7 @@ mod tests {
         let columns = table.relation.columns.clone();
         let (before, window) = (TableProgress::default(), Window::open(rows.into()));
         let mut waiting =
-            WaitingChunk { mark: "".into(), chunk: OpenChunk { table, before, window, end: None } };
+            WaitingChunk { mark: "".into(), chunk: OpenChunk::new(table, &Default::default(), rows, true) };
         waiting.handle_change(&columns, (old.as_ref(), new.as_ref()), is_sent);
         waiting.chunk.window.close().map(|rows| rows.map(|row| row.row).collect())
     }

@@ -218,7 +218,10 @@ fn shape(
             natural,
             &format!("events lack columns of this key, so rows can replace each other: {choose}"),
         );
-    } else if is_natural && let Some(flaw) = facts.key_flaw {
+    } else if is_natural
+        && !settings.events.anew.is_on()
+        && let Some(flaw) = facts.key_flaw
+    {
         let text = match flaw {
             KeyFlaw::Deferrable => {
                 "the key is deferrable, so two rows can have it for a moment, and the deletion of one removes the \

@@ -3,16 +3,20 @@
 use std::sync::Arc;
 
 use ottla_connect_data::SourceRecord;
+use ottla_debezium::anew::{Need, NeedKind};
 use ottla_debezium::requests::RequestedTable;
 use ottla_debezium::signal::RawSignal;
-use ottla_debezium::{Timestamp, read_row};
+use ottla_debezium::window::ChunkEvent;
+use ottla_debezium::{Timestamp, add_mark, read_row, truncate};
 
 use super::Lsn;
 use super::chunk::WaitingChunk;
-use super::event::SourceInfo;
+use super::event::{SourceInfo, table_id};
 use super::pgoutput::{Datum, Relation, Tuple};
 use super::position::MessageType;
 use super::stream::{Stream, StreamError};
+use super::table::Table;
+use super::visibility::VisibleTransactions;
 
 /// The prefix of our messages in the log. Connectors leave them out of their topics.
 pub(super) const MARK_PREFIX: &str = "ottla.snapshot";
@@ -46,28 +50,59 @@ impl Stream {
     fn close_chunk(&mut self, mark: &str, now: Timestamp) -> Result<Vec<SourceRecord>, StreamError> {
         let waiting = self.chunk.take_if(|waiting| *waiting.mark == *mark);
         let Some(WaitingChunk { chunk, .. }) = waiting else { return Ok(Vec::new()) };
-        let (table, end) = (Arc::clone(&chunk.table.table), chunk.end.clone());
-        let Some(rows) = chunk.close(&self.position.requests) else { return Ok(Vec::new()) };
-        let mut records = Vec::new();
-        for row in rows {
-            let values = table.values(&row.row, None, &self.settings)?;
-            self.position.requests.advance(row.place);
-            let change = read_row(&table.events, &values);
-            let origin = Default::default();
+        let table = Arc::clone(&chunk.table.table);
+        let Some(mut chunk) = chunk.close(&self.position.requests) else { return Ok(Vec::new()) };
+        let (mut records, origin) = (Vec::new(), Default::default());
+        while let Some(event) = chunk.next_event(&mut self.position.requests) {
+            let requests = &mut self.position.requests;
+            let (change, mark) = match event {
+                ChunkEvent::Row(row) => {
+                    let values = table.values(&row, None, &self.settings)?;
+                    (read_row(&table.events, &values), requests.mark(|| table_id(&table), "r"))
+                }
+                ChunkEvent::Empty => (truncate(), requests.mark_empty(table.events.key_in_row())),
+            };
             let info = SourceInfo {
                 schema: &table.schema,
                 table: &table.name,
                 snapshot: "incremental",
                 origin: &origin,
             };
-            records.push(self.writer.event(&table, change, &self.position, info, now));
+            let mut record = self.writer.event(&table, change, &self.position, info, now);
+            add_mark(&mut record, mark);
+            records.push(record);
         }
-        self.position.requests.end_chunk(end);
         // The last rows of the chunk may have been left out.
         if let Some(last) = records.last_mut() {
             last.source_offset = Arc::new(self.position.write());
         }
         Ok(records)
+    }
+
+    /// Whether the statement that last read the whole table has seen the transaction at hand.
+    pub(super) fn is_seen(&self, table: &Table) -> bool {
+        let seen = self.position.requests.seen(|| table_id(table)).and_then(|seen| seen.split_once(' '));
+        let visible = seen.and_then(|(_, visible)| VisibleTransactions::read(visible));
+        visible
+            .zip(self.position.transaction)
+            .is_some_and(|(visible, transaction)| visible.has(transaction as u32))
+    }
+
+    /// Forgets that once the log is beyond all such transactions.
+    pub(super) fn forget_seen(&mut self, reached: Lsn) {
+        let end = |seen: &str| seen.split(' ').next()?.parse::<Lsn>().ok();
+        self.position.requests.forget_seen(|seen| end(seen).is_none_or(|end| end < reached));
+    }
+
+    /// Two rows can have a deferrable key for a moment. The deletion of the older one then removes the other from copies.
+    pub(super) fn watch_deferred_key(&mut self, table: &Table, operation: &str) {
+        let name = table_id(table);
+        if operation == "c" {
+            self.deferred.insert(name);
+        } else if operation == "d" && self.deferred.contains(&name) {
+            let cause = format!("{name} has a deferrable key, which two rows may have had for a moment");
+            self.position.requests.need(&name, Need::new(NeedKind::Rows, cause));
+        }
     }
 
     /// The first of the requested tables cannot be read.
@@ -100,7 +135,7 @@ impl Stream {
         if signal.kind == MARK_SIGNAL {
             return self.close_chunk(&signal.id, now);
         }
-        self.position.requests.handle(signal, &captured);
+        self.position.requests.handle(signal, &captured, &self.settings.events);
         Ok(Vec::new())
     }
 }

@@ -3,7 +3,7 @@
 //! PostgreSQL's log has no events for DDL, although `ALTER TABLE` can change every row. The connector stores this memory beside its
 //! position, so that it also notices what happened while it did not run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use serde_json::{Value as Json, json};
 
@@ -14,6 +14,9 @@ use super::types::Oid;
 
 /// The memory is one record. If it is larger, it is stored without columns, or else without tables.
 const BYTES_MAX: usize = 700_000;
+
+/// So many names of dropped tables are remembered.
+const GONE_MAX: usize = 1000;
 
 /// `text` and `varchar`, between which a column changes without other values.
 const TEXTS: [u32; 2] = [25, 1043];
@@ -26,6 +29,8 @@ pub(super) struct Memory {
     /// The greatest number of a table. Tables with greater ones were created since.
     newest: u32,
     tables: BTreeMap<u32, Shape>,
+    /// The last names that tables have given up. Their topics keep the rows.
+    gone: Vec<String>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -76,7 +81,7 @@ impl Memory {
         let tables =
             survey.captured().filter(has_topic).map(|table| (table.id.0, Shape::of(survey, table, settings)));
         let newest = survey.tables.keys().next_back().map_or(0, |id| id.0);
-        Self { publication: settings.publication.clone(), newest, tables: tables.collect() }
+        Self { publication: settings.publication.clone(), newest, tables: tables.collect(), gone: Vec::new() }
     }
 
     /// The memory after this survey, and what has happened since.
@@ -84,6 +89,8 @@ impl Memory {
         let (mut next, mut gaps) = (Self::of(survey, settings), Vec::new());
         // A topic begins with the first change that is sent.
         next.tables.retain(|id, shape| shape.coverage.is_some() || self.tables.contains_key(id));
+        let names: HashSet<_> = survey.captured().map(Listed::full_name).collect();
+        next.gone = self.gone[self.gone.len().saturating_sub(GONE_MAX)..].to_vec();
         for (id, before) in &self.tables {
             let cause = match survey.tables.get(&Oid(*id)).map(Listed::full_name) {
                 None => format!("{} was dropped, for which there is no event", before.name),
@@ -92,6 +99,12 @@ impl Memory {
                 }
                 Some(_) => continue,
             };
+            if settings.events.anew.is_on() {
+                next.gone.push(before.name.clone());
+                if names.contains(&before.name) {
+                    continue;
+                }
+            }
             gaps.push(Gap { table: Oid(*id), kind: "gone", harm: Harm::Surplus, cause });
         }
         for (id, shape) in &mut next.tables {
@@ -105,6 +118,10 @@ impl Memory {
                     shape.remember_names(before);
                     shape.compare_rows(before, survey, table, &mut add);
                     shape.compare_columns(before, table, &mut add);
+                }
+                None if next.gone.contains(&name) => {
+                    next.gone.retain(|gone| *gone != name);
+                    add("replaced", Harm::Surplus, "is another table than the one whose rows its topic has");
                 }
                 // A publication for all tables has a new table from its first row on.
                 None if table.member.is_none() && !table.is_attached && *id > self.newest => {}
@@ -127,7 +144,7 @@ impl Memory {
                 json!([id, shape.name, shape.coverage, shape.key, shape.files, columns, shape.former])
             };
             let tables = has_tables.then(|| self.tables.iter().map(table).collect::<Vec<_>>());
-            json!({"publication": self.publication, "newest": self.newest, "tables": tables}).to_string()
+            json!({"publication": self.publication, "newest": self.newest, "tables": tables, "gone": self.gone}).to_string()
         };
         // Within the record, each quote has a backslash.
         let fits = |text: &String| text.len() + text.matches('"').count() <= BYTES_MAX;
@@ -149,6 +166,7 @@ impl Memory {
         Some(Self {
             publication: json["publication"].as_str()?.to_owned(),
             newest: json["newest"].as_u64()?.try_into().ok()?,
+            gone: serde_json::from_value(json["gone"].clone()).unwrap_or_default(),
             tables: tables.into_iter().map(table).collect::<Option<_>>()?,
         })
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytestring::ByteString;
 use ottla_connect_core::TaskError;
+use ottla_debezium::SnapshotPlan;
 use ottla_debezium::clock::now;
 
 use super::Lsn;
@@ -19,7 +20,7 @@ use super::source::{Copying, Phase, PostgresSource, drop_slot};
 use super::start::{self, Plan, ServerFacts};
 use super::stream::make_table;
 use super::survey::{Listed, Survey};
-use super::watch::correct;
+use super::watch::{correct, give_identities};
 use crate::databases::postgres::{Connection, ConnectionError, Row, literal, quoted};
 
 /// So many tables a warning names.
@@ -165,7 +166,7 @@ impl PostgresSource {
             tracing::info!(statement, "set the replica identity");
             queries.query(statement).await?;
         }
-        if !identities.is_empty() {
+        if give_identities(queries, &survey, settings, &self.server).await? || !identities.is_empty() {
             survey = Survey::read(queries, settings, version).await?;
         }
         let (statement, _) =
@@ -215,6 +216,14 @@ impl PostgresSource {
             warn_of_all(survey, &self.settings, "loss", &text);
         }
         let broken_off = stored.filter(|stored| stored.snapshot.is_some());
+        let goes_on = plan.loss.is_none() && plan.slot.is_none() && plan.has_snapshot;
+        if let Some(stored) = broken_off.as_ref().filter(|_| goes_on)
+            && let Some(tables) = self.snapshot_plan(survey)
+            && start.requests.continue_snapshot(&tables, self.settings.events.anew.announces)
+        {
+            // The changes since its start bring the rows that it has sent up to date.
+            return self.stream(Position { lsn: stored.lsn, anchor: stored.anchor, ..start }).await;
+        }
         if broken_off.is_some() && plan.has_snapshot {
             for table in survey.to_read(&self.settings).iter().filter(|table| table.facts.key.is_empty()) {
                 let name = table.full_name();
@@ -287,10 +296,20 @@ impl PostgresSource {
         Ok(Some(exported))
     }
 
+    /// The tables of the first snapshot, if it can go on in chunks after a crash.
+    fn snapshot_plan(&self, survey: &Survey) -> Option<SnapshotPlan> {
+        let settings = &self.settings;
+        let has_chunks = self.server.version >= 140_000 && !self.server.is_standby && !settings.is_read_only;
+        let table = |table: &Listed| (table.full_name(), survey.order(table, settings).to_vec());
+        (has_chunks && settings.events.anew.is_on())
+            .then(|| SnapshotPlan::new(survey.to_read(settings).into_iter().map(table).collect()))
+    }
+
     /// Locks the tables as the open transaction sees them, and begins to copy the first.
     async fn open_snapshot(&mut self, start: Position) -> Result<(), TaskError> {
+        let survey = Survey::read(&mut self.queries, &self.settings, self.server.version).await?;
+        let plan = self.snapshot_plan(&survey);
         let (queries, settings) = (&mut self.queries, &self.settings);
-        let survey = Survey::read(queries, settings, self.server.version).await?;
         refuse_unreadable(&survey, settings)?;
         let types = catalog::read_types(queries).await?;
         let listed = survey.to_read(settings);
@@ -300,13 +319,21 @@ impl PostgresSource {
             let relation = survey.relation(listed, settings);
             let source = match settings.snapshot_queries.get(&listed.full_name()) {
                 Some(query) => format!("({}) AS chosen", query.trim().trim_end_matches(';')),
-                None => listed.source(),
+                None => match survey.order(listed, settings) {
+                    key if key.is_empty() || plan.is_none() => listed.source(),
+                    key => format!(
+                        "{} ORDER BY {}",
+                        listed.source(),
+                        key.iter().map(|name| quoted(name)).collect::<Vec<_>>().join(", ")
+                    ),
+                },
             };
             let table = make_table(&relation, &listed.facts, &types, settings)?;
             tables.extend(table.map(|table| (table, copy_statement(&relation, &source))));
         }
         self.watch.memory = Memory::of(&survey, settings);
-        let snapshot = Snapshot::new(Arc::clone(settings), &self.run_id, start.clone());
+        let mut snapshot = Snapshot::new(Arc::clone(settings), &self.run_id, start.clone());
+        snapshot.plan = plan;
         let copying = Copying { snapshot, tables, start };
         copying.begin_table(queries, settings).await?;
         self.phase = Phase::Copying(Box::new(copying));

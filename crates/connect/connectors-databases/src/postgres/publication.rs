@@ -6,7 +6,10 @@
 
 use std::collections::HashMap;
 
+use ottla_debezium::anew::AnewMode;
+
 use super::catalog::{is_true, text};
+use super::pgoutput::Identity;
 use super::settings::{PublicationMode, Settings};
 use super::start::ServerFacts;
 use super::survey::{Channel, Listed, Published, Survey};
@@ -252,6 +255,36 @@ pub(super) fn corrections(survey: &Survey, settings: &Settings, server: &ServerF
         transactions.push([lock, drop, add].into_iter().flatten().collect::<Vec<_>>().join("; "));
     }
     transactions
+}
+
+/// The statements after which the log has the updates and deletes of tables without a primary key. They change no row, and unlike
+/// the choice of an index they hold whatever the application drops later.
+pub(super) fn identities(survey: &Survey, settings: &Settings, server: &ServerFacts) -> Vec<String> {
+    let will_keep = survey.publication.is_none()
+        && settings.is_consistent()
+        && settings.publication_mode == PublicationMode::Filtered
+        && settings.publication != SHARED
+        && !server.is_standby;
+    if settings.events.anew.mode != AnewMode::Auto
+        || settings.is_read_only
+        || !(will_keep || is_kept(survey, settings, server))
+    {
+        return Vec::new();
+    }
+    let tables = members(survey)
+        .into_iter()
+        .filter(|(table, channel)| *channel == Channel::Inserts && table.is_captured);
+    let tables = tables
+        .flat_map(|(table, _)| survey.leaves(table).into_iter().chain(table.is_partitioned.then_some(table)));
+    let lacks = |table: &&Listed| {
+        let is_chosen =
+            table.identity != Identity::Default || settings.identities.wanted(&table.full_name()).is_some();
+        !table.has_identity && !table.is_unlogged && table.is_owned && !is_chosen
+    };
+    tables
+        .filter(lacks)
+        .map(|table| format!("ALTER TABLE {} REPLICA IDENTITY FULL", table.quoted()))
+        .collect()
 }
 
 /// The tables that a publication must list, and which of the two. A partitioned table brings its partitions along.

@@ -3,16 +3,18 @@
 use std::sync::Arc;
 
 use ottla_connect_core::{TaskError, TopicRecord};
+use ottla_debezium::anew::Stage;
 use ottla_debezium::batch::{SnapshotError, Step};
 use ottla_debezium::chunk_size::ChunkSize;
 use ottla_debezium::clock::now;
 use ottla_debezium::requests::RequestedTable;
-use ottla_debezium::window::{OpenChunk, Window};
+use ottla_debezium::window::OpenChunk;
 
 use super::catalog::{self, text};
 use super::chunk::{ChunkTable, WaitingChunk};
 use super::incremental::{MARK_PREFIX, MARK_SIGNAL};
 use super::pgoutput::Relation;
+use super::position::Position;
 use super::settings::Settings;
 use super::snapshot::{Snapshot, copy_statement};
 use super::source::{Phase, PostgresSource, Streaming, facts};
@@ -27,8 +29,19 @@ pub(super) struct IncrementalSnapshot {
     table: Arc<ChunkTable>,
     /// What the catalogue said of its columns.
     columns: Vec<ColumnFacts>,
+    /// The id of the copy, if it is one.
+    copy: Option<i64>,
     size: ChunkSize,
 }
+
+const NO_KEY: &str = "it has no primary key, and no unique index whose columns are NOT NULL: add one, or send the signal with the type blocking";
+
+/// Begins a transaction, and returns what it sees behind a place in the log that all those transactions have passed.
+const BEGIN_SEEING: [&str; 2] = [
+    "BEGIN ISOLATION LEVEL REPEATABLE READ",
+    "SELECT pg_catalog.concat(CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_last_wal_replay_lsn() \
+     ELSE pg_catalog.pg_current_wal_insert_lsn() END, ' ', pg_catalog.txid_current_snapshot())",
+];
 
 impl PostgresSource {
     /// Reads a piece of a table if a signal asks for one. Returns none if there is nothing to read now.
@@ -42,7 +55,12 @@ impl PostgresSource {
             return Ok(None);
         }
         // Each chunk needs a mark in the log.
-        let read = if request.is_blocking || self.settings.is_read_only || self.server.is_standby {
+        let is_copy = streaming.stream.position.requests.copy().is_some();
+        let read = if request.is_blocking
+            || self.settings.is_read_only
+            || self.server.is_standby
+            || is_copy && self.server.version < 140_000
+        {
             self.begin_copy(&request).await
         } else {
             self.read_chunk(&request).await
@@ -51,6 +69,7 @@ impl PostgresSource {
             Ok(bytes) => Ok(Some((bytes, Vec::new()))),
             Err(SnapshotError::Task(error)) => Err(error),
             Err(SnapshotError::Table(problem)) => {
+                self.queries.query("ROLLBACK").await?;
                 let name = &request.name;
                 self.settings
                     .warnings
@@ -72,7 +91,7 @@ impl PostgresSource {
         if let Phase::Streaming(streaming) = &mut self.phase {
             let requests = &mut streaming.stream.position.requests;
             if let Some(signal) = signal {
-                requests.handle(&signal, &captured);
+                requests.handle(&signal, &captured, &self.settings.events);
             }
             requests.handled_signals(record.offset + 1);
             self.must_store = true;
@@ -81,14 +100,25 @@ impl PostgresSource {
     }
 
     async fn read_chunk(&mut self, request: &RequestedTable) -> Result<usize, SnapshotError> {
-        let known = self.incremental.take().filter(|known| known.table.relation.full_name() == *request.name);
+        let Phase::Streaming(streaming) = &self.phase else { return Ok(0) };
+        let copy = streaming.stream.position.requests.copy().map(|(id, _)| id);
+        // Between two copies the table may have got another key.
+        let is_same = |known: &IncrementalSnapshot| {
+            known.table.relation.full_name() == *request.name && known.copy == copy
+        };
+        let known = self.incremental.take().filter(is_same);
         let mut incremental = match known {
             Some(known) if self.columns(&known.table).await? == known.columns => known,
             known => {
-                let table = Arc::new(self.chunk_table(request).await?);
+                let (listed, relation, table) = self.described(request).await?;
+                let table = match ChunkTable::new(relation, table, listed.source(), &listed.facts.row_key) {
+                    Some(table) => Arc::new(table),
+                    None if copy.is_some() => return self.begin_copy(request).await,
+                    None => return Err(SnapshotError::Table(NO_KEY.to_owned())),
+                };
                 let columns = self.columns(&table).await?;
                 let first = ChunkSize::first(self.settings.signals.chunk_rows);
-                IncrementalSnapshot { table, columns, size: known.map_or(first, |known| known.size) }
+                IncrementalSnapshot { table, columns, copy, size: known.map_or(first, |known| known.size) }
             }
         };
         let bytes = self.read_rows(request, &mut incremental).await?;
@@ -97,7 +127,7 @@ impl PostgresSource {
     }
 
     async fn columns(&mut self, table: &ChunkTable) -> Result<Vec<ColumnFacts>, ConnectionError> {
-        Ok(facts(&mut self.queries, &table.relation).await?.columns)
+        Ok(facts(&mut self.queries, &table.relation, &self.settings).await?.columns)
     }
 
     async fn read_rows(
@@ -107,30 +137,33 @@ impl PostgresSource {
     ) -> Result<usize, SnapshotError> {
         let Phase::Streaming(streaming) = &mut self.phase else { return Ok(0) };
         let requests = &mut streaming.stream.position.requests;
-        if requests.progress().is_none() {
+        let stage = requests.copy().map(|(_, stage)| stage);
+        if requests.progress().is_none() && matches!(stage, None | Some(Stage::Reading)) {
             let greatest = self.queries.query(&table.maximum_statement(request)).await?;
             let Some(greatest) = greatest.into_iter().next() else {
-                streaming.stream.position.requests.end_chunk(None);
+                requests.end_chunk(None);
+                self.must_store = true;
                 return Ok(0);
             };
             requests.begin_table(greatest.into_iter().map(Option::unwrap_or_default).collect());
         }
         let before = requests.progress().cloned().unwrap_or_default();
-        let rows = self.queries.query(&table.statement(request, &before, size.rows)).await?;
-        let bytes = rows.iter().flatten().flatten().map(|value| value.len()).sum();
-        let is_last = rows.len() < size.rows;
-        *size = size.after(bytes);
-        let rows: Vec<_> = rows.into_iter().map(|row| table.row(row)).collect();
-        let Some(last) = rows.last() else {
-            streaming.stream.position.requests.end_chunk(None);
-            return Ok(0);
+        let limit = match stage {
+            Some(Stage::Opening) => 0,
+            Some(Stage::Closing) => 1,
+            Some(Stage::Reading) | None => size.rows,
         };
-        let end = Some(last.place.clone()).filter(|_| !is_last);
+        let rows = self.queries.query(&table.statement(request, &before, limit)).await?;
+        let bytes = rows.iter().flatten().flatten().map(|value| value.len()).sum();
+        let is_last = rows.len() < limit;
+        if !rows.is_empty() {
+            *size = size.after(bytes);
+        }
+        let rows: Vec<_> = rows.into_iter().map(|row| table.row(row)).collect();
         self.chunks += 1;
         let mark = format!("{}-{}", self.run_id, self.chunks);
         let statement = mark_statement(&mark, self.server.version, self.settings.signals.table.as_deref())?;
-        let (table, window) = (Arc::clone(table), Window::open(rows));
-        let chunk = OpenChunk { table, before, window, end };
+        let chunk = OpenChunk::new(Arc::clone(table), requests, rows, is_last);
         streaming.stream.chunk = Some(WaitingChunk { mark: mark.into(), chunk });
         self.queries.query(&statement).await?;
         Ok(bytes)
@@ -150,25 +183,32 @@ impl PostgresSource {
         Ok((listed.clone(), relation, table.ok_or_else(gone)?))
     }
 
-    async fn chunk_table(&mut self, request: &RequestedTable) -> Result<ChunkTable, SnapshotError> {
-        let (listed, relation, table) = self.described(request).await?;
-        ChunkTable::new(relation, table, listed.source(), &listed.facts.row_key).ok_or_else(|| {
-            let problem = "it has no primary key, and no unique index whose columns are NOT NULL: add one, or send the signal with the type blocking";
-            SnapshotError::Table(problem.to_owned())
-        })
-    }
-
     /// Begins a blocking snapshot of a table.
     async fn begin_copy(&mut self, request: &RequestedTable) -> Result<usize, SnapshotError> {
         let (listed, relation, table) = self.described(request).await?;
-        let source = request.source(&listed.source());
-        self.queries.copy_out(&copy_statement(&relation, &source)).await?;
-        if let Phase::Streaming(streaming) = &mut self.phase {
-            let mut position = streaming.stream.position().clone();
-            position.time = Some(now());
-            let snapshot = Snapshot::on_request(Arc::clone(&self.settings), &self.run_id, position);
-            streaming.copying = Some((snapshot, table));
+        let Phase::Streaming(streaming) = &mut self.phase else { return Ok(0) };
+        let (requests, source) = (&mut streaming.stream.position.requests, request.source(&listed.source()));
+        let [begin, question] = BEGIN_SEEING;
+        self.queries.query(begin).await?;
+        let seen = self.queries.query(question).await?;
+        if requests.is_announcement()
+            && !self.queries.query(&format!("SELECT FROM {source} LIMIT 1")).await?.is_empty()
+        {
+            requests.end_table();
+            self.queries.query("COMMIT").await?;
+            return Ok(0);
         }
+        self.queries.copy_out(&copy_statement(&relation, &source)).await?;
+        if requests.copy().is_some() {
+            requests.restart_copy(now());
+            requests.set_seen(
+                &request.name,
+                seen.first().map(|row| text(row, 0).to_string()).unwrap_or_default(),
+            );
+        }
+        let position = Position { time: Some(now()), ..streaming.stream.position().clone() };
+        let snapshot = Snapshot::on_request(Arc::clone(&self.settings), &self.run_id, position);
+        streaming.copying = Some((snapshot, table));
         Ok(0)
     }
 
@@ -181,8 +221,9 @@ impl PostgresSource {
             let record = snapshot.line(table, &line, now())?;
             return Ok((line.len(), record.into_iter().collect()));
         }
-        stream.position.requests.end_chunk(None);
-        let last = snapshot.end_again(stream.position().requests.clone(), now())?;
+        self.queries.query("COMMIT").await?;
+        let last = snapshot.end_again(table, now())?;
+        stream.position.requests = snapshot.requests().clone();
         *copying = None;
         Ok((0, last.into_iter().collect()))
     }

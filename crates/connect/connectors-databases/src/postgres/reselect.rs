@@ -54,7 +54,8 @@ impl<'a> Lacking<'a> {
             text(old, *place).zip(text(Some(new), *place)).is_some_and(|(old, new)| old != new)
         };
         let has_new_key = table.events.key_places().iter().any(differs);
-        let wants_all = settings.is_consistent() && (has_new_key || settings.is_flattened);
+        let wants_all = settings.is_consistent()
+            && (has_new_key || settings.is_flattened || settings.events.anew.is_on());
         let wanted = places
             .iter()
             .copied()

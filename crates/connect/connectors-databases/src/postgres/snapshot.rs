@@ -4,10 +4,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use bytestring::ByteString;
+use ottla_connect_core::CopyMark;
 use ottla_connect_data::SourceRecord;
-use ottla_debezium::{Requests, SnapshotMarks, Timestamp, read_row};
+use ottla_debezium::{
+    Change, Requests, SnapshotMarks, SnapshotPlan, Timestamp, add_mark, read_row, truncate,
+};
 
-use super::event::{EventWriter, Origin, SourceInfo};
+use super::event::{EventWriter, Origin, SourceInfo, table_id};
 use super::pgoutput::{Datum, Relation, Tuple};
 use super::position::{Position, SnapshotProgress};
 use super::settings::Settings;
@@ -21,6 +24,8 @@ pub struct Snapshot {
     writer: EventWriter,
     position: Position,
     marks: SnapshotMarks<(Arc<Table>, Tuple)>,
+    /// For a first snapshot that can go on after a crash.
+    pub(super) plan: Option<SnapshotPlan>,
 }
 
 impl Snapshot {
@@ -28,23 +33,32 @@ impl Snapshot {
     pub fn new(settings: Arc<Settings>, run_id: &str, start: Position) -> Self {
         let writer = EventWriter::new(Arc::clone(&settings), run_id);
         let position = Position { snapshot: Some(SnapshotProgress { is_last: false }), ..start };
-        Self { settings, writer, position, marks: SnapshotMarks::default() }
+        Self { settings, writer, position, marks: SnapshotMarks::default(), plan: None }
     }
 
     /// A snapshot that a user wants while the log waits at `position`. If it breaks off, streaming goes on there.
     pub(super) fn on_request(settings: Arc<Settings>, run_id: &str, position: Position) -> Self {
         let writer = EventWriter::new(Arc::clone(&settings), run_id);
-        Self { settings, writer, position, marks: SnapshotMarks::default() }
+        Self { settings, writer, position, marks: SnapshotMarks::default(), plan: None }
     }
 
-    /// The last record of such a snapshot, with what is still to be read.
+    /// What is still to be read.
+    pub(super) const fn requests(&self) -> &Requests {
+        &self.position.requests
+    }
+
+    /// The last record of a snapshot on request.
     pub(super) fn end_again(
         &mut self,
-        requests: Requests,
+        table: &Table,
         now: Timestamp,
     ) -> Result<Option<SourceRecord>, ColumnError> {
-        self.position.requests = requests;
-        self.marks.end().map(|((table, row), mark)| self.record(&table, &row, mark, now)).transpose()
+        self.position.requests.end_chunk(None);
+        if let Some(((table, row), mark)) = self.marks.end() {
+            return self.record(&table, &row, mark, now).map(Some);
+        }
+        let mark = self.position.requests.mark_empty(table.events.key_in_row());
+        Ok(mark.map(|mark| self.event(table, truncate(), "last", Some(mark), now)))
     }
 
     /// Takes a line of the copy.
@@ -74,21 +88,50 @@ impl Snapshot {
     /// A value has no place in an event.
     pub fn end(&mut self, now: Timestamp) -> Result<Option<SourceRecord>, ColumnError> {
         self.position.snapshot = Some(SnapshotProgress { is_last: true });
-        self.marks.end().map(|((table, row), mark)| self.record(&table, &row, mark, now)).transpose()
+        let last = self.marks.end();
+        if let Some(mut plan) = self.plan.take() {
+            if let Some(((table, _), _)) = &last {
+                self.position.requests.pass_row(&mut plan, &table_id(table), Vec::new());
+            }
+            self.position.requests.end_snapshot(&plan, self.settings.events.anew.announces);
+        }
+        last.map(|((table, row), mark)| self.record(&table, &row, mark, now)).transpose()
     }
 
     fn record(
-        &self,
+        &mut self,
         table: &Table,
         row: &Tuple,
         snapshot: &'static str,
         now: Timestamp,
     ) -> Result<SourceRecord, ColumnError> {
         let values = table.values(row, None, &self.settings)?;
-        let change = read_row(&table.events, &values);
+        let requests = &mut self.position.requests;
+        if let Some(plan) = &mut self.plan {
+            let text = |place: &usize| match &row.0[*place] {
+                Datum::Text(text) => text.clone(),
+                Datum::Null | Datum::Unchanged => ByteString::new(),
+            };
+            requests.pass_row(plan, &table_id(table), table.row_key.iter().map(text).collect());
+        }
+        // A copy that was running when the first snapshot became necessary goes on behind that.
+        let mark = self.position.snapshot.is_none().then(|| requests.mark(|| table_id(table), "r")).flatten();
+        Ok(self.event(table, read_row(&table.events, &values), snapshot, mark, now))
+    }
+
+    fn event(
+        &self,
+        table: &Table,
+        change: Change,
+        snapshot: &'static str,
+        mark: Option<CopyMark>,
+        now: Timestamp,
+    ) -> SourceRecord {
         let origin = Origin::default();
         let info = SourceInfo { schema: &table.schema, table: &table.name, snapshot, origin: &origin };
-        Ok(self.writer.event(table, change, &self.position, info, now))
+        let mut event = self.writer.event(table, change, &self.position, info, now);
+        add_mark(&mut event, mark);
+        event
     }
 }
 

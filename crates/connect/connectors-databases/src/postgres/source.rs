@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use bytestring::ByteString;
 use ottla_connect_core::{NOTES, TaskContext, TaskError};
 use ottla_connect_data::{SourceOffset, SourceRecord, Value};
-use ottla_debezium::Timestamp;
 use ottla_debezium::batch::{Step, Steps, next_batch};
 use ottla_debezium::clock::now;
 use ottla_debezium::signal_topic::SignalTopic;
+use ottla_debezium::{CopyPacer, Timestamp};
 
 use super::Lsn;
 use super::catalog;
@@ -43,6 +43,7 @@ pub struct PostgresSource {
     pub(super) signals: SignalTopic,
     /// The table that is read again in chunks.
     pub(super) incremental: Option<IncrementalSnapshot>,
+    pacer: CopyPacer,
     /// How many chunks were read in this run.
     pub(super) chunks: u64,
     pub(super) watch: Watch,
@@ -129,6 +130,7 @@ impl PostgresSource {
         let reader = stored.as_ref().and_then(|stored| stored.reader.clone());
         let reader = reader.or_else(|| context.run_id.rsplit('-').next().map(Into::into));
         let mut source = Self {
+            pacer: CopyPacer::new(&settings.connector, &settings.events, &settings.warnings),
             settings,
             queries,
             phase: Phase::Done,
@@ -292,7 +294,8 @@ impl PostgresSource {
             return Ok((0, Vec::new()));
         }
         let last = copying.snapshot.end(now())?;
-        let start = Box::new(copying.start.clone());
+        let start =
+            Box::new(Position { requests: copying.snapshot.requests().clone(), ..copying.start.clone() });
         self.queries.query("COMMIT").await?;
         self.phase = if self.settings.streams() { Phase::Waiting(start) } else { Phase::Done };
         Ok((0, last.into_iter().collect()))
@@ -404,7 +407,7 @@ impl PostgresSource {
                     if !stream.knows_types(&relation) {
                         stream.learn_types(Box::pin(catalog::read_types(&mut self.queries)).await?)?;
                     }
-                    let facts = Box::pin(facts(&mut self.queries, &relation)).await?;
+                    let facts = Box::pin(facts(&mut self.queries, &relation, &self.settings)).await?;
                     stream.learn_table(relation, facts)?;
                     return Ok(Some((length, Vec::new())));
                 }
@@ -417,7 +420,16 @@ impl Steps for PostgresSource {
     async fn step(&mut self, wait: Duration) -> Result<Option<Step>, TaskError> {
         match self.phase {
             Phase::Copying(_) => self.copy().await.map(Some),
-            Phase::Streaming(ref streaming) => {
+            Phase::Streaming(ref mut streaming) => {
+                let wait = match streaming.copying {
+                    Some(_) => wait,
+                    None => self.pacer.attend(
+                        &mut streaming.stream.position.requests,
+                        &self.settings.events,
+                        wait,
+                        now,
+                    ),
+                };
                 // Rare work is in boxes: the future of each message is as large as the largest that it may wait for.
                 let reads_again = streaming.copying.is_some() || streaming.stream.due().is_some();
                 if reads_again && let Some(read) = Box::pin(self.reread()).await? {
@@ -463,8 +475,9 @@ impl Copying {
 pub(super) async fn facts(
     queries: &mut Connection,
     relation: &Relation,
+    settings: &Settings,
 ) -> Result<TableFacts, ConnectionError> {
-    Ok(catalog::read_facts(queries, &[relation.id]).await?.remove(&relation.id).unwrap_or_default())
+    Ok(catalog::read_facts(queries, &[relation.id], settings).await?.remove(&relation.id).unwrap_or_default())
 }
 
 /// Runs the query for the values that an update lacks, once queries see that update.

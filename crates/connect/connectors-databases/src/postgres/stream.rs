@@ -1,11 +1,11 @@
 //! The core of streaming: messages of the log in, records out.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use bytestring::ByteString;
 use ottla_connect_data::{SourceOffset, SourceRecord, Value};
-use ottla_debezium::{Change, Counted, RowChange, Timestamp};
+use ottla_debezium::{Change, Counted, RowChange, Timestamp, add_mark, add_skip, truncate};
 
 use super::Lsn;
 use super::chunk::WaitingChunk;
@@ -50,6 +50,10 @@ pub struct Stream {
     has_new_types: bool,
     /// What the table says of the row at hand, if it was just asked.
     selected: Option<Selected>,
+    /// Whether the row at hand lacks large values, and a later change has removed it.
+    is_superseded: bool,
+    /// The tables with a deferrable key in which the open transaction has written a new key.
+    pub(super) deferred: HashSet<String>,
     /// Whether the log is the one of the stored position.
     pub(super) proof: Proof,
 }
@@ -123,6 +127,8 @@ impl Stream {
             unsent_commit: None,
             has_new_types: false,
             selected: None,
+            is_superseded: false,
+            deferred: HashSet::new(),
             proof: Proof::Complete,
         }
     }
@@ -274,6 +280,8 @@ impl Stream {
         self.rows = Rows::None;
         self.origin = Origin::default();
         self.recent.add(xid);
+        self.deferred.clear();
+        self.forget_seen(final_lsn);
         if self.resume.begin(final_lsn, xid.into()) {
             return Vec::new();
         }
@@ -367,6 +375,7 @@ impl Stream {
         self.allow_nulls(relation, row)?;
         let known = self.tables.get(&relation).ok_or(StreamError::UnknownTable(relation))?;
         let filled;
+        self.is_superseded = false;
         let (mut row, mut table) = (row, known.table.clone());
         if let (Row::Update(old, new), Some(events)) = (row, &known.table)
             && !self.resume.is_done()
@@ -381,6 +390,8 @@ impl Stream {
                 (true, Some(old)) if lacking.has_new_key => row = Row::Delete(old),
                 (true, _) => table = None,
                 (false, _) => {
+                    self.is_superseded =
+                        selected == Some(Selected::Gone) && self.settings.events.anew.is_on();
                     filled = lacking.filled(selected, &self.settings);
                     row = Row::Update(old, &filled);
                 }
@@ -509,7 +520,19 @@ impl Stream {
         self.rows = Rows::Sent;
         self.position.counted.add(&table_id(table));
         let is_delete = change.operation == "d";
-        let event = self.event(table, change, now);
+        let is_skipped = self.is_superseded && matches!(change.operation, "c" | "u") || self.is_seen(table);
+        let mut mark = None;
+        if !is_skipped {
+            if table.has_deferrable_key && self.settings.events.anew.is_on() {
+                self.watch_deferred_key(table, change.operation);
+            }
+            mark = self.position.requests.mark(|| table_id(table), change.operation);
+        }
+        let mut event = self.event(table, change, now);
+        add_mark(&mut event, mark);
+        if is_skipped {
+            add_skip(&mut event);
+        }
         let tombstone = if is_delete { self.writer.tombstone(&event) } else { None };
         records.push(event);
         records.extend(tombstone);
@@ -561,9 +584,7 @@ impl Stream {
             self.count_row(start);
             self.at(start, self.position.transaction, None, MessageType::Truncate);
             if let Some(table) = table {
-                let (before, after) = (Value::Null, Value::Null);
-                let change = Change { operation: "t", key: None, before, after, other_key: None };
-                self.emit(&table, change, now, &mut records);
+                self.emit(&table, truncate(), now, &mut records);
             }
         }
         Ok(records)
@@ -920,14 +941,13 @@ mod tests {
         stream.learn_table(signals, TableFacts::default()).unwrap();
         let data = r#"{"data-collections": ["public.orders"]}"#.to_owned();
         let signal = RawSignal { id: "1".into(), kind: "execute-snapshot".into(), data };
-        stream.position.requests.handle(&signal, &["public.orders".to_owned()]);
+        stream.position.requests.handle(&signal, &["public.orders".to_owned()], &stream.settings.events);
         stream.position.requests.begin_table(vec!["2".into()]);
         let table = ChunkTable::new(relation(), stream.table(ORDERS).unwrap(), String::new(), &["id".into()])
             .unwrap();
         let rows = ["1", "2"].map(|id| table.row(vec![Some(id.into()), None]));
         let before = stream.position.requests.progress().cloned().unwrap();
-        let chunk =
-            OpenChunk { table: Arc::new(table), before, window: Window::open(rows.into()), end: None };
+        let chunk = OpenChunk::new(Arc::new(table), &stream.position.requests, rows.into(), true);
         stream.chunk = Some(WaitingChunk { mark: "m".into(), chunk });
         stream
     }

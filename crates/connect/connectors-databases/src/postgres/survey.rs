@@ -105,7 +105,7 @@ impl Survey {
         let mut survey = Self::of_tables(&queries.query(TABLES).await?, settings);
         survey.may_send_generated = version >= 180_000;
         let captured: Vec<_> = survey.captured().map(|table| table.id).collect();
-        for (id, facts) in catalog::read_facts(queries, &captured).await? {
+        for (id, facts) in catalog::read_facts(queries, &captured, settings).await? {
             if let Some(table) = survey.tables.get_mut(&id) {
                 table.facts = facts;
             }
@@ -217,6 +217,16 @@ impl Survey {
             (settings.wanted.tables.place(&table.full_name()), table.schema.clone(), table.name.clone())
         });
         tables
+    }
+
+    /// The columns by which a table is read in chunks; none if it has no such key.
+    pub(super) fn order<'a>(&self, table: &'a Listed, settings: &Settings) -> &'a [ByteString] {
+        let (key, relation) = (&table.facts.row_key, self.relation(table, settings));
+        if key.iter().all(|name| relation.columns.iter().any(|column| column.name == *name)) {
+            key
+        } else {
+            &[]
+        }
     }
 
     /// Whether changes have this column.

@@ -80,6 +80,9 @@ pub struct Table {
     pub(super) types_header: Option<SchemaAndValue>,
     /// Whether the replica identity has all columns of the records' key.
     pub(super) has_logged_key: bool,
+    pub(super) has_deferrable_key: bool,
+    /// The places of [`TableFacts::row_key`]; none if rows lack one of its columns.
+    pub(super) row_key: Vec<usize>,
 }
 
 #[derive(Debug)]
@@ -121,7 +124,10 @@ impl Table {
         let types_header = settings
             .has_types_header
             .then(|| SchemaAndValue::new(Schema::new(Type::String), events.row_types()));
-        Self { schema, name, columns, events, types_header, has_logged_key }
+        let has_deferrable_key = facts.key_flaw == Some(KeyFlaw::Deferrable);
+        let place = |name: &ByteString| relation.columns.iter().position(|column| column.name == *name);
+        let row_key = facts.row_key.iter().map(place).collect::<Option<_>>().unwrap_or_default();
+        Self { schema, name, columns, events, types_header, has_logged_key, has_deferrable_key, row_key }
     }
 
     /// Whether events can say of this column that the log lacks its value.

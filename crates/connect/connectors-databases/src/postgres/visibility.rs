@@ -47,7 +47,7 @@ impl VisibleTransactions {
         Some(Self { first, end, running: running.collect::<Option<_>>()? })
     }
 
-    fn has(&self, transaction: u32) -> bool {
+    pub(super) fn has(&self, transaction: u32) -> bool {
         // Numbers begin anew after 32 bits.
         let is_before = |other: u32| transaction.wrapping_sub(other).cast_signed() < 0;
         is_before(self.first) || is_before(self.end) && !self.running.contains(&transaction)

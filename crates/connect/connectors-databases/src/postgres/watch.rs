@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use ottla_connect_core::{TaskError, Warnings};
+use ottla_debezium::anew::{Need, NeedKind};
 
 use super::catalog::{self, oid};
 use super::conditions::conditions;
 use super::memory::{Gap, Harm, Memory};
-use super::publication::corrections;
+use super::publication::{corrections, identities};
 use super::settings::Settings;
 use super::source::{Phase, PostgresSource};
 use super::start::ServerFacts;
@@ -90,6 +91,9 @@ impl PostgresSource {
         queries.query(BEGIN).await?;
         let mut survey = Survey::read(queries, settings, self.server.version).await?;
         queries.query("COMMIT").await?;
+        if give_identities(queries, &survey, settings, &self.server).await? {
+            survey = Survey::read(queries, settings, self.server.version).await?;
+        }
         let is_corrected = correct(queries, &survey, settings, &self.server).await?;
         if !is_corrected && self.watch.survey.as_ref() == Some(&survey) {
             return Ok(());
@@ -103,12 +107,41 @@ impl PostgresSource {
         let filled = filled_tables(queries, &survey, &gaps).await?;
         queries.query("COMMIT").await?;
         self.watch.show(conditions(&survey, &types, settings), &settings.warnings);
-        for gap in gaps.iter().filter(|gap| gap.harm == Harm::Surplus || filled.contains(&gap.table)) {
-            self.close_gap(gap, survey.tables.get(&gap.table));
+        for gap in &gaps {
+            let has_effect = gap.harm == Harm::Surplus || filled.contains(&gap.table);
+            if !self.copy_anew(gap, &survey, has_effect) && has_effect {
+                self.close_gap(gap, survey.tables.get(&gap.table));
+            }
         }
         self.watch.is_stored &= memory == self.watch.memory;
         (self.watch.memory, self.watch.survey) = (memory, Some(survey));
         Ok(())
+    }
+
+    /// Asks for a new copy of the table. Returns false if that cannot mend the gap.
+    fn copy_anew(&mut self, gap: &Gap, survey: &Survey, has_effect: bool) -> bool {
+        let events = &self.settings.events;
+        let table = survey.tables.get(&gap.table).filter(|_| events.anew.is_on() && gap.kind != "gone");
+        let (Some(name), Phase::Streaming(streaming)) = (table.map(Listed::full_name), &mut self.phase)
+        else {
+            return false;
+        };
+        let captured: Vec<_> = survey.captured().map(Listed::full_name).collect();
+        if !events.has_own_topic(&name, captured.iter().map(String::as_str)) {
+            return false;
+        }
+        let need = match gap.kind {
+            _ if !has_effect && events.anew.announces => Need::default(),
+            _ if !has_effect => return true,
+            "late" => Need::new(NeedKind::Order, &gap.cause),
+            kind => Need::new(NeedKind::Migration, &gap.cause)
+                .with_surplus(gap.harm == Harm::Surplus || kind == "key"),
+        };
+        streaming.stream.position.requests.need(&name, need);
+        if gap.kind == "replaced" {
+            self.settings.warnings.end_incidents(format!("gone:{name} was *"));
+        }
+        true
     }
 
     /// Reads the table if that mends the gap and the settings allow it, and else tells the user.
@@ -150,10 +183,28 @@ pub(super) async fn correct(
     settings: &Settings,
     server: &ServerFacts,
 ) -> Result<bool, ConnectionError> {
+    attempt(queries, corrections(survey, settings, server)).await
+}
+
+/// Gives tables a replica identity, so that they can be published. Returns whether one has got it.
+pub(super) async fn give_identities(
+    queries: &mut Connection,
+    survey: &Survey,
+    settings: &Settings,
+    server: &ServerFacts,
+) -> Result<bool, ConnectionError> {
+    attempt(queries, identities(survey, settings, server)).await
+}
+
+/// Runs each of these transactions, and returns whether one has worked.
+async fn attempt(queries: &mut Connection, transactions: Vec<String>) -> Result<bool, ConnectionError> {
     let mut has_changed = false;
-    for statements in corrections(survey, settings, server) {
+    for statements in transactions {
         match queries.query(&format!("{BEGIN}; {statements}; COMMIT")).await {
-            Ok(_) => has_changed = true,
+            Ok(_) => {
+                tracing::info!(statements, "changed what the database publishes");
+                has_changed = true;
+            }
             // The table has a warning until a later attempt works.
             Err(ConnectionError::Server(error)) => {
                 tracing::debug!(%error, statements, "the publication is corrected later");

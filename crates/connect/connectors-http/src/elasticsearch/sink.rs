@@ -382,6 +382,10 @@ impl SearchSink {
 }
 
 impl Sink for SearchSink {
+    fn keeps_rows(&mut self) -> bool {
+        true
+    }
+
     fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Vec<Refused>> {
         Box::pin(async move {
             let refused = self.write(&records).await?;

@@ -270,6 +270,10 @@ fn answer(
 }
 
 impl Sink for QdrantSink {
+    fn keeps_rows(&mut self) -> bool {
+        true
+    }
+
     fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Vec<Refused>> {
         Box::pin(async move {
             let refused = self.write(&records).await?;

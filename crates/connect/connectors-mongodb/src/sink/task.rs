@@ -245,6 +245,10 @@ async fn forgive_repeats(
 }
 
 impl Sink for MongoSink {
+    fn keeps_rows(&mut self) -> bool {
+        true
+    }
+
     fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Vec<Refused>> {
         Box::pin(async move {
             let refused = self.write(&records).await?;

@@ -6,13 +6,15 @@ use std::sync::{Arc, LazyLock};
 use bytestring::ByteString;
 use mongodb::bson::{RawBsonRef, RawDocument};
 use ottla_connect_core::Warnings;
-use ottla_connect_data::{Field, Kind, Schema, SourceOffset, SourceRecord, Struct, Value};
+use ottla_connect_data::{Field, Kind, Schema, SchemaAndValue, SourceOffset, SourceRecord, Struct, Value};
+use ottla_debezium::anew::{Need, NeedKind};
 use ottla_debezium::schemas::{self, BLOCK, fields, optional, required};
-use ottla_debezium::{EventWriter, Timestamp, VERSION};
+use ottla_debezium::{EventWriter, Requests, Timestamp, VERSION, add_mark, add_skip};
 
 use super::change::Change;
 use super::fields::FieldRules;
 use super::json::{self, JsonMode};
+use super::position::Position;
 use super::settings::{After, Namespace, Settings};
 
 const CONNECTOR: &str = "mongodb";
@@ -120,11 +122,38 @@ impl Events {
         Ok(Some(self.record(&collection, collection.key(document).map_err(failed)?, value, offset)))
     }
 
-    /// The events of a change of the stream.
+    /// The event that ends the new copy of a collection without documents.
+    pub(super) fn truncate(
+        &mut self,
+        (database, name): &Namespace,
+        offset: Arc<SourceOffset>,
+        now: Timestamp,
+    ) -> Option<SourceRecord> {
+        let collection = self.collection(database, name)?;
+        let origin = Origin {
+            millis: now.millis(),
+            snapshot: "incremental",
+            order: -1,
+            session: None,
+            wall_time: None,
+        };
+        let value = self.envelope(&collection, [Value::Null, Value::Null, Value::Null], origin, "t", now);
+        let mut record = self.record(
+            &collection,
+            Struct::new(Arc::clone(&collection.key), vec!["".into()]),
+            value,
+            offset,
+        );
+        record.record.key = SchemaAndValue::null();
+        Some(record)
+    }
+
+    /// The events of a change of the stream, behind which it is at `position`.
     pub(super) fn change(
         &mut self,
         change: &Change<'_>,
-        offset: SourceOffset,
+        position: &Position,
+        requests: &mut Requests,
         now: Timestamp,
     ) -> Result<Vec<SourceRecord>, String> {
         let operation = match change.operation {
@@ -133,7 +162,7 @@ impl Events {
             "delete" => "d",
             "" => return Err(lacks("operationType")),
             _ => {
-                self.report_lost_documents(change);
+                self.report_lost_documents(change, requests);
                 return Ok(Vec::new());
             }
         };
@@ -151,7 +180,19 @@ impl Events {
             operation,
             now,
         );
-        let record = self.record(&collection, collection.key(key).map_err(failed)?, value, Arc::new(offset));
+        // A later change has deleted the document, and its event follows.
+        let is_superseded = operation == "u"
+            && change.after.is_none()
+            && self.settings.after == After::Lookup
+            && self.settings.events.anew.is_on();
+        let mark =
+            (!is_superseded).then(|| requests.mark(|| format!("{database}.{name}"), operation)).flatten();
+        let offset = Arc::new(position.write_with(requests));
+        let mut record = self.record(&collection, collection.key(key).map_err(failed)?, value, offset);
+        add_mark(&mut record, mark);
+        if is_superseded {
+            add_skip(&mut record);
+        }
         let tombstone = if operation == "d" { self.writer.tombstone(&record) } else { None };
         Ok([record].into_iter().chain(tombstone).collect())
     }
@@ -214,12 +255,21 @@ impl Events {
     }
 
     /// Events have no operation for a whole collection.
-    fn report_lost_documents(&self, change: &Change<'_>) {
+    fn report_lost_documents(&self, change: &Change<'_>, requests: &mut Requests) {
         let captured = |namespace: Option<(&str, &str)>| {
             let (database, name) =
                 namespace.filter(|(database, name)| self.settings.wants(database, name))?;
             Some(format!("{database}.{name}"))
         };
+        if self.settings.events.anew.is_on() {
+            // Applications drop a collection to empty it: it comes back with the next insert.
+            let lost = captured(change.namespace).filter(|_| matches!(change.operation, "drop" | "rename"));
+            for name in lost.into_iter().chain(captured(change.new_namespace)) {
+                let cause = format!("{name} was dropped, renamed or replaced");
+                requests.need(&name, Need::new(NeedKind::Migration, cause).with_surplus(true));
+            }
+            return;
+        }
         if let ("drop" | "rename", Some(name)) = (change.operation, captured(change.namespace)) {
             let text = format!(
                 "{name} was dropped or renamed, and no events delete its documents; delete them in its topic and in each copy"

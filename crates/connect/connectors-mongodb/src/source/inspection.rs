@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use ottla_connect_core::{NOTES, TaskContext, Warnings};
 use ottla_connect_data::{SourceOffset, Value};
+use ottla_debezium::Requests;
+use ottla_debezium::anew::{Need, NeedKind};
 
 use super::READ_AGAIN;
 use super::event::images_remedy;
@@ -75,7 +77,12 @@ pub(super) fn notes(context: &TaskContext, settings: &Settings) -> (SourceOffset
 }
 
 /// Names the collections that the last run left out, for a task that goes on without a snapshot.
-pub(super) fn report_gained(context: &TaskContext, settings: &Settings, collections: &[Listed]) {
+pub(super) fn report_gained(
+    context: &TaskContext,
+    settings: &Settings,
+    collections: &[Listed],
+    requests: &mut Requests,
+) {
     let (partition, _) = notes(context, settings);
     let Some((_, lists)) = context.offsets.iter().find(|(known, _)| *known == partition) else { return };
     let mut values = context.settings.clone();
@@ -86,6 +93,11 @@ pub(super) fn report_gained(context: &TaskContext, settings: &Settings, collecti
     for Listed { namespace: (database, collection), is_view, .. } in collections {
         if !is_view && !earlier.wants(database, collection) {
             let name = format!("{database}.{collection}");
+            if settings.events.anew.is_on() {
+                requests
+                    .need(&name, Need::new(NeedKind::Order, format!("{name} is captured only from now on")));
+                continue;
+            }
             let text = format!(
                 "{name} is captured since the lists changed, and its topic lacks its earlier documents; {READ_AGAIN}"
             );

@@ -8,7 +8,7 @@ use mongodb::bson::error::Result;
 use mongodb::bson::raw::RawIter;
 use mongodb::bson::{RawBsonRef, RawDocument};
 use ottla_connect_core::choices;
-use ottla_java::date::civil_date;
+use ottla_debezium::document::iso_time;
 
 use super::escaped::is_escaped;
 
@@ -45,14 +45,6 @@ pub(super) fn updated_fields(mode: JsonMode, fields: &RawDocument) -> Result<Str
 /// The `id` of a key.
 pub(super) fn id(id: RawBsonRef<'_>) -> Result<String> {
     Writer::new(JsonMode::Relaxed, ",").text_of(id, 32)
-}
-
-/// A time in UTC up to its seconds, such as `2020-01-31T10:00:00`.
-pub(in super::super) fn iso_time(millis: i64) -> String {
-    let seconds = millis.div_euclid(1000);
-    let ((year, month, day), second) = (civil_date(seconds.div_euclid(86_400)), seconds.rem_euclid(86_400));
-    let year = if (0..10_000).contains(&year) { format!("{year:04}") } else { format!("{year:+07}") };
-    format!("{year}-{month:02}-{day:02}T{:02}:{:02}:{:02}", second / 3600, second / 60 % 60, second % 60)
 }
 
 struct Writer {

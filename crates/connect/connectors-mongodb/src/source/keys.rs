@@ -54,6 +54,8 @@ pub(super) const KEYS: &[ConfigKey] = &[
     common("topic.heartbeat.name"),
     common("heartbeat.interval.ms"),
     common("snapshot.include.collection.list"),
+    common("ottla.snapshot.anew"),
+    common("ottla.snapshot.anew.per.hour"),
     common("tombstones.on.delete"),
     common("skipped.operations"),
     common("extended.headers.enabled"),

@@ -19,6 +19,7 @@ mod inspection;
 mod json;
 pub mod keys;
 mod position;
+mod reread;
 mod server;
 mod settings;
 mod snapshot;
@@ -27,7 +28,6 @@ mod task;
 
 use ottla_connect_core::{BuiltIn, Checks, Source, StartTask, TaskContext, Work};
 
-pub(super) use self::json::iso_time;
 use self::task::MongoSource;
 
 /// The source as the runtime starts it.

@@ -5,6 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytestring::ByteString;
 use mongodb::bson::{RawDocumentBuf, Timestamp, rawdoc};
 use ottla_connect_data::{SourceOffset, Value};
+use ottla_debezium::Requests;
 
 /// A place in the change stream.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -48,6 +49,13 @@ impl Position {
             fields.push((name("resume_token"), STANDARD.encode(token.as_bytes()).into()));
         }
         SourceOffset(fields)
+    }
+
+    /// The same with the collections that are to be read.
+    pub(super) fn write_with(&self, requests: &Requests) -> SourceOffset {
+        let mut offset = self.write();
+        requests.write(&mut offset.0);
+        offset
     }
 
     pub(super) const fn is_known(&self) -> bool {

@@ -17,6 +17,9 @@ use super::settings::{Namespace, Settings};
 use super::stream::{self, Large};
 use crate::connection::{self, code, failure_or_grant};
 
+/// A chunk ends with the answer that brings it to so many bytes.
+const CHUNK_BYTES: usize = 4 << 20;
+
 /// So many documents are asked for at a time. The server also ends a batch at 16 MB.
 const BATCH: u32 = 4096;
 
@@ -138,8 +141,47 @@ impl Server {
             Some(time) => rawdoc! {"level": "majority", "afterClusterTime": time},
             None => rawdoc! {"level": "majority"},
         };
-        let command = rawdoc! {"find": name.as_str(), "filter": filter, "readConcern": concern};
+        let mut command = rawdoc! {"find": name.as_str(), "filter": filter, "readConcern": concern};
+        if self.settings.events.anew.is_on() {
+            command.append(mongodb::bson::raw::cstr!("sort"), rawdoc! {"_id": 1});
+        }
         self.cursor(database, command).await.map_err(|error| failure(&error))
+    }
+
+    /// Up to `limit` documents from the `_id` in `start` on, which are not older than `time`, and whether they are the last ones.
+    pub(super) async fn chunk(
+        &self,
+        (database, name): &Namespace,
+        start: Option<RawDocumentBuf>,
+        limit: i32,
+        time: Option<Timestamp>,
+    ) -> Result<(Vec<RawDocumentBuf>, bool), TaskError> {
+        let concern = match time {
+            Some(time) => rawdoc! {"level": "majority", "afterClusterTime": time},
+            None => rawdoc! {"level": "majority"},
+        };
+        // Unlike a plain `$gte`, an expression compares ids of different types.
+        let id = start.as_ref().and_then(|start| start.get("_id").ok().flatten());
+        let filter = id
+            .map(|id| rawdoc! {"$expr": {"$gte": ["$_id", {"$literal": mongodb::bson::RawBson::from(id)}]}})
+            .unwrap_or_default();
+        let command = rawdoc! {
+            "find": name.as_str(), "filter": filter, "sort": {"_id": 1}, "limit": limit, "batchSize": limit, "readConcern": concern
+        };
+        let read = async {
+            let (mut cursor, mut found) = (self.cursor(database, command).await?, Vec::new());
+            while let Some(batch) = cursor.next().await {
+                found.extend(documents(&batch?)?);
+                let bytes: usize = found.iter().map(|document| document.as_bytes().len()).sum();
+                // The first one may have been sent already.
+                if found.len() > 1 && bytes >= CHUNK_BYTES {
+                    return Ok((found, false));
+                }
+            }
+            let is_last = found.len() < limit as usize;
+            Ok((found, is_last))
+        };
+        read.await.map_err(|error: Error| failure(&error))
     }
 
     async fn cursor(&self, database: &str, command: RawDocumentBuf) -> Result<RawBatchCursor, Error> {

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 
 use mongodb::bson::{RawArrayBuf, RawBson, RawDocument, RawDocumentBuf, rawdoc};
-use ottla_debezium::Timestamp;
 use ottla_debezium::batch::Step;
+use ottla_debezium::{Requests, Timestamp};
 
 use super::change::Change;
 use super::event::Events;
@@ -35,7 +35,12 @@ impl Stream {
     }
 
     /// The records of the next change; none if the server must send more.
-    pub(super) fn poll(&mut self, events: &mut Events, now: Timestamp) -> Result<Option<Step>, String> {
+    pub(super) fn poll(
+        &mut self,
+        events: &mut Events,
+        requests: &mut Requests,
+        now: Timestamp,
+    ) -> Result<Option<Step>, String> {
         while let Some(fragment) = self.waiting.pop_front() {
             self.fragments.push(fragment);
             let change =
@@ -44,7 +49,7 @@ impl Stream {
                 continue;
             }
             let position = Position::behind(change.token.ok_or("a change has no resume token")?.to_owned());
-            let records = events.change(&change, position.write(), now)?;
+            let records = events.change(&change, &position, requests, now)?;
             self.position = position;
             let bytes = self.fragments.drain(..).map(|fragment| fragment.as_bytes().len()).sum();
             return Ok(Some((bytes, records)));
@@ -160,7 +165,9 @@ mod tests {
             self.stream
                 .handle_batch(changes.into(), &rawdoc! {"cursor": {"postBatchResumeToken": {"_data": end}}});
             let mut values = Vec::new();
-            while let Some((_, records)) = self.stream.poll(&mut self.events, Timestamp(0)).unwrap() {
+            while let Some((_, records)) =
+                self.stream.poll(&mut self.events, &mut Requests::default(), Timestamp(0)).unwrap()
+            {
                 values.extend(records.into_iter().map(|record| record.record.value.value));
             }
             (

@@ -7,16 +7,19 @@ use futures_util::StreamExt;
 use mongodb::bson::Timestamp;
 use mongodb::error::Error;
 use mongodb::raw_batch_cursor::RawBatchCursor;
-use ottla_connect_core::{Source, TaskContext, TaskError, Warnings, Work};
+use ottla_connect_core::{Source, TaskContext, TaskError, TopicRecord, Warnings, Work};
 use ottla_connect_data::{SourceOffset, SourceRecord};
 use ottla_debezium::batch::{Step, Steps, next_batch};
 use ottla_debezium::clock::now;
+use ottla_debezium::document::iso_time;
+use ottla_debezium::signal_topic::SignalTopic;
+use ottla_debezium::{CopyPacer, Requests, SignalSettings, SnapshotPlan, signal_topic};
 
 use super::event::{Events, partition};
 use super::inspection::{self, NO_COLLECTION};
-use super::json::iso_time;
 use super::position::Position;
-use super::server::{self, Server};
+use super::reread::next_chunk;
+use super::server::{self, Listed, Server};
 use super::settings::{Settings, SnapshotMode};
 use super::snapshot::Snapshot;
 use super::stream::Stream;
@@ -34,6 +37,9 @@ const REOPENINGS_MAX: u32 = 10;
 /// A change is above 16 MB, and the server cannot split it.
 const TOO_LARGE: i32 = 10334;
 
+/// How long the task waits for changes between two chunks.
+const CHUNK_PAUSE: Duration = Duration::from_millis(1);
+
 pub(super) struct MongoSource {
     settings: Arc<Settings>,
     warnings: Warnings,
@@ -46,7 +52,12 @@ pub(super) struct MongoSource {
     /// Whether the position must be stored at once: a task that starts without it would miss the changes since.
     is_due: bool,
     /// The last position that was stored without a record.
-    stored: Position,
+    stored: SourceOffset,
+    requests: Requests,
+    signals: SignalTopic,
+    pacer: CopyPacer,
+    /// Whether a chunk comes before the next changes. They take turns.
+    is_chunks_turn: bool,
     heartbeat: Instant,
     /// How often the stream was opened again since its last answer.
     reopenings: u32,
@@ -72,7 +83,19 @@ impl MongoSource {
         let server = Server::open(&settings, None).await?;
         let collections = server.collections().await?;
         inspection::report(&settings, &collections, &context.warnings);
+        let own = context.offsets.iter().find(|(known, _)| *known == partition(&settings));
+        let mut requests = own.map(|(_, offset)| Requests::read(offset)).unwrap_or_default();
+        let topic = signal_topic(|key| context.settings.get(key).map(String::as_str))
+            .filter(|_| settings.events.anew.is_on());
+        let signals = SignalSettings { topic, ..SignalSettings::default() };
+        let signals =
+            SignalTopic::open(context.topics.clone(), &signals, &settings.events.prefix, &mut requests)
+                .await?;
         let mut source = Self {
+            pacer: CopyPacer::new(&context.connector, &settings.events, &context.warnings),
+            requests,
+            signals,
+            is_chunks_turn: false,
             events: Events::new(Arc::clone(&settings), context.warnings.clone(), &context.run_id),
             warnings: context.warnings.clone(),
             notes: Some(inspection::notes(&context, &settings)),
@@ -82,14 +105,14 @@ impl MongoSource {
             stream: Stream::default(),
             cursor: None,
             is_due: false,
-            stored: Position::default(),
+            stored: Position::default().write(),
             heartbeat: Instant::now(),
             reopenings: 0,
         };
         match stored {
             Some(stored) if !stored.is_snapshot && source.settings.snapshot != SnapshotMode::Always => {
                 if source.settings.reads_documents() {
-                    inspection::report_gained(&context, &source.settings, &collections);
+                    inspection::report_gained(&context, &source.settings, &collections, &mut source.requests);
                 }
                 source.stream = Stream::at(stored);
             }
@@ -100,7 +123,7 @@ impl MongoSource {
 
     /// The topics may have documents that were deleted since an `earlier` position, so the changes go on from there while they can.
     async fn begin_snapshot(&mut self, earlier: Option<Position>) -> Result<(), TaskError> {
-        let (position, time) = self.start_of_changes(earlier).await?;
+        let (position, time) = self.start_of_changes(earlier.clone()).await?;
         let mut collections = self.server.collections().await?;
         collections.retain(|listed| {
             let (database, name) = &listed.namespace;
@@ -108,8 +131,35 @@ impl MongoSource {
                 && !listed.is_view
                 && self.settings.snapshots.wants(&format!("{database}.{name}"))
         });
+        let planned =
+            |listed: &Listed| (format!("{}.{}", listed.namespace.0, listed.namespace.1), vec!["_id".into()]);
+        let plan = self
+            .settings
+            .events
+            .anew
+            .is_on()
+            .then(|| SnapshotPlan::new(collections.iter().map(planned).collect()));
+        if earlier.as_ref() == Some(&position)
+            && plan.as_ref().is_some_and(|plan| self.requests.continue_snapshot(plan, false))
+        {
+            // The changes since its start bring the documents that it has sent up to date.
+            self.stream = Stream::at(Position { is_snapshot: false, ..position });
+            return Ok(());
+        }
         let collections = collections.into_iter().map(|listed| listed.namespace).collect();
-        self.snapshot = Some(Box::new(Snapshot::new(collections, position, time)));
+        self.snapshot = Some(Box::new(Snapshot::new(collections, position, time, plan)));
+        Ok(())
+    }
+
+    async fn handle_signal(&mut self, record: &TopicRecord) -> Result<(), TaskError> {
+        if let Some(signal) = self.signals.signal(record) {
+            let collections = self.server.collections().await?.into_iter().filter(|listed| !listed.is_view);
+            let names: Vec<_> =
+                collections.map(|listed| format!("{}.{}", listed.namespace.0, listed.namespace.1)).collect();
+            self.requests.handle(&signal, &names, &self.settings.events);
+        }
+        self.requests.handled_signals(record.offset + 1);
+        self.is_due = true;
         Ok(())
     }
 
@@ -140,12 +190,35 @@ impl MongoSource {
 
     /// The records of the next change; none if none comes in time.
     async fn change(&mut self, wait: Duration) -> Result<Option<Step>, TaskError> {
-        if let Some(step) = self.stream.poll(&mut self.events, now()).map_err(TaskError::Stop)? {
+        if let Some(step) =
+            self.stream.poll(&mut self.events, &mut self.requests, now()).map_err(TaskError::Stop)?
+        {
             return Ok(Some(step));
+        }
+        if let Ok(record) = tokio::time::timeout(Duration::ZERO, self.signals.next()).await {
+            Box::pin(self.handle_signal(&record)).await?;
+            return Ok(None);
+        }
+        let mut wait = self.pacer.attend(&mut self.requests, &self.settings.events, wait, now);
+        if self.requests.due().is_some() {
+            self.is_chunks_turn = !self.is_chunks_turn;
+            if self.is_chunks_turn {
+                return Box::pin(next_chunk(
+                    &self.server,
+                    &mut self.events,
+                    &self.stream.position,
+                    &mut self.requests,
+                ))
+                .await;
+            }
+            wait = wait.min(CHUNK_PAUSE);
         }
         if self.settings.events.heartbeat.is_some_and(|interval| self.heartbeat.elapsed() >= interval) {
             self.heartbeat = Instant::now();
-            return Ok(Some((0, vec![self.events.heartbeat(self.stream.position.write(), now())])));
+            return Ok(Some((
+                0,
+                vec![self.events.heartbeat(self.stream.position.write_with(&self.requests), now())],
+            )));
         }
         let pause = self.settings.events.heartbeat.unwrap_or(wait).min(wait);
         match Box::pin(self.receive(pause)).await {
@@ -255,7 +328,7 @@ fn stored(context: &TaskContext, settings: &Settings) -> Result<Option<Position>
 impl Steps for MongoSource {
     async fn step(&mut self, wait: Duration) -> Result<Option<Step>, TaskError> {
         if let Some(snapshot) = &mut self.snapshot {
-            if let Some(step) = snapshot.next(&self.server, &mut self.events).await? {
+            if let Some(step) = snapshot.next(&self.server, &mut self.events, &mut self.requests).await? {
                 return Ok(Some(step));
             }
             self.stream = Stream::at(std::mem::take(&mut snapshot.position));
@@ -287,12 +360,16 @@ impl Source for MongoSource {
     fn committed(&mut self, _: &SourceOffset) {}
 
     fn idle_offset(&mut self) -> Option<SourceOffset> {
-        let has_moved = std::mem::take(&mut self.is_due) || self.stream.position != self.stored;
-        if self.snapshot.is_some() || !has_moved {
+        let offset = self.stream.position.write_with(&self.requests);
+        let has_moved = std::mem::take(&mut self.is_due) || offset != self.stored;
+        if self.snapshot.is_some()
+            || !has_moved
+            || !self.stream.position.is_known() && self.settings.snapshot != SnapshotMode::InitialOnly
+        {
             return None;
         }
-        self.stored = self.stream.position.clone();
-        Some(self.stored.write())
+        self.stored = offset.clone();
+        Some(offset)
     }
 
     fn idle_partition(&self) -> Option<SourceOffset> {

@@ -71,6 +71,22 @@ impl Client {
         })
     }
 
+    /// Runs a statement that must not be repeated. After an error it may have taken effect.
+    pub(super) async fn query_once(&self, statement: &str) -> Result<(), TaskError> {
+        let answer = self.http.post(&self.path(&[]), &[], statement.as_bytes()).await;
+        let answer =
+            answer.map_err(|error| TaskError::retriable(format!("ClickHouse does not answer: {error}")))?;
+        if answer.status == 200 && code(&answer).is_none() { Ok(()) } else { Err(self.error(&answer)) }
+    }
+
+    fn path(&self, parameters: &[(&str, &str)]) -> String {
+        let mut path = format!("/?wait_end_of_query=1&database={}", encode_form(&self.database));
+        path.extend(
+            parameters.iter().map(|(name, value)| format!("&{}={}", encode_form(name), encode_form(value))),
+        );
+        path
+    }
+
     /// Inserts lines of JSON, all or none.
     pub(super) async fn insert(
         &self,
@@ -97,10 +113,7 @@ impl Client {
         headers: &[(&str, &str)],
         body: &[u8],
     ) -> Result<HttpResponse, TaskError> {
-        let mut path = format!("/?wait_end_of_query=1&database={}", encode_form(&self.database));
-        path.extend(
-            parameters.iter().map(|(name, value)| format!("&{}={}", encode_form(name), encode_form(value))),
-        );
+        let path = self.path(parameters);
         let is_passing = |answer: &HttpResponse| {
             code(answer).map_or_else(|| is_busy(answer), |code| PASSING.contains(&code))
         };

@@ -9,13 +9,14 @@ use ottla_connect_data::SinkRecord;
 
 use super::client::{BadRow, Client};
 use super::types::{self, Years, quoted, spelling};
-use super::{debezium, keys, rows};
+use super::{debezium, keys, rows, swap};
 use crate::tables::names::{TopicTables, listed, literal, plain, split_type};
 use crate::tables::service::Purpose;
 use crate::tables::settings::{EVOLVES, NAMES};
 use crate::tables::warehouse::Warehouse;
 use crate::tables::{
-    Abilities, Alteration, Batch, Cell, Change, Column, Mode, Outcome, Table, TableSettings, Target, Type,
+    Abilities, Alteration, Batch, Cell, Change, Column, Mode, Outcome, Replacing, Table, TableSettings,
+    Target, Type,
 };
 
 /// The columns that the sink fills in its own tables with a key.
@@ -40,11 +41,11 @@ const INSERT_SETTINGS: [(&str, &str); 5] = [
 ];
 
 pub(super) struct ClickHouse {
-    client: Client,
+    pub(super) client: Client,
     tables: TopicTables,
     has_plain_names: bool,
     /// ` ON CLUSTER NAME`, or nothing.
-    on_cluster: String,
+    pub(super) on_cluster: String,
     insert_settings: Vec<(String, String)>,
     unwraps_events: bool,
     /// The Java class only adds columns.
@@ -52,13 +53,15 @@ pub(super) struct ClickHouse {
     /// Whether a `ReplacingMergeTree` is a table with a key.
     follows_keys: bool,
     years: Years,
-    engines: HashMap<String, Engine>,
+    pub(super) engines: HashMap<String, Engine>,
     warnings: Warnings,
 }
 
 /// What the engine of a table does with rows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Engine {
+pub(super) struct Engine {
+    /// See [`Replacing::owner`].
+    pub(super) owner: Option<String>,
     name: String,
     drops_repeats: bool,
     /// The column by which the last row of a key wins, if the sink fills it.
@@ -274,9 +277,12 @@ impl Target for ClickHouse {
     fn describe<'a>(&'a mut self, name: &'a str) -> Work<'a, Option<Table>> {
         Box::pin(async move {
             let (database, table) = (literal(&self.client.database), literal(name));
-            let found = self.client.query(&format!("SELECT engine, engine_full FROM system.tables WHERE database = {database} AND name = {table}")).await?;
-            let Some([engine, definition]) = found.first().map(|row| &row[..]) else { return Ok(None) };
-            let mut engine = Engine::read(engine, definition);
+            let found = self.client.query(&format!("SELECT engine, engine_full, comment FROM system.tables WHERE database = {database} AND name = {table}")).await?;
+            let Some([engine, definition, comment]) = found.first().map(|row| &row[..]) else {
+                return Ok(None);
+            };
+            let mut engine =
+                Engine { owner: swap::owner(comment).map(str::to_owned), ..Engine::read(engine, definition) };
             let query = format!(
                 "SELECT name, type, is_in_sorting_key, is_in_partition_key FROM system.columns WHERE database = {database} AND table = {table} \
                  AND default_kind NOT IN ('MATERIALIZED', 'ALIAS') ORDER BY position"
@@ -378,9 +384,13 @@ impl Target for ClickHouse {
             Ok(outcomes)
         })
     }
+
+    fn replacing(&mut self) -> Option<&mut dyn Replacing> {
+        Some(self)
+    }
 }
 
-fn creation(table: &Table, on_cluster: &str) -> String {
+pub(super) fn creation(table: &Table, on_cluster: &str) -> String {
     let columns =
         listed(table.columns.iter().map(|column| format!("{} {}", quoted(&column.name), spelling(column))));
     let replicated = if on_cluster.is_empty() { "" } else { "Replicated" };

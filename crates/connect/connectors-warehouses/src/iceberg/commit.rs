@@ -38,9 +38,13 @@ pub(super) struct Move {
 /// The table's property with the next offset of each partition: `{"TOPIC":{"PARTITION":OFFSET}}`.
 pub(super) struct Offsets(Json);
 
+pub(super) fn offsets_property(connector: &str, is_fresh: bool) -> String {
+    format!("ottla.{}offsets.{connector}", if is_fresh { "new." } else { "" })
+}
+
 impl Offsets {
     fn property(remote: &Remote) -> String {
-        format!("ottla.offsets.{}", remote.settings.connector)
+        offsets_property(&remote.settings.connector, remote.is_fresh)
     }
 
     pub(super) fn of(remote: &Remote) -> Result<Self, TaskError> {

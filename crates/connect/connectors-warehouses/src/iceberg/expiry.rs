@@ -23,7 +23,7 @@ const WARNED_COUNT: usize = 20_000;
 /// Expires what the table's properties allow. After a conflict it is left for the next time.
 pub(super) async fn expire(remote: &mut Remote, now_ms: i64) -> Result<(), TaskError> {
     let expired = expired(&remote.metadata, remote.branch(), now_ms);
-    if expired.len() < COUNT_MIN || !remote.settings.expires {
+    if expired.len() < COUNT_MIN || !remote.settings.expires || remote.is_fresh {
         return match remote.metadata.snapshots.len() {
             count if count > WARNED_COUNT => Err(TaskError::retriable(format!(
                 "it has {count}, which slow each commit; run expire_snapshots"

@@ -19,6 +19,7 @@ mod commit;
 mod connection;
 mod data_file;
 mod expiry;
+mod fresh;
 mod index;
 pub mod keys;
 mod manifest;

@@ -7,6 +7,7 @@ use ottla_connect_core::TaskError;
 use serde_json::{Value as Json, json};
 
 use super::catalog::{Catalog, Loaded, Update};
+use super::fresh;
 use super::manifest::{Entry, Manifest, read_list};
 use super::metadata::{Metadata, Properties, Snapshot};
 use super::settings::Settings;
@@ -27,6 +28,8 @@ pub(super) struct Remote {
     pub(super) storage: Storage,
     catalog: Arc<Catalog>,
     loaded: Instant,
+    /// Whether it stands for the branch of a new copy, whose schema then counts as the current one.
+    pub(super) is_fresh: bool,
 }
 
 impl Remote {
@@ -40,7 +43,30 @@ impl Remote {
         let mut storage = Storage::default();
         storage.renew(access);
         let (catalog, settings) = (Arc::clone(catalog), Arc::clone(settings));
-        Ok(Some(Self { name: name.to_owned(), settings, metadata, storage, catalog, loaded: Instant::now() }))
+        Ok(Some(Self {
+            name: name.to_owned(),
+            settings,
+            metadata,
+            storage,
+            catalog,
+            loaded: Instant::now(),
+            is_fresh: false,
+        }))
+    }
+
+    pub(super) fn become_fresh(&mut self) -> Result<(), TaskError> {
+        self.is_fresh = true;
+        self.choose_schema()
+    }
+
+    fn choose_schema(&mut self) -> Result<(), TaskError> {
+        if self.is_fresh {
+            let place = fresh::schema_place(&self.metadata);
+            let place = place
+                .ok_or_else(|| TaskError::retriable(format!("the new copy of {} was removed", self.name)))?;
+            self.metadata.schemas[..=place].rotate_right(1);
+        }
+        Ok(())
     }
 
     pub(super) async fn reload(&mut self) -> Result<(), TaskError> {
@@ -50,7 +76,7 @@ impl Remote {
             .ok_or_else(|| TaskError::retriable(format!("the table {} was dropped or renamed", self.name)))?;
         self.storage.renew(access);
         (self.metadata, self.loaded) = (metadata, Instant::now());
-        Ok(())
+        self.choose_schema()
     }
 
     pub(super) async fn renew_credentials(&mut self) -> Result<(), TaskError> {
@@ -68,7 +94,7 @@ impl Remote {
             Update::Done(metadata) => self.metadata = *metadata,
             Update::Doubtful(cause) => return Ok(Some(cause)),
         }
-        Ok(None)
+        self.choose_schema().map(|()| None)
     }
 
     /// The requirement that a branch or a tag has not moved.
@@ -77,7 +103,7 @@ impl Remote {
     }
 
     pub(super) fn branch(&self) -> &str {
-        self.settings.branch(&self.name)
+        if self.is_fresh { fresh::BRANCH } else { self.settings.branch(&self.name) }
     }
 
     pub(super) fn head(&self) -> Result<Option<Snapshot>, TaskError> {

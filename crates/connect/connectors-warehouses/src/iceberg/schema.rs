@@ -180,7 +180,7 @@ impl Field {
         Self { id, name: name.to_owned(), is_required: true, kind, doc: None }
     }
 
-    fn new(column: &Column, last_id: &mut i32) -> Self {
+    pub(super) fn new(column: &Column, last_id: &mut i32) -> Self {
         *last_id += 1;
         let id = *last_id;
         Self {
@@ -197,7 +197,7 @@ impl Field {
         json
     }
 
-    fn column(&self) -> Column {
+    pub(super) fn column(&self) -> Column {
         let spelling = self.kind.json().as_str().unwrap_or_default().to_owned();
         Column {
             is_nullable: !self.is_required,

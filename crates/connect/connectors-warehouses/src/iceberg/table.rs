@@ -11,15 +11,17 @@ use super::columns::Layout;
 use super::commit::{Commit, Move, Offsets, paths, pause};
 use super::data_file::OpenFile;
 use super::expiry::expire;
+use super::fresh;
 use super::index::{NO_FILE, hash};
 use super::manifest::DATA;
+use super::metadata::MAIN;
 use super::partitioning::Spec;
 use super::remote::Remote;
 use super::runs::Entry;
 use super::scalar::Scalar;
 use super::schema::Schema;
 use super::upserts::Upserts;
-use crate::tables::{Alteration, Batch, Partition, Row, Stored, Table};
+use crate::tables::{Alteration, Batch, FRESH, Partition, Row, Stored, Table};
 
 /// So many files of a table are open at most, one for each of its partitions.
 const OPEN_FILES_MAX: usize = if cfg!(test) { 3 } else { 64 };
@@ -86,7 +88,17 @@ impl TableWriter {
     }
 
     pub(super) fn describe(&self) -> Table {
-        self.schema.table(&self.remote.name)
+        self.schema.table(&self.name())
+    }
+
+    fn name(&self) -> String {
+        format!("{}{}", self.remote.name, if self.remote.is_fresh { FRESH } else { "" })
+    }
+
+    /// See [`Replacing::owner`](crate::tables::Replacing::owner).
+    pub(super) fn owner(&self) -> Option<&String> {
+        let is_main = self.remote.settings.branch(&self.remote.name) == MAIN;
+        self.remote.metadata.properties.get(fresh::OWNER).filter(|_| is_main)
     }
 
     pub(super) async fn alter(&mut self, alterations: &[Alteration]) -> Result<(), TaskError> {
@@ -98,15 +110,19 @@ impl TableWriter {
             if schema == *metadata.schema() {
                 break;
             }
-            let requirements = vec![
+            let mut requirements = vec![
                 json!({ "type": "assert-current-schema-id", "current-schema-id": schema.id }),
                 json!({ "type": "assert-last-assigned-field-id", "last-assigned-field-id": metadata.last_field_id }),
             ];
             schema.id = metadata.schemas.iter().map(|schema| schema.id).max().unwrap_or_default() + 1;
-            let updates = vec![
+            let mut updates = vec![
                 json!({ "action": "add-schema", "schema": schema.json(), "last-column-id": last_id }),
                 json!({ "action": "set-current-schema", "schema-id": -1 }),
             ];
+            if self.remote.is_fresh {
+                requirements.remove(0);
+                updates = fresh::schema_updates(metadata, &schema, last_id);
+            }
             match self.remote.update(requirements, updates).await? {
                 None => break,
                 Some(TaskError::Again { after, .. }) if attempt < ALTER_ATTEMPTS_MAX => {
@@ -291,7 +307,7 @@ impl TableWriter {
         if newest.paths(&self.schema) == newest.paths(self.remote.metadata.schema()) {
             self.spec = newest.clone();
         }
-        let (table, warning) = (self.remote.name.clone(), format!("expiry:{}", self.remote.name));
+        let (table, warning) = (self.name(), format!("expiry:{}", self.remote.name));
         match expire(&mut self.remote, super::now_ms()).await {
             Ok(()) => warnings.end_condition(&warning),
             Err(TaskError::Again { cause, .. } | TaskError::Stop(cause)) => warnings.condition(

@@ -9,6 +9,7 @@ use ottla_debezium::unavailable::FULL_IDENTITY;
 use serde_json::json;
 
 use super::catalog::{Catalog, Server};
+use super::fresh;
 use super::metadata::Properties;
 use super::partitioning::{Spec, terms};
 use super::remote::Remote;
@@ -18,8 +19,8 @@ use super::settings::{Settings, field_text};
 use super::table::TableWriter;
 use crate::tables::service::Purpose;
 use crate::tables::{
-    Abilities, Action, Alteration, Batch, Cell, Change, Column, FlushMode, Mode, Outcome, Partition, Stored,
-    Table, Target, Type,
+    Abilities, Action, Alteration, Batch, Cell, Change, Column, FRESH, FlushMode, Mode, Outcome, Partition,
+    Replacing, Stored, Table, Target, Type,
 };
 
 /// The properties of new tables. Without the second, each commit would leave a copy of all metadata behind.
@@ -55,6 +56,33 @@ impl Iceberg {
             }
         }
         Ok(())
+    }
+
+    /// The table, also for the name of its fresh one.
+    async fn remote(&self, name: &str) -> Result<Option<Remote>, TaskError> {
+        Remote::open(&self.catalog, &self.settings, name.trim_end_matches(FRESH)).await
+    }
+
+    async fn existing(&self, name: &str) -> Result<Remote, TaskError> {
+        let missing =
+            || TaskError::retriable(format!("the table {} is missing", name.trim_end_matches(FRESH)));
+        self.remote(name).await?.ok_or_else(missing)
+    }
+
+    async fn create_table(&self, table: &Table, topic: Option<&str>) -> Result<(), TaskError> {
+        let schema = Schema::of_table(table);
+        let spec = terms(self.settings.of_table(&table.name, "partition-by"))
+            .and_then(|terms| Spec::new(&terms, &schema));
+        let spec = spec.map_err(|cause| {
+            TaskError::Stop(format!("cannot create {}: {cause}; change partition-by", table.name))
+        })?;
+        let mut properties: Properties =
+            NEW_TABLES.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        properties.extend(self.settings.create_properties.clone());
+        properties.extend(topic.map(|topic| (fresh::OWNER.to_owned(), topic.to_owned())));
+        let spec = json!({ "spec-id": spec.id, "fields": spec.fields_json() });
+        let request = json!({ "schema": schema.json(), "partition-spec": spec, "stage-create": false, "properties": properties });
+        self.catalog.create(&table.name, request).await
     }
 
     fn table(&mut self, name: &str) -> Result<&mut TableWriter, TaskError> {
@@ -149,14 +177,19 @@ impl Target for Iceberg {
             match self.tables.get_mut(name) {
                 Some(writer) => writer.refresh().await?,
                 None => {
-                    let Some(remote) = Remote::open(&self.catalog, &self.settings, name).await? else {
+                    let Some(mut remote) = self.remote(name).await? else { return Ok(None) };
+                    if name.ends_with(FRESH)
+                        && (remote.metadata.reference(fresh::BRANCH).is_none()
+                            || remote.become_fresh().is_err())
+                    {
                         return Ok(None);
-                    };
+                    }
                     self.tables.insert(name.to_owned(), TableWriter::new(remote)?);
                 }
             }
             let mut table = self.table(name)?.describe();
-            let key: Vec<_> = self.settings.id_columns(name).map(str::to_owned).collect();
+            let key: Vec<_> =
+                self.settings.id_columns(name.trim_end_matches(FRESH)).map(str::to_owned).collect();
             if let Some(missing) = key.iter().find(|column| table.place(column).is_none()) {
                 return Err(TaskError::Stop(format!(
                     "the table {name} has no column {missing}, which id-columns names"
@@ -170,20 +203,7 @@ impl Target for Iceberg {
     }
 
     fn create<'a>(&'a mut self, table: &'a Table) -> Work<'a, ()> {
-        Box::pin(async move {
-            let schema = Schema::of_table(table);
-            let spec = terms(self.settings.of_table(&table.name, "partition-by"))
-                .and_then(|terms| Spec::new(&terms, &schema));
-            let spec = spec.map_err(|cause| {
-                TaskError::Stop(format!("cannot create {}: {cause}; change partition-by", table.name))
-            })?;
-            let mut properties: Properties =
-                NEW_TABLES.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-            properties.extend(self.settings.create_properties.clone());
-            let spec = json!({ "spec-id": spec.id, "fields": spec.fields_json() });
-            let request = json!({ "schema": schema.json(), "partition-spec": spec, "stage-create": false, "properties": properties });
-            self.catalog.create(&table.name, request).await
-        })
+        Box::pin(self.create_table(table, None))
     }
 
     fn alter<'a>(&'a mut self, table: &'a Table, alterations: &'a [Alteration]) -> Work<'a, ()> {
@@ -212,6 +232,59 @@ impl Target for Iceberg {
                 stored.extend(writer.commit(&self.warnings).await?);
             }
             Ok(stored)
+        })
+    }
+
+    fn replacing(&mut self) -> Option<&mut dyn Replacing> {
+        Some(self)
+    }
+}
+
+impl Replacing for Iceberg {
+    fn owner(&self, table: &str) -> Option<String> {
+        self.tables.get(table)?.owner().cloned()
+    }
+
+    fn create_own<'a>(&'a mut self, table: &'a Table, topic: &'a str) -> Work<'a, ()> {
+        Box::pin(async move {
+            match table.name.ends_with(FRESH) {
+                true => fresh::begin(self.existing(&table.name).await?, table).await,
+                false => self.create_table(table, Some(topic)).await,
+            }
+        })
+    }
+
+    fn disown<'a>(&'a mut self, table: &'a str) -> Work<'a, ()> {
+        Box::pin(async move { fresh::disown(self.existing(table).await?).await })
+    }
+
+    fn swap<'a>(&'a mut self, table: &'a str, fresh: &'a str) -> Work<'a, ()> {
+        self.tables.retain(|name, _| name != table && name != fresh);
+        Box::pin(async move {
+            let remote = self.existing(table).await?;
+            if remote.metadata.reference(fresh::BRANCH).is_some()
+                && !remote.metadata.properties.contains_key(fresh::OWNER)
+            {
+                let cause = format!(
+                    "{table} is no longer the sink's own, and has not got the changes that are in its branch {}",
+                    fresh::BRANCH
+                );
+                return Err(TaskError::retriable(format!(
+                    "{cause}: give it the property {} again",
+                    fresh::OWNER
+                )));
+            }
+            fresh::swap(remote).await
+        })
+    }
+
+    fn discard<'a>(&'a mut self, fresh: &'a str) -> Work<'a, ()> {
+        self.tables.remove(fresh);
+        Box::pin(async move {
+            match self.remote(fresh).await? {
+                Some(remote) => fresh::discard(remote).await,
+                None => Ok(()),
+            }
         })
     }
 }

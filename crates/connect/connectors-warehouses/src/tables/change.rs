@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 
 use ottla_connect_core::is_table_row;
 use ottla_connect_data::{Kind, Schema, SchemaAndValue, SinkRecord, Value};
+use ottla_debezium::document;
 use ottla_debezium::envelope::{member, operation};
 
 use super::settings::{Mode, TableSettings};
@@ -188,7 +189,7 @@ pub(crate) fn fields<'a>(schema: Option<&'a Schema>, value: &'a Value) -> Result
 
 /// The fields of a document of MongoDB, which its events have as text.
 fn document(text: &str) -> Result<Vec<Field<'static>>, String> {
-    let Value::Map(entries) = ottla_connectors_mongodb::row(text)? else {
+    let Value::Map(entries) = document::row(text)? else {
         return Err("the event's document is no object".to_owned());
     };
     let field = |(name, value): (Value, Value)| {
@@ -201,5 +202,5 @@ fn document(text: &str) -> Result<Vec<Field<'static>>, String> {
 pub(super) fn document_key(key: &[Field<'_>]) -> Result<Option<Field<'static>>, String> {
     let [Field { name, value, .. }] = key else { return Ok(None) };
     let Some(text) = value.as_str().filter(|_| name == "id") else { return Ok(None) };
-    Ok(Some(Field::added(DOCUMENT_ID, None, ottla_connectors_mongodb::id(text)?)))
+    Ok(Some(Field::added(DOCUMENT_ID, None, document::id(text)?)))
 }

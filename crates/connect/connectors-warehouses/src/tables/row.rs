@@ -289,7 +289,7 @@ impl Rules<'_> {
     }
 
     /// None for a null without a schema.
-    fn column(self, field: &Field<'_>) -> Option<Column> {
+    pub(super) fn column(self, field: &Field<'_>) -> Option<Column> {
         let kind = Type::of(field.schema, &field.value, self.settings.is_exact)?;
         Some(Column::new(self.column_name(field), self.stored(kind)))
     }

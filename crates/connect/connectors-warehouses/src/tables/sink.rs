@@ -5,15 +5,15 @@ use std::time::{Duration, SystemTime};
 
 use bytestring::ByteString;
 use ottla_connect_core::{
-    Batches, FoundPosition, OffsetUse, Prepared, Refused, RefusedDelivery, Sealing, Sink, SinkOffsets,
-    TaskContext, TaskError, Work,
+    Batches, CopyRoute, Destination, FoundPosition, OffsetUse, Prepared, Refused, RefusedDelivery, Sealing,
+    Sink, SinkOffsets, TableCopies, TaskContext, TaskError, Trouble, TroubleKind, Work,
 };
 use ottla_connect_data::SinkRecord;
 use tokio::time::Instant;
 
 use super::batch::{Batch, Partition};
 use super::lane::Lane;
-use super::settings::TableSettings;
+use super::settings::{Mode, TableSettings};
 use super::target::{Abilities, FlushMode, Outcome, Stored, Target};
 use super::writer::{Refusal, Writer};
 
@@ -24,6 +24,8 @@ struct TableSink {
     writer: Writer,
     abilities: Abilities,
     leaves_out: bool,
+    /// None if the runtime takes none.
+    troubles: Option<Vec<Trouble>>,
     /// When the interval last ended with rows. Rows that come after a quiet time do not wait.
     last_due: Option<Instant>,
     flush_mode: FlushMode,
@@ -38,15 +40,25 @@ pub(crate) fn start(
     context: &TaskContext,
 ) -> Box<dyn Sink> {
     let abilities = target.abilities();
-    let (lanes, tables, partition_counts, found_positions, fresh) = Default::default();
+    let (lanes, tables, partition_counts, found_positions, fresh, routes) = Default::default();
     let warnings = context.warnings.clone();
-    let writer =
-        Writer { target, settings, lanes, tables, partition_counts, found_positions, fresh, warnings };
+    let writer = Writer {
+        target,
+        settings,
+        lanes,
+        tables,
+        partition_counts,
+        found_positions,
+        fresh,
+        warnings,
+        routes,
+    };
     let leaves_out = context.leaves_out;
     Box::new(TableSink {
         writer,
         abilities,
         leaves_out,
+        troubles: context.holds_tables.then(Vec::new),
         last_due: None,
         flush_mode: FlushMode::None,
         is_in_doubt: false,
@@ -55,7 +67,7 @@ pub(crate) fn start(
 
 impl TableSink {
     /// Comes before each use of the target. The runtime drops a flush within a rebalance when the task gets an order.
-    fn begin(&mut self) -> Result<(), TaskError> {
+    fn enter(&mut self) -> Result<(), TaskError> {
         match std::mem::replace(&mut self.is_in_doubt, true) {
             true => {
                 Err(TaskError::retriable("a rebalance has interrupted the writing of a batch".to_owned()))
@@ -114,12 +126,15 @@ impl TableSink {
 impl Sink for TableSink {
     fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Vec<Refused>> {
         Box::pin(async move {
-            self.begin()?;
+            self.enter()?;
             self.writer.fresh.clear();
             let Abilities { batch_bytes, announces, .. } = self.abilities;
-            let mut refused = Vec::new();
+            let (mut refused, mut stopped) = (Vec::new(), BTreeSet::new());
             for (index, record) in records.into_iter().enumerate() {
                 let (partition, offset) = (&record.original, record.offset);
+                if stopped.contains(partition) {
+                    continue;
+                }
                 if !self
                     .writer
                     .lanes
@@ -134,6 +149,21 @@ impl Sink for TableSink {
                 match self.writer.add(&record).await {
                     Ok(()) => {}
                     Err(Refusal::Task(error)) => return Err(error),
+                    Err(Refusal::Table(TroubleKind::Waits { error, .. })) if self.troubles.is_none() => {
+                        return Err(error);
+                    }
+                    Err(Refusal::Table(kind)) => {
+                        let goes_on = matches!(kind, TroubleKind::Stale(_));
+                        self.troubles.get_or_insert_default().push(Trouble {
+                            partition: partition.clone(),
+                            offset,
+                            kind,
+                        });
+                        if !goes_on {
+                            stopped.insert(partition.clone());
+                            continue;
+                        }
+                    }
                     Err(Refusal::Record(cause)) if self.leaves_out => refused.push(Refused { index, cause }),
                     Err(Refusal::Record(cause)) => return self.end(vec![Refused { index, cause }]),
                 }
@@ -145,7 +175,7 @@ impl Sink for TableSink {
 
     fn flush(&mut self) -> Work<'_, SinkOffsets> {
         Box::pin(async move {
-            self.begin()?;
+            self.enter()?;
             let Writer { target, lanes, .. } = &mut self.writer;
             let flush_mode = std::mem::replace(&mut self.flush_mode, FlushMode::None);
             for Stored { table, partition, last } in target.settle(flush_mode).await? {
@@ -184,8 +214,42 @@ impl Sink for TableSink {
             .then(|| format!("the next batch, which comes every {interval} ms (ottla.table.interval.ms)"))
     }
 
+    fn take_troubles(&mut self) -> Vec<Trouble> {
+        self.troubles.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
+    fn copies(&mut self) -> Option<&mut dyn TableCopies> {
+        if self.writer.settings.mode == Mode::Append { None } else { Some(self) }
+    }
+
     fn batches(&mut self) -> Option<&mut dyn Batches> {
         Some(self)
+    }
+}
+
+impl TableCopies for TableSink {
+    fn set_route(&mut self, topic: &ByteString, route: CopyRoute) {
+        self.writer.routes.insert(topic.clone(), route);
+    }
+
+    fn begin<'a>(&'a mut self, first: &'a SinkRecord, hints: &'a str) -> Work<'a, Destination> {
+        Box::pin(async move {
+            match self.writer.begin_copy(first, hints).await {
+                Ok(destination) => Ok(destination),
+                Err(Refusal::Task(error)) => Err(error),
+                Err(Refusal::Record(_) | Refusal::Table(_)) => {
+                    Ok(Destination::InPlace("its first record makes no row".to_owned()))
+                }
+            }
+        })
+    }
+
+    fn swap<'a>(&'a mut self, table: &'a str) -> Work<'a, ()> {
+        Box::pin(self.writer.swap_copy(table))
+    }
+
+    fn discard<'a>(&'a mut self, table: &'a str) -> Work<'a, ()> {
+        Box::pin(self.writer.discard_copy(table))
     }
 }
 
@@ -233,7 +297,7 @@ impl Batches for TableSink {
 
     fn prepare(&mut self) -> Work<'_, Prepared> {
         Box::pin(async move {
-            self.begin()?;
+            self.enter()?;
             let Writer { target, lanes, tables, .. } = &mut self.writer;
             let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as i64;
             let mut prepared = Prepared::Nothing;
@@ -258,7 +322,7 @@ impl Batches for TableSink {
 
     fn write(&mut self) -> Work<'_, Vec<RefusedDelivery>> {
         Box::pin(async move {
-            self.begin()?;
+            self.enter()?;
             let rounds = self.writer.lanes.values().filter_map(Lane::prepared);
             let names: BTreeSet<String> = rounds.flat_map(|round| round.batches.keys().cloned()).collect();
             let mut refused = Vec::new();

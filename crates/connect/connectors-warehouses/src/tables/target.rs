@@ -93,6 +93,31 @@ pub(crate) trait Target: Send {
     fn revoked(&mut self, partitions: &[Partition]) {
         let _ = partitions;
     }
+
+    /// For targets that can put a fresh table in the place of another.
+    fn replacing(&mut self) -> Option<&mut dyn Replacing> {
+        None
+    }
+}
+
+/// A target that knows the tables which it has created for one topic, and can replace them.
+///
+/// The name of a fresh table ends in [`FRESH`](super::FRESH). The calls of [`Target`] take it as that of any other.
+pub(crate) trait Replacing: Send {
+    /// That topic, as of the table's last description.
+    fn owner(&self, table: &str) -> Option<String>;
+
+    /// As [`Target::create`].
+    fn create_own<'a>(&'a mut self, table: &'a Table, topic: &'a str) -> Work<'a, ()>;
+
+    /// The table gets rows of another topic, so it must never be replaced.
+    fn disown<'a>(&'a mut self, table: &'a str) -> Work<'a, ()>;
+
+    /// Readers see the old rows or the new ones, and never none. It can be repeated after a crash.
+    fn swap<'a>(&'a mut self, table: &'a str, fresh: &'a str) -> Work<'a, ()>;
+
+    /// Drops a fresh table if it is there.
+    fn discard<'a>(&'a mut self, fresh: &'a str) -> Work<'a, ()>;
 }
 
 /// What a target can do.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use bytestring::ByteString;
-use ottla_connect_core::{FoundPosition, TaskError, Warnings};
+use ottla_connect_core::{CopyRoute, FoundPosition, TaskError, TroubleKind, Warnings};
 use ottla_connect_data::SinkRecord;
 use ottla_debezium::envelope::member;
 use ottla_debezium::unavailable::{FULL_IDENTITY, has_new_key};
@@ -15,6 +15,7 @@ use super::cell::Cell;
 use super::change::{self, Action, Change, DOCUMENT_ID};
 use super::column::{Alteration, Column, Table, Type};
 use super::convert::Flaw;
+use super::copies::{FRESH, fresh_name, is_document};
 use super::lane::Lane;
 use super::row::{Layout, Reading, Rules};
 use super::settings::{Mode, TableSettings};
@@ -30,6 +31,8 @@ const FLAWS_MAX: usize = 200;
 pub(super) enum Refusal {
     Record(String),
     Task(TaskError),
+    /// Its table is in trouble, and the writer is as it was before the record.
+    Table(TroubleKind),
 }
 
 /// The tables of a task, with the rows that wait for them.
@@ -44,6 +47,7 @@ pub(super) struct Writer {
     /// The tables that have been described since the records at hand were read, even if they were missing.
     pub(super) fresh: HashSet<String>,
     pub(super) warnings: Warnings,
+    pub(super) routes: HashMap<ByteString, CopyRoute>,
 }
 
 /// A table that the task writes to.
@@ -73,14 +77,30 @@ impl From<TaskError> for Refusal {
 impl Writer {
     /// Adds a record to the batch of each of its tables. Its partition has a lane.
     pub(super) async fn add(&mut self, record: &SinkRecord) -> Result<(), Refusal> {
-        for name in self.target.route(record)? {
+        let names = self.target.route(record)?;
+        let is_alone = names.len() == 1;
+        match self.add_to(names, record).await {
+            // Another table may have taken the record.
+            Err(Refusal::Table(TroubleKind::Waits { error, .. })) if !is_alone => Err(error.into()),
+            added => added,
+        }
+    }
+
+    async fn add_to(&mut self, names: Vec<String>, record: &SinkRecord) -> Result<(), Refusal> {
+        for name in names {
             let mut change = change::read(&self.settings, record)?;
             self.target.adapt(&name, record, &mut change)?;
-            if change.action == Action::Nothing
-                || !self.tables.contains_key(&name)
-                    && !Box::pin(self.open(&name, record, &mut change)).await?
-            {
+            let name = if self.route(record).is_fresh { fresh_name(&name) } else { name };
+            if change.action == Action::Nothing {
                 continue;
+            }
+            if !self.tables.contains_key(&name) {
+                match Box::pin(self.open(&name, record, &mut change)).await {
+                    Ok(true) => {}
+                    Ok(false) => continue,
+                    Err(Refusal::Task(error)) => return Err(self.trouble(&name, record, error)),
+                    Err(other) => return Err(other),
+                }
             }
             if !self.lanes[&record.original].positions.contains_key(&name) {
                 Box::pin(self.find_position(&name, record, &change)).await?;
@@ -91,6 +111,18 @@ impl Writer {
             }
         }
         Ok(())
+    }
+
+    /// The table cannot take the record. Only a new one helps against an error that would end the task for good.
+    fn trouble(&mut self, name: &str, record: &SinkRecord, error: TaskError) -> Refusal {
+        let is_replaceable = self.is_replaceable(name, record);
+        Refusal::Table(match error {
+            TaskError::Stop(cause) if is_replaceable => {
+                let cause = cause.split(": ").next().unwrap_or_default().replace(FRESH, "");
+                TroubleKind::Outgrown { cause, hints: String::new() }
+            }
+            error => TroubleKind::Waits { error, is_replaceable: false },
+        })
     }
 
     /// Describes or creates a table. Returns false if the change does nothing to it.
@@ -106,11 +138,19 @@ impl Writer {
             return Ok(false);
         }
         let mut described = self.target.describe(name).await?;
+        let lane = &self.lanes[&record.original];
+        let had_rows = !lane.is_new() && lane.resumed_at > Some(0) && !self.target.routes_by_value();
+        let can_ask = self.route(record).can_ask && !self.is_shared(name, record);
+        if described.is_none()
+            && (self.route(record).is_fresh || had_rows && can_ask && self.settings.creates)
+        {
+            let (cause, hints) = (format!("{name} is missing"), String::new());
+            return Err(Refusal::Table(TroubleKind::Outgrown { cause, hints }));
+        }
         if described.is_none() && writes && self.settings.creates {
             let table = self.rules(&[]).new_table(name, change)?;
-            self.target.create(&table).await?;
-            let lane = &self.lanes[&record.original];
-            if !lane.is_new() && lane.resumed_at > Some(0) && !self.target.routes_by_value() {
+            self.create(&table, record).await?;
+            if had_rows {
                 let text = format!(
                     "{name} was missing and is created anew, so it lacks the earlier rows of {}: have the source read them again \
                      with ottla connector snapshot, or create a sink with another name",
@@ -160,7 +200,7 @@ impl Writer {
         TaskError::retriable(format!("{} has no table {name}: {remedy}", self.target.abilities().name))
     }
 
-    fn rules<'a>(&'a self, tried: &'a [Alteration]) -> Rules<'a> {
+    pub(super) fn rules<'a>(&'a self, tried: &'a [Alteration]) -> Rules<'a> {
         Rules { target: &*self.target, settings: &self.settings, tried }
     }
 
@@ -171,6 +211,11 @@ impl Writer {
         record: &SinkRecord,
         change: &Change<'_>,
     ) -> Result<(), TaskError> {
+        if let Some(target) = self.target.replacing()
+            && target.owner(name).is_some_and(|owner| *owner != *record.original.0)
+        {
+            target.disown(name).await?;
+        }
         let (partition, known) = (&record.original, known(&mut self.tables, name));
         let position = self.target.position(&known.layout.table, partition).await?;
         let lane = lane(&mut self.lanes, partition);
@@ -200,8 +245,7 @@ impl Writer {
             );
             self.warnings.condition(format!("topics:{name}"), text);
         }
-        let is_document = change.key.first().is_some_and(|field| field.name == DOCUMENT_ID);
-        if change.is_event && record.record.value.schema.is_none() && !is_document {
+        if change.is_event && record.record.value.schema.is_none() && !is_document(change) {
             let text = format!(
                 "the events of {topic} have no schemas, so new columns of {name} get numbers for dates and floats for decimals: \
                  create source and sink with --with-schemas"
@@ -217,6 +261,20 @@ impl Writer {
         record: &SinkRecord,
         mut change: Change<'_>,
     ) -> Result<(), Refusal> {
+        let is_keyless = self.tables[name].layout.table.key.is_empty();
+        let needs_key = change.is_keyed && change.action != Action::Tombstone
+            || matches!(change.action, Action::Update | Action::Delete);
+        if is_keyless && needs_key && change.action != Action::Truncate && self.is_replaceable(name, record) {
+            return Err(Refusal::Table(match change.is_keyed {
+                true => TroubleKind::Outgrown {
+                    cause: "the source's table has got a key".to_owned(),
+                    hints: String::new(),
+                },
+                false => {
+                    TroubleKind::Stale("it has no key by which to follow an update or a deletion".to_owned())
+                }
+            }));
+        }
         let table = &self.tables[name].layout.table;
         match change.action {
             Action::Truncate => return self.truncate(name, record).map_err(Refusal::Record),
@@ -239,11 +297,47 @@ impl Writer {
             }
             _ => {}
         }
-        self.check_key(name, &change)?;
-        let Reading { mut row, mut flaws, .. } = loop {
+        self.check_key(name, &change).map_err(|error| self.trouble(name, record, error))?;
+        let can_ask = change.is_event && self.route(record).can_ask;
+        let is_odd = can_ask && self.changes_kinds(name, &change);
+        let reading = if is_odd { None } else { Some(self.read(name, record, &change).await) };
+        let fits = matches!(&reading, Some(Ok(reading)) if reading.flaws.iter().all(|(_, flaw)| *flaw != Flaw::Rounded));
+        if can_ask
+            && !fits
+            && !matches!(reading, Some(Err(Refusal::Task(_) | Refusal::Table(_))))
+            && let Some(trouble) = self.outgrown(name, record, &change)
+        {
+            return Err(Refusal::Table(trouble));
+        }
+        let Reading { mut row, mut flaws, .. } = match reading {
+            Some(reading) => reading?,
+            None => Box::pin(self.read(name, record, &change)).await?,
+        };
+        if row.cells.contains(&Cell::Unavailable) {
+            self.replace_unavailable(name, record, &mut row, &mut flaws)?;
+        }
+        let known = known(&mut self.tables, name);
+        for flaw in flaws {
+            if known.flaws.len() < FLAWS_MAX && !known.flaws.contains(&flaw) {
+                report(&self.warnings, name, &flaw.0, &flaw.1);
+                known.flaws.insert(flaw);
+            }
+        }
+        lane(&mut self.lanes, &record.original).batch(name, record.offset).add(row, &known.layout.key_places);
+        Ok(())
+    }
+
+    /// The row of a change, for which the table is altered as far as it can be.
+    async fn read(
+        &mut self,
+        name: &str,
+        record: &SinkRecord,
+        change: &Change<'_>,
+    ) -> Result<Reading, Refusal> {
+        loop {
             let known = known(&mut self.tables, name);
             let rules = Rules { target: &*self.target, settings: &self.settings, tried: &known.tried };
-            let reading = known.layout.read(rules, &change, record.offset);
+            let reading = known.layout.read(rules, change, record.offset);
             let is_doubtful = match &reading {
                 Ok(Reading { alterations, flaws, .. }) if alterations.is_empty() => {
                     let is_new = |flaw| known.flaws.len() < FLAWS_MAX && !known.flaws.contains(flaw);
@@ -255,9 +349,12 @@ impl Writer {
             if !is_doubtful || self.fresh.contains(name) {
                 let reading = reading?;
                 if reading.alterations.is_empty() {
-                    break reading;
+                    return Ok(reading);
                 }
-                self.target.alter(&known.layout.table, &reading.alterations).await?;
+                if let Err(error) = self.target.alter(&known.layout.table, &reading.alterations).await {
+                    let is_replaceable = !self.route(record).is_fresh && self.is_replaceable(name, record);
+                    return Err(Refusal::Table(TroubleKind::Waits { error, is_replaceable }));
+                }
                 // Without a schema, one odd value is all that speaks for the new type.
                 let changed = reading
                     .alterations
@@ -275,19 +372,7 @@ impl Writer {
                 known.tried.extend(reading.alterations);
             }
             Box::pin(self.describe_again(name)).await?;
-        };
-        if row.cells.contains(&Cell::Unavailable) {
-            self.replace_unavailable(name, record, &mut row, &mut flaws)?;
         }
-        let known = known(&mut self.tables, name);
-        for flaw in flaws {
-            if known.flaws.len() < FLAWS_MAX && !known.flaws.contains(&flaw) {
-                report(&self.warnings, name, &flaw.0, &flaw.1);
-                known.flaws.insert(flaw);
-            }
-        }
-        lane(&mut self.lanes, &record.original).batch(name, record.offset).add(row, &known.layout.key_places);
-        Ok(())
     }
 
     /// With another key than the source's, the table would merge rows or keep deleted ones.
@@ -422,7 +507,7 @@ fn report(warnings: &Warnings, table: &str, column: &str, flaw: &Flaw) {
             return warnings.condition(format!("unit:{column}:{table}"), text);
         }
     };
-    warnings.incident(format!("{key}:{table}"), text);
+    warnings.incident(format!("{key}:{table}"), text.replace(FRESH, ""));
 }
 
 fn known<'a>(tables: &'a mut HashMap<String, KnownTable>, name: &str) -> &'a mut KnownTable {

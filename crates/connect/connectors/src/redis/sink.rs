@@ -170,6 +170,10 @@ fn offsets_command(offsets: &SinkOffsets) -> Command {
 }
 
 impl Sink for RedisSink {
+    fn keeps_rows(&mut self) -> bool {
+        true
+    }
+
     fn put(&mut self, records: Vec<SinkRecord>) -> Work<'_, Vec<Refused>> {
         Box::pin(async move {
             let refused = self.write(&records).await?;

@@ -30,10 +30,10 @@ pub(super) async fn create(
     arguments: &Arguments,
     console: &mut Console<'_>,
     words: &[&str],
+    with_schemas: bool,
 ) -> Result<(), Stop> {
     let legacy = legacy(worker).await?;
-    let config =
-        complete(worker, arguments, configuration(words, arguments.has(&WITH_SCHEMAS))?, &legacy).await?;
+    let config = complete(worker, arguments, configuration(words, with_schemas)?, &legacy).await?;
     // If this request fails, the next one says why.
     let found = checked(worker, &config).await.unwrap_or_default();
     let name = &config.name;
@@ -178,6 +178,7 @@ async fn complete(
                 IS_BUILT_IN
             });
         }
+        config.add_source_defaults();
         config.complete(KnownVariables { servers: true, decimal_format: true }, "");
         add_dead_letters(&mut config);
         return Ok(config);

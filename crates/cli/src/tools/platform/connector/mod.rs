@@ -1,8 +1,10 @@
 //! `connector`: controls the connectors of any Connect worker through its REST API.
 
+mod address;
 mod advice;
 mod create;
 mod file;
+pub(crate) mod pipeline;
 mod retry;
 mod show;
 mod snapshot;
@@ -58,20 +60,24 @@ struct Worker {
 }
 
 impl Worker {
+    async fn of(arguments: &Arguments) -> Result<Self, Stop> {
+        let rest = Rest::of(arguments.service(Service::CONNECT, &WORKER).await?);
+        let wait = arguments.value(&TIMEOUT)?.and_then(parse_duration);
+        let wrong = || Stop::Usage("--timeout is no length of time: 30s would be right.".to_owned());
+        Ok(Self { rest, wait: wait.ok_or_else(wrong)? })
+    }
+
     async fn ask(&self, method: &str, target: &str, body: Option<&Value>) -> Result<Value, Stop> {
         self.rest.request(method, target, body, self.wait).await.map_err(|error| failed(&self.rest, &error))
     }
 }
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
-    let rest = Rest::of(arguments.service(Service::CONNECT, &WORKER).await?);
-    let wait = arguments.value(&TIMEOUT)?.and_then(parse_duration);
-    let wrong = || Stop::Usage("--timeout is no length of time: 30s would be right.".to_owned());
-    let worker = Worker { rest, wait: wait.ok_or_else(wrong)? };
+    let worker = Worker::of(arguments).await?;
     let words: Vec<&str> = arguments.words().iter().map(String::as_str).collect();
     match words[..] {
         ["create", ref words @ ..] if !words.is_empty() => {
-            create::create(&worker, arguments, console, words).await
+            create::create(&worker, arguments, console, words, arguments.has(&WITH_SCHEMAS)).await
         }
         ["validate", ref words @ ..] if !words.is_empty() => {
             create::validate(&worker, arguments, console, words).await

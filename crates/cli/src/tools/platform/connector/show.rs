@@ -63,6 +63,9 @@ pub(super) async fn status(
             writeln!(console.out(), "  {remedy}")?;
         }
     }
+    for (topic, state) in tables(&status) {
+        writeln!(console.out(), "{topic} {state}")?;
+    }
     for warning in warnings(&status) {
         writeln!(console.out(), "warning: {warning}")?;
     }
@@ -115,6 +118,13 @@ async fn dead_letters(
         topic,
         ranges.into_iter().enumerate().map(|(index, range)| unhandled(status, &id, index, range)).sum(),
     ))
+}
+
+/// The topics whose tables are copied or wait, each with the rest of a sentence.
+pub(super) fn tables(status: &Value) -> impl Iterator<Item = (&str, &str)> {
+    items(&status["tasks"])
+        .flat_map(|task| items(&task["tables"]))
+        .map(|table| (text(&table["topic"]), text(&table["state"])))
 }
 
 /// The warnings of a connector and its tasks, each once.

@@ -62,8 +62,10 @@ impl PartitionShifts {
 
 /// The topics of one run of a task.
 pub(super) struct SinkTopics {
-    worker: Arc<Worker>,
-    connector: String,
+    pub(super) worker: Arc<Worker>,
+    pub(super) connector: String,
+    /// Whether the topics are in the cluster of the worker, and so may be those of its sources.
+    pub(super) is_own_cluster: bool,
     pub(super) warnings: Warnings,
     /// That of the consumer, whose fetches name the ids that it knows.
     client: Client,
@@ -87,6 +89,7 @@ impl SinkTopics {
         Self {
             worker: Arc::clone(&task.worker),
             connector: task.id.connector.clone(),
+            is_own_cluster: !context.settings.contains_key("consumer.override.bootstrap.servers"),
             warnings: context.warnings.clone(),
             client: client.clone(),
             admin,

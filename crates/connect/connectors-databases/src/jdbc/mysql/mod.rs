@@ -99,6 +99,35 @@ impl Database for Session {
         })
     }
 
+    fn swap<'a>(
+        &'a mut self,
+        old: Option<&'a TableName>,
+        table: &'a TableName,
+        fresh: &'a TableName,
+    ) -> Answer<'a, ()> {
+        Box::pin(async move {
+            let dialect = Dialect::MySql(Product::MySql);
+            let [name, fresh] = [table, fresh].map(|name| dialect.table(name));
+            let Some(old) = old else { return self.alter(&format!("RENAME TABLE {fresh} TO {name}")).await };
+            // Rights and views name their table, and indexes are part of it.
+            let definition = self.connection.query(&catalog::definition_query(table)).await?;
+            let definition = text(&definition, 1);
+            let is_index = |line: &&str| {
+                ["KEY `", "UNIQUE KEY `", "FULLTEXT KEY `", "SPATIAL KEY `"]
+                    .iter()
+                    .any(|start| line.starts_with(start))
+            };
+            for index in definition.lines().map(|line| line.trim().trim_end_matches(',')).filter(is_index) {
+                match self.connection.query(&format!("ALTER TABLE {fresh} ADD {index}")).await {
+                    // An earlier attempt has added it, or its column is gone.
+                    Err(error) if error.is(1061) || error.is(1072) => {}
+                    added => drop(added?),
+                }
+            }
+            self.alter(&format!("RENAME TABLE {name} TO {}, {fresh} TO {name}", dialect.table(old))).await
+        })
+    }
+
     fn write<'a>(&'a mut self, steps: &'a [Step<'a>]) -> Answer<'a, ()> {
         Box::pin(async move {
             self.begin(true).await?;

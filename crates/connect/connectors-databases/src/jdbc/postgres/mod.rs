@@ -2,6 +2,7 @@
 
 mod catalog;
 mod sql;
+mod swap;
 mod target;
 mod types;
 
@@ -77,6 +78,15 @@ impl Database for Connection {
     fn alter<'a>(&'a mut self, statement: &'a str) -> Answer<'a, ()> {
         // Autovacuum gives way after a second.
         Box::pin(async move { self.define(&format!("SET LOCAL lock_timeout = '2s'; {statement}")).await })
+    }
+
+    fn swap<'a>(
+        &'a mut self,
+        old: Option<&'a TableName>,
+        table: &'a TableName,
+        fresh: &'a TableName,
+    ) -> Answer<'a, ()> {
+        Box::pin(async move { self.alter(&swap::statement(old, table, fresh)).await })
     }
 
     fn write<'a>(&'a mut self, steps: &'a [Step<'a>]) -> Answer<'a, ()> {

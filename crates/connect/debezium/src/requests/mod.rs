@@ -1,11 +1,18 @@
 //! The tables that users want to be read again, and how far that has come. Each offset has it, so that it survives a crash.
 
+mod copies;
+mod first;
+
 use std::collections::{BTreeMap, HashSet, VecDeque};
 
 use bytestring::ByteString;
 use ottla_connect_data::{SourceOffset, Value};
 use serde_json::{Value as Json, json};
 
+use self::first::FirstSnapshot;
+pub use self::first::SnapshotPlan;
+use super::EventSettings;
+use super::anew::{Copies, Need, NeedKind, Stage};
 use super::filter::Patterns;
 use super::signal::{RawSignal, Signal, SnapshotOrder};
 
@@ -22,6 +29,9 @@ pub struct Requests {
     /// How far the first table is read.
     progress: Option<TableProgress>,
     is_paused: bool,
+    /// If one of them runs, its table is the first.
+    copies: Copies,
+    first: Option<FirstSnapshot>,
     /// Names in the last signal that have no effect, each with the cause. [`signal_problems`] reads them.
     problems: BTreeMap<String, String>,
     /// The next record of the signal topic.
@@ -46,7 +56,7 @@ pub struct RequestedTable {
 pub struct TableProgress {
     /// The key of the last row that was sent; none before the first.
     pub last: Option<Vec<ByteString>>,
-    /// The greatest key when reading began. Rows behind it are new, and the log has them.
+    /// The greatest key when reading began. Rows behind it are new, and the log has them. Empty if there is no such bound.
     pub maximum: Vec<ByteString>,
 }
 
@@ -56,6 +66,7 @@ const SIGNAL_ID: &str = "incremental_snapshot_correlation_id";
 /// Our own, which Debezium ignores.
 const PROGRESS: &str = "ottla.snapshot";
 const NEXT_SIGNAL: &str = "ottla.signal";
+const COPIES: &str = "ottla.anew";
 const PROBLEMS: &str = "ottla.signal.problems";
 
 /// The fields of a table in [`TABLES`].
@@ -89,10 +100,15 @@ impl Requests {
             tables: tables.as_array().into_iter().flatten().filter_map(table).collect(),
             progress: place("maximum").map(|maximum| TableProgress { last: place("last"), maximum }),
             is_paused: progress["paused"] == true,
+            copies: Copies::read(&json(COPIES)),
+            first: FirstSnapshot::read(&progress["first"]),
             problems: serde_json::from_value(json(PROBLEMS)).unwrap_or_default(),
             next_signal: offset.get(NEXT_SIGNAL).and_then(Value::as_i64),
             fields: Vec::new(),
         };
+        // A user may have edited the offset.
+        let front = requests.tables.front().map(|table| &*table.name);
+        requests.copies.running.take_if(|running| Some(&*running.table) != front);
         requests.render();
         requests
     }
@@ -104,7 +120,7 @@ impl Requests {
 
     /// Does what a signal asks. `captured` are the names of all tables whose changes have events. A wrong signal has no
     /// effect besides a warning.
-    pub fn handle(&mut self, signal: &RawSignal, captured: &[String]) {
+    pub fn handle(&mut self, signal: &RawSignal, captured: &[String], events: &EventSettings) {
         let (id, kind) = (&signal.id, &signal.kind);
         // Debezium writes such rows for itself.
         if kind.starts_with("snapshot-window-") {
@@ -112,7 +128,7 @@ impl Requests {
         }
         match signal.read() {
             Ok(understood) => {
-                self.follow(id, understood, captured);
+                self.follow(id, understood, captured, events);
                 tracing::info!(id, kind, "a signal is taken");
                 for (name, problem) in &self.problems {
                     tracing::warn!(id, kind, name, "a name in a signal is ignored: {problem}");
@@ -122,13 +138,33 @@ impl Requests {
         }
     }
 
-    fn follow(&mut self, id: &str, signal: Signal, captured: &[String]) {
-        self.problems.clear();
+    fn follow(&mut self, id: &str, signal: Signal, captured: &[String], events: &EventSettings) {
+        // A user may still wait for the answer to the signal before.
+        if !matches!(signal, Signal::Copy(..)) {
+            self.problems.clear();
+        }
         match signal {
-            Signal::Execute(order) => self.add(id, &order, captured),
-            Signal::Stop(names) if names.is_empty() => self.remove(|table| !table.is_blocking),
+            Signal::Execute(order) => self.add(id, &order, captured, events),
+            Signal::Copy(topic, cause) => {
+                let is_meant = |table: &&String| events.anew.is_on() && events.topic_of(table) == topic;
+                for table in captured.iter().filter(is_meant) {
+                    // The sink will meet the start of a copy that has not sent anything yet.
+                    let running = self.copies.running.as_ref().filter(|_| !self.is_announcement());
+                    if !running.is_some_and(|running| running.table == *table && !running.has_first) {
+                        self.need(
+                            table,
+                            Need::new(NeedKind::Rows, format!("the sink {id} needs all of {table}: {cause}")),
+                        );
+                    }
+                }
+            }
+            Signal::Stop(names) if names.is_empty() => {
+                self.copies.needed.retain(|_, need| need.kind != NeedKind::Order);
+                self.remove(|table| !table.is_blocking);
+            }
             Signal::Stop(names) => {
-                let waiting: Vec<_> = self.tables.iter().map(|table| table.name.to_string()).collect();
+                let read = self.tables.iter().map(|table| table.name.to_string());
+                let waiting: Vec<_> = read.chain(self.copies.needed.keys().cloned()).collect();
                 let mut stopped = Vec::new();
                 for name in &names {
                     match find(name, &waiting) {
@@ -136,6 +172,7 @@ impl Requests {
                         Err(problem) => _ = self.problems.insert(name.clone(), problem),
                     }
                 }
+                self.copies.needed.retain(|table, _| !stopped.contains(&table));
                 self.remove(|table| !table.is_blocking && stopped.iter().any(|name| **name == *table.name));
             }
             Signal::Pause => self.is_paused = true,
@@ -146,7 +183,7 @@ impl Requests {
     }
 
     /// Adds the tables that an order names. A name that matches none does not keep the others from being read.
-    fn add(&mut self, id: &str, order: &SnapshotOrder, captured: &[String]) {
+    fn add(&mut self, id: &str, order: &SnapshotOrder, captured: &[String], events: &EventSettings) {
         let mut added: Vec<RequestedTable> = Vec::new();
         for pattern in &order.tables {
             match requested(pattern, order, captured) {
@@ -156,6 +193,16 @@ impl Requests {
         }
         let mut names = HashSet::new();
         added.retain(|table| names.insert(table.name.clone()));
+        for table in added.iter().filter(|table| table.filter.is_none() && !events.anew.is_on()) {
+            self.copies.needed.remove(&*table.name);
+        }
+        let is_copy = |table: &mut RequestedTable| {
+            let is_whole = events.anew.is_on() && table.filter.is_none();
+            is_whole && events.has_own_topic(&table.name, captured.iter().map(String::as_str))
+        };
+        for table in added.extract_if(.., is_copy) {
+            self.need(&table.name, Need::new(NeedKind::Order, "a user has asked for it"));
+        }
         if !added.is_empty() {
             self.id = id.into();
             self.tables.extend(added);
@@ -173,7 +220,7 @@ impl Requests {
 
     fn remove(&mut self, is_stopped: impl Fn(&RequestedTable) -> bool) {
         if self.tables.front().is_some_and(&is_stopped) {
-            self.progress = None;
+            (self.progress, self.copies.running) = (None, None);
         }
         self.tables.retain(|table| !is_stopped(table));
     }
@@ -206,6 +253,7 @@ impl Requests {
     pub fn end_chunk(&mut self, end: Option<Vec<ByteString>>) {
         match end {
             Some(end) => self.advance(end),
+            None if self.copies.running.is_some() => self.set_stage(Stage::Closing),
             None => {
                 if let Some(table) = self.tables.front() {
                     tracing::info!(table = %table.name, "the table is read again");
@@ -218,7 +266,7 @@ impl Requests {
     /// The table is read, or cannot be.
     pub fn end_table(&mut self) {
         self.tables.pop_front();
-        self.progress = None;
+        (self.progress, self.copies.running) = (None, None);
         self.render();
     }
 
@@ -240,6 +288,9 @@ impl Requests {
                 self.problems.iter().map(|(name, problem)| (name.clone(), problem.as_str().into()));
             let problems = Json::Object(problems.collect()).to_string();
             self.fields.push((ByteString::from_static(PROBLEMS), problems.into()));
+        }
+        if let Some(copies) = self.copies.json() {
+            self.fields.push((ByteString::from_static(COPIES), copies.to_string().into()));
         }
         if let Some(next) = self.next_signal {
             self.fields.push((ByteString::from_static(NEXT_SIGNAL), next.into()));
@@ -275,6 +326,7 @@ impl Requests {
         if self.is_paused {
             fields.insert("paused".to_owned(), true.into());
         }
+        fields.extend(self.first.as_ref().map(|first| ("first".to_owned(), first.json())));
         self.fields.retain(|(name, _)| *name != PROGRESS);
         if !fields.is_empty() {
             self.fields.push((ByteString::from_static(PROGRESS), Json::from(fields).to_string().into()));

@@ -1,11 +1,9 @@
-//! The documents in Debezium's events as rows, for targets that know nothing of MongoDB's types.
-
-#![allow(dead_code, reason = "only the sinks for tables read events, and they have features of their own")]
+//! The documents in Debezium's events of MongoDB as rows, for targets that know nothing of MongoDB's types.
 
 use ottla_connect_core::transforms::extended_json::{self, Bson, Document, UUID};
 use ottla_connect_data::Value;
 
-use super::source::iso_time;
+use ottla_java::date::civil_date;
 
 /// The fields of the document in `before` or `after`, as a map without a schema.
 ///
@@ -17,6 +15,14 @@ pub fn row(document: &str) -> Result<Value, String> {
 /// The value of `_id` in [`row`], from the text in the field `id` of an event's key.
 pub fn id(key: &str) -> Result<Value, String> {
     extended_json::value(key).map(plain)
+}
+
+/// A time in UTC up to its seconds, such as `2020-01-31T10:00:00`.
+pub fn iso_time(millis: i64) -> String {
+    let seconds = millis.div_euclid(1000);
+    let ((year, month, day), second) = (civil_date(seconds.div_euclid(86_400)), seconds.rem_euclid(86_400));
+    let year = if (0..10_000).contains(&year) { format!("{year:04}") } else { format!("{year:+07}") };
+    format!("{year}-{month:02}-{day:02}T{:02}:{:02}:{:02}", second / 3600, second / 60 % 60, second % 60)
 }
 
 fn map(document: Document<'_>) -> Value {

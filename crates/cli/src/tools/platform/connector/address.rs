@@ -1,0 +1,199 @@
+//! The ends of a pipeline: what an address such as `postgres://user:password@host/shop` means as a connector.
+
+use ottla_http::percent::decode;
+
+/// A short name with its settings.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct End {
+    pub(super) kind: &'static str,
+    /// Each is `KEY=VALUE`.
+    pub(super) settings: Vec<String>,
+}
+
+/// The parts of an address. Those that it lacks are empty.
+struct Address<'a> {
+    scheme: &'a str,
+    user: String,
+    password: String,
+    /// With the port, if it has one.
+    server: &'a str,
+    path: String,
+    query: &'a str,
+}
+
+impl<'a> Address<'a> {
+    /// An error does not quote the address, which may have a password.
+    fn read(text: &'a str) -> Result<Self, String> {
+        let (scheme, rest) =
+            text.split_once("://").ok_or("it must look like postgres://USER:PASSWORD@HOST:PORT/DATABASE")?;
+        // People paste passwords as they are, also with / or ? in them.
+        let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
+        let (user, password) = login.split_once(':').unwrap_or((login, ""));
+        let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
+        let (server, path) = rest.split_once('/').unwrap_or((rest, ""));
+        if server.is_empty() {
+            return Err("it names no host".to_owned());
+        }
+        Ok(Self { scheme, user: decode(user), password: decode(password), server, path: decode(path), query })
+    }
+
+    fn host_and_port(&self) -> (&'a str, &'a str) {
+        let (host, port) =
+            self.server.rsplit_once(':').filter(|(_, port)| !port.contains(']')).unwrap_or((self.server, ""));
+        (host.trim_matches(['[', ']']), port)
+    }
+
+    fn database(&self) -> Result<&str, String> {
+        Some(&*self.path)
+            .filter(|path| !path.is_empty())
+            .ok_or_else(|| "it names no database behind its host".to_owned())
+    }
+
+    fn options(&self) -> impl Iterator<Item = (&'a str, String)> {
+        self.query.split('&').filter_map(|pair| pair.split_once('=')).map(|(key, value)| (key, decode(value)))
+    }
+
+    /// Its options are settings, whose keys may lack `prefix`.
+    fn end(&self, kind: &'static str, prefix: &str, settings: &[(&str, &str)]) -> End {
+        let mut end = end(kind, settings);
+        let options = self
+            .options()
+            .map(|(key, value)| format!("{}{key}={value}", if key.contains('.') { "" } else { prefix }));
+        end.settings.extend(options);
+        end
+    }
+}
+
+/// The source for `--from`. `tables` are regular expressions, or nothing for all.
+pub(super) fn source(text: &str, tables: &str) -> Result<End, String> {
+    let address = Address::read(text)?;
+    let (host, port) = address.host_and_port();
+    let (kind, database_key, schema) = match address.scheme {
+        "postgres" | "postgresql" => ("debezium-postgres", "database.dbname", "public"),
+        "mysql" => ("debezium-mysql", "database.include.list", &*address.path),
+        "mariadb" => ("debezium-mariadb", "database.include.list", &*address.path),
+        "mongodb" | "mongodb+srv" => ("debezium-mongodb", "database.include.list", &*address.path),
+        other => return Err(format!("{other} is none of postgres, mysql, mariadb and mongodb")),
+    };
+    let database = address.database()?;
+    let named =
+        |table: &str| if table.contains('.') { table.to_owned() } else { format!("{schema}.{table}") };
+    let tables: Vec<_> =
+        tables.split(',').map(str::trim).filter(|table| !table.is_empty()).map(named).collect();
+    let tables = tables.join(",");
+    if kind == "debezium-mongodb" {
+        let uri = format!("{}://{}/?{}", address.scheme, address.server, address.query);
+        // MongoDB's own tools log in at the database of the address.
+        let login_database = address.options().find(|(key, _)| key.eq_ignore_ascii_case("authSource"));
+        let login_database = login_database.map_or_else(|| database.to_owned(), |(_, name)| name);
+        let settings = [
+            ("mongodb.connection.string", uri.trim_end_matches('?')),
+            ("mongodb.user", &address.user),
+            ("mongodb.password", &address.password),
+            ("mongodb.authsource", if address.user.is_empty() { "" } else { &login_database }),
+            (database_key, database),
+            ("collection.include.list", &tables),
+        ];
+        return Ok(end(kind, &settings));
+    }
+    let settings = [
+        ("database.hostname", host),
+        ("database.port", port),
+        ("database.user", &address.user),
+        ("database.password", &address.password),
+        (database_key, database),
+        ("table.include.list", &tables),
+    ];
+    Ok(address.end(kind, "database.", &settings))
+}
+
+/// The sink for `--to`.
+pub(super) fn sink(text: &str) -> Result<End, String> {
+    let address = Address::read(text)?;
+    let Address { scheme, user, password, server, path, query } = &address;
+    let protocol = match *scheme {
+        "clickhouse" | "clickhouses" => {
+            let (host, port) = address.host_and_port();
+            let is_encrypted = *scheme == "clickhouses" || port == "8443";
+            let usual_port = if is_encrypted { "8443" } else { "8123" };
+            let settings = [
+                ("hostname", host),
+                ("port", if port.is_empty() { usual_port } else { port }),
+                ("ssl", if is_encrypted { "true" } else { "false" }),
+                ("database", path),
+                ("username", user),
+                ("password", password),
+            ];
+            return Ok(address.end("clickhouse", "", &settings));
+        }
+        "iceberg+http" | "iceberg+https" => {
+            let uri = format!("{}://{server}/{path}", &scheme["iceberg+".len()..]);
+            let login = if user.is_empty() { String::new() } else { format!("{user}:{password}") };
+            let settings =
+                [("iceberg.catalog.uri", uri.trim_end_matches('/')), ("iceberg.catalog.credential", &login)];
+            return Ok(address.end("iceberg", "iceberg.catalog.", &settings));
+        }
+        "postgres" | "postgresql" => "postgresql",
+        "mysql" | "mariadb" => scheme,
+        other => {
+            return Err(format!(
+                "{other} is none of clickhouse, clickhouses, iceberg+http, iceberg+https, postgres, mysql and mariadb"
+            ));
+        }
+    };
+    let url = format!("jdbc:{protocol}://{server}/{}?{query}", address.database()?);
+    let settings = [
+        ("connection.url", url.trim_end_matches('?')),
+        ("connection.username", user),
+        ("connection.password", password),
+        ("insert.mode", "upsert"),
+        ("primary.key.mode", "record_key"),
+        ("delete.enabled", "true"),
+    ];
+    Ok(end("jdbc", &settings))
+}
+
+fn end(kind: &'static str, settings: &[(&str, &str)]) -> End {
+    let settings = settings.iter().filter(|(_, value)| !value.is_empty());
+    End { kind, settings: settings.map(|(key, value)| format!("{key}={value}")).collect() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn words(end: Result<End, String>) -> String {
+        end.map_or_else(|error| error, |end| format!("{} {}", end.kind, end.settings.join(" ")))
+    }
+
+    #[test]
+    fn sources() {
+        assert_eq!(
+            words(source("postgres://me:p%20@/ss@[::1]:5433/shop?sslmode=require", "orders, crm.people")),
+            "debezium-postgres database.hostname=::1 database.port=5433 database.user=me database.password=p @/ss \
+             database.dbname=shop table.include.list=public.orders,crm.people database.sslmode=require"
+        );
+        assert_eq!(
+            words(source("mongodb://me:${env:PASS}@a:1,b:2/shop?authSource=admin", "")),
+            "debezium-mongodb mongodb.connection.string=mongodb://a:1,b:2/?authSource=admin mongodb.user=me \
+             mongodb.password=${env:PASS} mongodb.authsource=admin database.include.list=shop"
+        );
+        assert_eq!(words(source("mysql://root@db", "")), "it names no database behind its host");
+    }
+
+    #[test]
+    fn sinks() {
+        assert_eq!(
+            words(sink("clickhouses://cloud/shop")),
+            "clickhouse hostname=cloud port=8443 ssl=true database=shop"
+        );
+        assert_eq!(
+            words(sink("iceberg+https://lake/api?warehouse=w")),
+            "iceberg iceberg.catalog.uri=https://lake/api iceberg.catalog.warehouse=w"
+        );
+        assert!(words(sink("postgres://me@db/copy?sslmode=disable")).starts_with(
+            "jdbc connection.url=jdbc:postgresql://db/copy?sslmode=disable connection.username=me insert"
+        ));
+        assert!(!words(sink("me:secret@db")).contains("secret"));
+    }
+}

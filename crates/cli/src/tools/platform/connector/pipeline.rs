@@ -1,0 +1,225 @@
+//! `pipeline`: a source and a sink that keep a copy of a database, as one thing.
+
+use std::collections::BTreeMap;
+
+use ottla_cli_frame::{
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, OptionSpec, Run, Stop, Syntax, TIMEOUT,
+    Tool, write_columns,
+};
+use ottla_connect::rest::escape;
+use ottla_connect_core::PIPELINE;
+use serde_json::Value;
+
+use super::address::{self, End};
+use super::{WORKER, Worker, create, delete_and_drop, show};
+use crate::tools::daily::lag::{lag, lags_of};
+
+pub(crate) const TOOL: Tool = Tool {
+    name: "pipeline",
+    script: None,
+    summary: "Keep a copy of a database in a warehouse, a lake or another database.",
+    description: "USAGE: ottla pipeline create NAME --from ADDRESS --to ADDRESS [source.KEY=VALUE…] [sink.KEY=VALUE…] | list | \
+                  status|pause|resume|delete NAME",
+    syntax: Syntax::Options(&[FROM, TO, TABLES, WORKER, BOOTSTRAP_SERVER, COMMAND_CONFIG, TIMEOUT]),
+    run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
+};
+
+const FROM: OptionSpec = OptionSpec::value(
+    "from",
+    "address",
+    "The source, such as postgres://USER:PASSWORD@HOST/DATABASE; also mysql, mariadb and mongodb.",
+);
+const TO: OptionSpec = OptionSpec::value(
+    "to",
+    "address",
+    "The target, such as clickhouse://USER:PASSWORD@HOST/DATABASE; also clickhouses, iceberg+http, iceberg+https, postgres, mysql and mariadb.",
+);
+const TABLES: OptionSpec = OptionSpec::value(
+    "tables",
+    "list",
+    "The tables to copy, as names or regular expressions. By default all.",
+);
+
+/// A table can be replaced only if its events have an order.
+const SOURCE_SETTINGS: [&str; 2] =
+    ["topic.creation.default.partitions=1", "producer.override.compression.type=zstd"];
+
+async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let worker = Worker::of(arguments).await?;
+    let words: Vec<&str> = arguments.words().iter().map(String::as_str).collect();
+    match words[..] {
+        ["create", name, ref settings @ ..] => create(&worker, arguments, console, name, settings).await,
+        ["list"] => {
+            let row = |(name, parts): (String, Vec<Part>)| [name, summary(&parts)];
+            let rows: Vec<_> = pipelines(&worker).await?.into_iter().map(row).collect();
+            Ok(write_columns(console.out(), [Column::Left("PIPELINE"), Column::Left("STATE")], &rows)?)
+        }
+        [verb @ ("status" | "pause" | "resume" | "delete"), name] => {
+            let unknown =
+                || Stop::Message(format!("there is no pipeline {name}; ottla pipeline list shows all"));
+            let parts = pipelines(&worker).await?.remove(name).ok_or_else(unknown)?;
+            if verb == "status" {
+                return status(arguments, console, &parts).await;
+            }
+            for Part { name, .. } in &parts {
+                if verb == "delete" {
+                    delete_and_drop(&worker, console, name).await?;
+                } else {
+                    worker.ask("PUT", &format!("/connectors/{}/{verb}", escape(name)), None).await?;
+                    writeln!(console.out(), "{name}: {verb}d")?;
+                }
+            }
+            Ok(())
+        }
+        _ => Err(Stop::Usage(TOOL.description.to_owned())),
+    }
+}
+
+async fn create(
+    worker: &Worker,
+    arguments: &Arguments,
+    console: &mut Console<'_>,
+    name: &str,
+    settings: &[&str],
+) -> Result<(), Stop> {
+    if name.is_empty() || !name.bytes().all(|sign| sign.is_ascii_alphanumeric() || b"_-".contains(&sign)) {
+        return Err(Stop::Usage(
+            "the name of a pipeline has only letters, digits, _ and -, since its topics begin with it."
+                .to_owned(),
+        ));
+    }
+    let (Some(from), Some(to)) = (arguments.value(&FROM)?, arguments.value(&TO)?) else {
+        return Err(Stop::Usage("a pipeline needs --from and --to.".to_owned()));
+    };
+    let tables = arguments.value(&TABLES)?.unwrap_or_default();
+    let mut source =
+        address::source(from, tables).map_err(|cause| Stop::Usage(format!("--from: {cause}.")))?;
+    let mut sink = address::sink(to).map_err(|cause| Stop::Usage(format!("--to: {cause}.")))?;
+    source.settings.extend(SOURCE_SETTINGS.map(str::to_owned));
+    // The source's other topics have fewer parts.
+    sink.settings.push(format!(r"topics.regex={name}\.[^.]+\..+"));
+    for setting in settings {
+        let (end, setting) = match setting.split_once('.') {
+            Some(("source", setting)) => (&mut source, setting),
+            Some(("sink", setting)) => (&mut sink, setting),
+            _ => {
+                return Err(Stop::Usage(
+                    "each setting begins with source. or sink., as in source.slot.name=copy.".to_owned(),
+                ));
+            }
+        };
+        end.settings.push(setting.to_owned());
+    }
+    let (tag, sink_name) = (format!("{PIPELINE}={name}"), format!("{name}-sink"));
+    let words = |name: &str, end: &End| {
+        [name, end.kind, &tag].into_iter().map(str::to_owned).chain(end.settings.clone()).collect::<Vec<_>>()
+    };
+    let known = worker.ask("GET", "/connectors", None).await?;
+    if let Some(taken) = [name, &sink_name]
+        .into_iter()
+        .find(|name| known.as_array().is_some_and(|all| all.contains(&(*name).into())))
+    {
+        return Err(Stop::Message(format!(
+            "the connector {taken} exists: choose another name, or delete it"
+        )));
+    }
+    // The sink comes first: unlike the source, it leaves nothing behind in a database if the other one is refused.
+    for (part, end) in [(&*sink_name, &sink), (name, &source)] {
+        let words = words(part, end);
+        let words: Vec<_> = words.iter().map(String::as_str).collect();
+        let created = create::create(worker, arguments, console, &words, true).await;
+        if created.is_err()
+            && worker.ask("GET", &format!("/connectors/{}", escape(name)), None).await.is_err()
+        {
+            drop(worker.ask("DELETE", &format!("/connectors/{}", escape(&sink_name)), None).await);
+        }
+        created?;
+    }
+    Ok(writeln!(console.out(), "Its tables show with: ottla pipeline status {name}")?)
+}
+
+/// A connector of a pipeline.
+struct Part {
+    name: String,
+    status: Value,
+}
+
+impl Part {
+    fn is_sink(&self) -> bool {
+        self.status["type"] == "sink"
+    }
+
+    fn tasks(&self) -> impl Iterator<Item = &Value> {
+        self.status["tasks"].as_array().into_iter().flatten()
+    }
+
+    /// That of a task that does not run, or else the connector's.
+    fn state(&self) -> &Value {
+        self.tasks().find(|task| task["state"] != "RUNNING").unwrap_or_else(|| &self.status["connector"])
+    }
+}
+
+/// All pipelines by their names, each with its source first.
+async fn pipelines(worker: &Worker) -> Result<BTreeMap<String, Vec<Part>>, Stop> {
+    let all = worker.ask("GET", "/connectors?expand=info&expand=status", None).await?;
+    let mut pipelines = BTreeMap::<_, Vec<_>>::new();
+    for (name, known) in all.as_object().into_iter().flatten() {
+        if let Some(pipeline) = known["info"]["config"][PIPELINE].as_str() {
+            let parts = pipelines.entry(pipeline.to_owned()).or_default();
+            parts.push(Part { name: name.clone(), status: known["status"].clone() });
+            parts.sort_by_key(Part::is_sink);
+        }
+    }
+    Ok(pipelines)
+}
+
+fn summary(parts: &[Part]) -> String {
+    let state =
+        parts.iter().filter_map(|part| part.state()["state"].as_str()).find(|state| *state != "RUNNING");
+    match parts.iter().map(|part| show::warnings(&part.status).count()).sum() {
+        0_usize => state.unwrap_or("RUNNING").to_owned(),
+        count => format!("{}, warnings: {count}", state.unwrap_or("RUNNING")),
+    }
+}
+
+async fn status(arguments: &Arguments, console: &mut Console<'_>, parts: &[Part]) -> Result<(), Stop> {
+    let groups: Vec<_> = parts
+        .iter()
+        .filter(|part| part.is_sink())
+        .map(|part| format!("connect-{}", part.name).into())
+        .collect();
+    let (found, tails) = lags_of(&arguments.admin().await?, &groups).await;
+    let mut tables = BTreeMap::<String, (i64, Vec<&str>)>::new();
+    for row in found.values().flatten().flat_map(|(_, rows)| rows) {
+        tables.entry(row.partition.topic.to_string()).or_default().0 += lag(row, &tails).unwrap_or_default();
+    }
+    for part in parts {
+        let (role, state) = (if part.is_sink() { "sink" } else { "source" }, part.state());
+        let cause =
+            state["trace"].as_str().map(|trace| format!(": {}", ottla_connect::cause::root_cause(trace)));
+        writeln!(
+            console.out(),
+            "{role} {}: {}{}",
+            part.name,
+            state["state"].as_str().unwrap_or("STARTING"),
+            cause.unwrap_or_default()
+        )?;
+        for (topic, state) in show::tables(&part.status) {
+            tables.entry(topic.to_owned()).or_default().1.push(state);
+        }
+    }
+    let row = |(topic, (lag, states)): (String, (i64, Vec<&str>))| {
+        let table = topic.split_once('.').map_or(&*topic, |(_, table)| table);
+        [table.to_owned(), lag.to_string(), states.first().copied().unwrap_or("follows changes").to_owned()]
+    };
+    let rows: Vec<_> = tables.into_iter().map(row).collect();
+    write_columns(
+        console.out(),
+        [Column::Left("TABLE"), Column::Right("LAG"), Column::Left("STATE")],
+        &rows,
+    )?;
+    for part in parts {
+        show::warnings(&part.status).try_for_each(|warning| writeln!(console.out(), "warning: {warning}"))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,357 @@
+//! Tables that are copied anew, since their topics are no longer what they are: which wait for that, and how far one has come.
+
+use std::collections::BTreeMap;
+
+use ottla_connect_core::{Choice, ConfigKey, ConfigType, CopyMark, Importance, Validator, choices};
+use ottla_connect_data::topics::Settings;
+use serde_json::{Value as Json, json};
+
+choices! {
+    /// `ottla.snapshot.anew`
+    AnewMode {
+        /// A warning names the table, and snapshots have no marks.
+        "off" => Off,
+        /// The table waits for `ottla connector snapshot`.
+        "ask" => Ask,
+        /// The connector copies it.
+        "auto" => Auto,
+    }
+}
+
+#[rustfmt::skip]
+pub const MODE: ConfigKey = ConfigKey::new("ottla.snapshot.anew", ConfigType::String, "What happens if a migration or a sink needs a new copy of a table. auto: the connector reads it again, with marks by which sinks replace their table. ask: the same, once you run ottla connector snapshot. off: a warning names the table.").with_default("off").valid_if(Validator::OneOfAnyCase(AnewMode::NAMES));
+#[rustfmt::skip]
+pub const PER_HOUR: ConfigKey = ConfigKey::new("ottla.snapshot.anew.per.hour", ConfigType::Int, "How often in an hour the connector copies one table by itself. A long copy counts more, so that a table is read for at most a tenth of the time.").with_default("10").valid_if(Validator::AtLeast(1)).importance(Importance::Low);
+
+const HOUR_MS: i64 = 3_600_000;
+
+/// A copy uses up so many times the time that it takes.
+const TIME_FACTOR: i64 = 10;
+
+/// Transforms that leave each row its record and its topic.
+const ROW_TRANSFORMS: [&str; 11] = [
+    "ExtractNewRecordState",
+    "ExtractNewDocumentState",
+    "Cast",
+    "Flatten",
+    "HoistField",
+    "InsertField",
+    "InsertHeader",
+    "MaskField",
+    "ReplaceField",
+    "SetSchemaMetadata",
+    "TimestampConverter",
+];
+
+/// When a connector copies tables anew.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct AnewSettings {
+    /// `Off` also if other settings are in the way.
+    pub mode: AnewMode,
+    /// The setting that is in the way.
+    pub obstacle: Option<String>,
+    per_hour: i64,
+    /// Whether a table without rows gets an event, of which sinks can make a table only if it has its schema.
+    pub announces: bool,
+}
+
+impl AnewSettings {
+    /// Sinks read the settings of their source with this, too.
+    pub fn read(settings: &Settings) -> Self {
+        let text = |key: &str| settings.get(key).map_or("", |value| value.trim());
+        let found = AnewMode::CHOICES.iter().find(|(name, _)| name.eq_ignore_ascii_case(text(MODE.name)));
+        let mode = found.map_or(AnewMode::Off, |(_, mode)| *mode);
+        let obstacle =
+            settings.iter().find(|(key, value)| mode != AnewMode::Off && is_obstacle(key, value.trim()));
+        let has_schemas = !text("value.converter").is_empty()
+            && !text("value.converter.schemas.enable").eq_ignore_ascii_case("false");
+        Self {
+            mode: if obstacle.is_some() { AnewMode::Off } else { mode },
+            obstacle: obstacle.map(|(key, _)| key.clone()),
+            per_hour: text(PER_HOUR.name).parse().unwrap_or(10).max(1),
+            announces: has_schemas && text("transforms").is_empty() && text("skipped.operations") == "none",
+        }
+    }
+
+    pub fn is_on(&self) -> bool {
+        self.mode != AnewMode::Off
+    }
+
+    const fn cost_ms(&self) -> i64 {
+        HOUR_MS / if self.per_hour > 0 { self.per_hour } else { 1 }
+    }
+}
+
+/// Whether a snapshot would not be the whole of a topic with this setting, or would have rows that the user does not want.
+fn is_obstacle(key: &str, value: &str) -> bool {
+    match key {
+        _ if value.is_empty() => false,
+        "snapshot.mode" => {
+            ["no_data", "never", "initial_only"].iter().any(|mode| mode.eq_ignore_ascii_case(value))
+        }
+        "snapshot.include.collection.list"
+        | "snapshot.select.statement.overrides"
+        | "snapshot.collection.filter.overrides"
+        | "cursor.pipeline" => true,
+        "skipped.operations" => value != "none" && value != "t",
+        "capture.mode" => !value.contains("update_full"),
+        _ if key.starts_with("transforms.") && key.ends_with(".type") => {
+            let class = value.rsplit('.').next().and_then(|class| class.split('$').next());
+            !class.is_some_and(|class| ROW_TRANSFORMS.contains(&class))
+        }
+        _ => false,
+    }
+}
+
+/// Why a table is copied anew.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Need {
+    pub kind: NeedKind,
+    /// What has happened, as a sentence that names the table.
+    pub cause: String,
+    /// See [`CopyMark::has_surplus`].
+    pub has_surplus: bool,
+}
+
+/// The later ones outrank the earlier.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum NeedKind {
+    /// The table had no rows. If it still has none, sinks get its columns.
+    #[default]
+    Announcement,
+    /// Rows have changed without events, or a sink lacks some. It may happen again at any time, so a running copy goes on.
+    Rows,
+    /// The table has another form, which makes a running copy useless.
+    Migration,
+    /// A user asks, so no limit counts.
+    Order,
+}
+
+const KINDS: [NeedKind; 4] = [NeedKind::Announcement, NeedKind::Rows, NeedKind::Migration, NeedKind::Order];
+
+impl Need {
+    pub fn new(kind: NeedKind, cause: impl Into<String>) -> Self {
+        Self { kind, cause: cause.into(), has_surplus: false }
+    }
+
+    pub fn with_surplus(self, has_surplus: bool) -> Self {
+        Self { has_surplus, ..self }
+    }
+
+    fn json(&self) -> Json {
+        json!([self.kind as u8, self.cause, self.has_surplus])
+    }
+
+    fn read(json: &Json) -> Option<Self> {
+        let kind = *KINDS.get(usize::try_from(json[0].as_u64()?).ok()?)?;
+        Some(Self { kind, cause: json[1].as_str()?.to_owned(), has_surplus: json[2] == true })
+    }
+}
+
+/// How far a copy is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stage {
+    /// The log must first reach the present, so that no event of the copy has the table's old form.
+    Opening,
+    Reading,
+    /// All rows are sent. The next event with a row is the last one, or else a truncate.
+    Closing,
+}
+
+const STAGES: [Stage; 3] = [Stage::Opening, Stage::Reading, Stage::Closing];
+
+/// The copy that runs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Running {
+    pub(crate) table: String,
+    pub(crate) need: Need,
+    /// When it began, in milliseconds.
+    pub(crate) id: i64,
+    pub(crate) stage: Stage,
+    pub(crate) has_first: bool,
+    pub(crate) rows: u64,
+    /// Up to when its time counts against the limit.
+    charged: i64,
+}
+
+/// The copies of all tables.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Copies {
+    pub(crate) needed: BTreeMap<String, Need>,
+    pub(crate) running: Option<Running>,
+    /// For the limit: until when each table has used up its time. It may be an hour ahead.
+    used: BTreeMap<String, i64>,
+    /// For tables that were read in one statement: what that has seen, in the words of the database.
+    pub(crate) seen: BTreeMap<String, String>,
+}
+
+impl Copies {
+    /// Returns whether anything has changed.
+    pub(crate) fn add(&mut self, table: &str, need: Need) -> bool {
+        let known = self.needed.get(table);
+        let has_surplus = need.has_surplus || known.is_some_and(|known| known.has_surplus);
+        let merged =
+            known.filter(|known| known.kind >= need.kind).cloned().unwrap_or(need).with_surplus(has_surplus);
+        known != Some(&merged) && {
+            self.needed.insert(table.to_owned(), merged);
+            true
+        }
+    }
+
+    /// For how many milliseconds the table must still wait; none if it waits for a user.
+    pub(crate) fn wait(&self, table: &str, need: &Need, settings: &AnewSettings, now: i64) -> Option<i64> {
+        match need.kind {
+            NeedKind::Order | NeedKind::Announcement => Some(0),
+            _ if settings.mode != AnewMode::Auto => None,
+            _ => {
+                Some(self.used.get(table).map_or(0, |used| used + settings.cost_ms() - HOUR_MS - now).max(0))
+            }
+        }
+    }
+
+    /// Counts the time of the running copy against the limit.
+    pub(crate) fn charge(&mut self, now: i64) {
+        if let Some(running) = &mut self.running
+            && let Some(used) = self.used.get_mut(&running.table)
+        {
+            // The time in which the connector stood still cost the database nothing.
+            *used += (now - running.charged).clamp(0, 10_000) * TIME_FACTOR;
+            running.charged = now;
+        }
+    }
+
+    /// Begins the most urgent copy that may begin, and returns its table.
+    pub(crate) fn begin(&mut self, settings: &AnewSettings, now: i64) -> Option<String> {
+        let due = self.needed.iter().filter(|(table, need)| self.wait(table, need, settings, now) == Some(0));
+        let table =
+            due.min_by_key(|(table, need)| (self.used.get(*table), std::cmp::Reverse(need.kind)))?.0.clone();
+        let need = self.needed.remove(&table)?;
+        self.used.retain(|_, used| *used > now);
+        if matches!(need.kind, NeedKind::Rows | NeedKind::Migration) {
+            *self.used.entry(table.clone()).or_insert(now) += settings.cost_ms();
+        }
+        let stage = Stage::Opening;
+        self.running = Some(Running {
+            table: table.clone(),
+            need,
+            id: now,
+            stage,
+            has_first: false,
+            rows: 0,
+            charged: now,
+        });
+        Some(table)
+    }
+
+    /// None if there is nothing to store.
+    pub(crate) fn json(&self) -> Option<Json> {
+        let needed: serde_json::Map<_, _> =
+            self.needed.iter().map(|(table, need)| (table.clone(), need.json())).collect();
+        let running =
+            self.running.as_ref().map(|Running { table, need, id, stage, has_first, rows, .. }| {
+                json!([table, need.json(), id, *stage as u8, has_first, rows])
+            });
+        (*self != Self::default())
+            .then(|| json!({"needed": needed, "running": running, "used": self.used, "seen": self.seen}))
+    }
+
+    pub(crate) fn read(json: &Json) -> Self {
+        let needed = json["needed"].as_object().into_iter().flatten();
+        let running = |json: &Json| {
+            Some(Running {
+                table: json[0].as_str()?.to_owned(),
+                need: Need::read(&json[1])?,
+                id: json[2].as_i64()?,
+                stage: *STAGES.get(usize::try_from(json[3].as_u64()?).ok()?)?,
+                has_first: json[4] == true,
+                rows: json[5].as_u64()?,
+                charged: json[2].as_i64()?,
+            })
+        };
+        Self {
+            needed: needed.filter_map(|(table, need)| Some((table.clone(), Need::read(need)?))).collect(),
+            running: running(&json["running"]),
+            used: serde_json::from_value(json["used"].clone()).unwrap_or_default(),
+            seen: serde_json::from_value(json["seen"].clone()).unwrap_or_default(),
+        }
+    }
+}
+
+impl Running {
+    /// The mark of the table's next event. A deletion neither begins nor ends a copy, since transforms may drop it.
+    pub(crate) fn mark(&mut self, has_row: bool) -> Option<CopyMark> {
+        if self.stage == Stage::Opening || !self.has_first && !has_row {
+            return None;
+        }
+        Some(CopyMark {
+            id: self.id,
+            is_first: !std::mem::replace(&mut self.has_first, true),
+            is_last: has_row && self.stage == Stage::Closing,
+            has_surplus: self.need.has_surplus,
+            empty: None,
+        })
+    }
+}
+
+#[cfg(test)]
+pub(crate) fn test_settings(more: &[(&str, &str)]) -> AnewSettings {
+    let all = [(MODE.name, "auto")].into_iter().chain(more.iter().copied());
+    AnewSettings::read(&all.map(|(key, value)| (key.to_owned(), value.to_owned())).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn begins(copies: &mut Copies, settings: &AnewSettings, kind: NeedKind, now: i64) -> bool {
+        copies.add("t", Need::new(kind, "t was altered"));
+        copies.begin(settings, now).is_some()
+    }
+
+    #[test]
+    fn ten_copies_in_an_hour() {
+        let (mut copies, settings) = (Copies::default(), test_settings(&[]));
+        assert_eq!((0..20).filter(|_| begins(&mut copies, &settings, NeedKind::Rows, 1)).count(), 10);
+        assert!(!begins(&mut copies, &settings, NeedKind::Migration, 360_000));
+        assert!(begins(&mut copies, &settings, NeedKind::Migration, 360_001));
+        assert!(begins(&mut copies, &settings, NeedKind::Order, 360_001));
+        assert_eq!(Copies::read(&copies.json().unwrap()), copies);
+    }
+
+    #[test]
+    fn long_copy_counts_ten_times() {
+        let (mut copies, settings) = (Copies::default(), test_settings(&[]));
+        assert!(begins(&mut copies, &settings, NeedKind::Rows, 0));
+        (1..=600).for_each(|second| copies.charge(second * 1000));
+        assert!(!begins(&mut copies, &settings, NeedKind::Rows, 3_000_000));
+        assert!(begins(&mut copies, &settings, NeedKind::Rows, 3_120_000));
+    }
+
+    #[test]
+    fn ask_waits_for_an_order() {
+        let (mut copies, settings) = (Copies::default(), test_settings(&[(MODE.name, "ask")]));
+        copies.add("t", Need::new(NeedKind::Migration, "").with_surplus(true));
+        assert_eq!(copies.begin(&settings, 1), None);
+        assert!(begins(&mut copies, &settings, NeedKind::Order, 1));
+        assert!(copies.running.unwrap().need.has_surplus);
+    }
+
+    #[test]
+    fn settings_in_the_way() {
+        let obstacle = |key, value| test_settings(&[(key, value)]).obstacle;
+        assert_eq!(
+            obstacle("transforms.a.type", "org.apache.kafka.connect.transforms.MaskField$Value"),
+            None
+        );
+        assert_eq!(obstacle("skipped.operations", "none"), None);
+        for (key, value) in [
+            ("transforms.a.type", "io.debezium.transforms.ByLogicalTableRouter"),
+            ("snapshot.mode", "no_data"),
+            ("skipped.operations", "d"),
+            ("capture.mode", "change_streams"),
+        ] {
+            assert_eq!(obstacle(key, value).as_deref(), Some(key));
+            assert!(!test_settings(&[(key, value)]).is_on());
+        }
+    }
+}

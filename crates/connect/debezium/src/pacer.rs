@@ -1,0 +1,59 @@
+//! When a source looks after the tables that need a new copy.
+
+use std::time::Duration;
+
+use ottla_connect_core::Warnings;
+
+use crate::{EventSettings, Requests, Timestamp};
+
+/// The time between two looks. Each costs more than an event.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Begins copies, and keeps the status true.
+#[derive(Debug)]
+pub struct CopyPacer {
+    connector: String,
+    warnings: Warnings,
+    due: Timestamp,
+    was_reading: bool,
+    was_busy: bool,
+}
+
+impl CopyPacer {
+    pub fn new(connector: &str, events: &EventSettings, warnings: &Warnings) -> Self {
+        if let Some(key) = &events.anew.obstacle {
+            tracing::info!(connector, "ottla.snapshot.anew has no effect beside {key}");
+        }
+        let (connector, warnings) = (connector.to_owned(), warnings.clone());
+        Self { connector, warnings, due: Timestamp(0), was_reading: false, was_busy: false }
+    }
+
+    /// Comes before each step of the source. Returns for how long that may wait.
+    pub fn attend(
+        &mut self,
+        requests: &mut Requests,
+        events: &EventSettings,
+        wait: Duration,
+        now: impl FnOnce() -> Timestamp,
+    ) -> Duration {
+        if !requests.is_busy() && !self.was_busy {
+            return wait;
+        }
+        let now = now();
+        // A clock that is set back must not hold copies up.
+        let is_due = !(1..=PAUSE.as_micros() as i64).contains(&(self.due.0 - now.0));
+        if is_due || self.was_reading && requests.due().is_none() {
+            if requests.begin_copy(&events.anew, now)
+                && let Some(table) = requests.due()
+            {
+                self.warnings.end_incidents(format!("unread:{}", table.name));
+            }
+            self.was_reading = requests.due().is_some();
+        }
+        if is_due {
+            requests.show(events, &self.connector, &self.warnings, now);
+            (self.due, self.was_busy) = (Timestamp(now.0 + PAUSE.as_micros() as i64), requests.is_busy());
+        }
+        wait.min(PAUSE)
+    }
+}

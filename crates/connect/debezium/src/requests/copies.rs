@@ -1,0 +1,248 @@
+//! How the copies that tables need become requests, and mark the events.
+
+use ottla_connect_core::{CopyMark, Warnings, rounded_rows};
+
+use super::{RequestedTable, Requests};
+use crate::anew::{AnewSettings, Need, NeedKind, Stage};
+use crate::{EventSettings, Timestamp};
+
+impl Requests {
+    /// Notes that a table must be copied anew.
+    pub fn need(&mut self, table: &str, mut need: Need) {
+        let mut has_changed = false;
+        if let Some(running) = self.copies.running.as_mut().filter(|running| running.table == table) {
+            let is_announcement = running.need.kind == NeedKind::Announcement;
+            // It has not read anything yet.
+            if need.kind <= NeedKind::Rows && running.stage == Stage::Opening && !is_announcement {
+                running.need.has_surplus |= need.has_surplus;
+                return;
+            }
+            if need.kind == NeedKind::Migration || is_announcement {
+                need.has_surplus |= running.need.has_surplus;
+                need.kind = need.kind.max(running.need.kind);
+                self.end_table();
+                has_changed = true;
+            }
+        }
+        if self.copies.add(table, need) || has_changed {
+            self.render();
+        }
+    }
+
+    /// Whether a table is read, or waits for that.
+    pub fn is_busy(&self) -> bool {
+        !self.tables.is_empty() || !self.copies.needed.is_empty()
+    }
+
+    /// Begins the next copy if one may begin, and returns whether it has.
+    pub fn begin_copy(&mut self, settings: &AnewSettings, now: Timestamp) -> bool {
+        self.copies.charge(now.millis());
+        if !self.tables.is_empty() || self.copies.needed.is_empty() {
+            return false;
+        }
+        let Some(table) = self.copies.begin(settings, now.millis()) else { return false };
+        if let Some(running) = self.copies.running.as_ref().filter(|running| !running.need.cause.is_empty()) {
+            tracing::info!(table, cause = running.need.cause, "the table is copied anew");
+        }
+        self.tables.push_back(RequestedTable { name: table.into(), ..RequestedTable::default() });
+        self.render();
+        true
+    }
+
+    /// The id and the stage of the copy, if the first table is copied anew.
+    pub fn copy(&self) -> Option<(i64, Stage)> {
+        self.copies.running.as_ref().map(|running| (running.id, running.stage))
+    }
+
+    /// Whether that copy takes place only if the table has no rows.
+    pub fn is_announcement(&self) -> bool {
+        self.copies.running.as_ref().is_some_and(|running| running.need.kind == NeedKind::Announcement)
+    }
+
+    /// The log has reached the present.
+    pub fn open_copy(&mut self) {
+        self.set_stage(if self.is_announcement() { Stage::Closing } else { Stage::Reading });
+    }
+
+    /// The table is read in one statement, which cannot go on where an earlier one broke off.
+    pub fn restart_copy(&mut self, now: Timestamp) {
+        if let Some(running) = &mut self.copies.running {
+            (running.id, running.has_first, running.rows) = (now.millis().max(running.id + 1), false, 0);
+        }
+        self.set_stage(Stage::Reading);
+    }
+
+    pub(super) fn set_stage(&mut self, stage: Stage) {
+        if let Some(running) = &mut self.copies.running {
+            running.stage = stage;
+        }
+        self.progress = None;
+        self.render();
+    }
+
+    /// The mark for an event of this table, which is written next. The last one ends the copy.
+    pub fn mark(&mut self, table: impl FnOnce() -> String, operation: &str) -> Option<CopyMark> {
+        if self.copies.running.is_none() && self.copies.needed.is_empty() {
+            return None;
+        }
+        let (table, has_row) = (table(), matches!(operation, "c" | "u" | "r"));
+        if has_row && self.copies.needed.get(&table).is_some_and(|need| need.kind == NeedKind::Announcement) {
+            self.copies.needed.remove(&table);
+            self.render();
+        }
+        let running = self.copies.running.as_mut().filter(|running| running.table == table)?;
+        if has_row && running.need.kind == NeedKind::Announcement {
+            self.end_table();
+            return None;
+        }
+        running.rows += u64::from(operation == "r");
+        let mark = running.mark(has_row)?;
+        if mark.is_last {
+            self.end_table();
+        } else if mark.is_first {
+            self.render();
+        }
+        Some(mark)
+    }
+
+    /// Ends the copy of a table that has no rows, and returns the mark for its truncate. `key` has places in a row.
+    pub fn mark_empty(&mut self, key: Vec<usize>) -> Option<CopyMark> {
+        let running = self.copies.running.as_mut()?;
+        running.stage = Stage::Closing;
+        let mark = running.mark(true).map(|mark| CopyMark { empty: Some(key), ..mark });
+        self.end_table();
+        mark
+    }
+
+    /// What the last statement that read the whole table has seen, while the log has not passed that.
+    pub fn seen(&self, table: impl FnOnce() -> String) -> Option<&str> {
+        let seen = Some(&self.copies.seen).filter(|seen| !seen.is_empty())?;
+        seen.get(&table()).map(String::as_str)
+    }
+
+    pub fn set_seen(&mut self, table: &str, seen: String) {
+        self.copies.seen.insert(table.to_owned(), seen);
+        self.render();
+    }
+
+    /// Forgets what statements have seen once the log has passed it, and returns their tables.
+    pub fn forget_seen(&mut self, is_passed: impl Fn(&str) -> bool) -> Vec<String> {
+        let passed: Vec<_> =
+            self.copies.seen.extract_if(.., |_, seen| is_passed(seen)).map(|(table, _)| table).collect();
+        if !passed.is_empty() {
+            self.render();
+        }
+        passed
+    }
+
+    /// Shows the table that is read, and warns of those that must wait.
+    pub(crate) fn show(&self, events: &EventSettings, connector: &str, warnings: &Warnings, now: Timestamp) {
+        let mut waiting = Vec::new();
+        let mut tables = Vec::new();
+        for (table, need) in &self.copies.needed {
+            let obstacle = match self.copies.wait(table, need, &events.anew, now.millis()) {
+                _ if need.kind == NeedKind::Announcement => continue,
+                Some(0) => "",
+                Some(_) => "It waits, since ottla.snapshot.anew.per.hour is reached. To copy it now, run",
+                None => "To copy it anew, run",
+            };
+            tables.push((events.topic_of(table).to_string(), "waits for a new copy".to_owned()));
+            if !obstacle.is_empty() {
+                let text = format!("{}. {obstacle} ottla connector snapshot {connector} {table}", need.cause);
+                waiting.push((table.clone(), text));
+            }
+        }
+        for table in self.tables.iter().skip(usize::from(self.copies.running.is_some())) {
+            tables.push((events.topic_of(&table.name).to_string(), "is read in chunks".to_owned()));
+        }
+        if let Some(running) = self.copies.running.as_ref().filter(|_| !self.is_announcement()) {
+            let text = format!(
+                "is copied anew, {} so far, since {}",
+                rounded_rows(running.rows),
+                running.need.cause
+            );
+            tables.push((events.topic_of(&running.table).to_string(), text));
+        }
+        warnings.set_conditions("anew:", waiting);
+        warnings.set_tables(tables);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_connect_data::SourceOffset;
+
+    use super::*;
+    use crate::anew::test_settings;
+    use crate::test_events;
+
+    fn begun(kind: NeedKind) -> Requests {
+        let mut requests = Requests::default();
+        requests.need("public.t", Need::new(kind, "public.t was altered"));
+        assert!(requests.begin_copy(&test_settings(&[]), Timestamp(7000)));
+        requests
+    }
+
+    fn mark(requests: &mut Requests, operation: &str) -> String {
+        let mark = requests.mark(|| "public.t".to_owned(), operation);
+        // Each event may be the last one before a crash.
+        let mut fields = Vec::new();
+        requests.write(&mut fields);
+        *requests = Requests::read(&SourceOffset(fields));
+        mark.map(|mark| mark.to_string()).unwrap_or_default()
+    }
+
+    #[test]
+    fn marks_from_first_row_to_last() {
+        let mut requests = begun(NeedKind::Migration);
+        assert_eq!(mark(&mut requests, "u"), "");
+        requests.open_copy();
+        assert_eq!(requests.mark(|| "public.other".to_owned(), "c"), None);
+        assert_eq!(
+            ["d", "u", "r", "d"].map(|operation| mark(&mut requests, operation)),
+            ["", "id=7;first", "id=7", "id=7"]
+        );
+        requests.end_chunk(None);
+        assert_eq!(
+            ["d", "c", "c"].map(|operation| mark(&mut requests, operation)),
+            ["id=7", "id=7;last", ""]
+        );
+        assert_eq!(requests.due(), None);
+    }
+
+    #[test]
+    fn migration_ends_the_running_copy() {
+        let mut requests = begun(NeedKind::Rows);
+        requests.open_copy();
+        requests.need("public.t", Need::new(NeedKind::Rows, "a sink asks"));
+        assert!(requests.copy().is_some());
+        requests.need("public.t", Need::new(NeedKind::Migration, "again"));
+        assert_eq!((requests.copy(), requests.due()), (None, None));
+        assert!(requests.begin_copy(&test_settings(&[]), Timestamp(9000)));
+        assert_eq!(requests.copy(), Some((9, Stage::Opening)));
+    }
+
+    #[test]
+    fn row_ends_an_announcement() {
+        let mut requests = begun(NeedKind::Announcement);
+        requests.open_copy();
+        assert_eq!(requests.clone().mark_empty(vec![0]).unwrap().to_string(), "id=7;first;last;empty=0");
+        assert_eq!((mark(&mut requests, "c"), requests.copy()), (String::new(), None));
+    }
+
+    #[test]
+    fn warning_ends_with_the_order() {
+        let (mut requests, warnings) = (Requests::default(), Warnings::default());
+        let events = test_events(&[("ottla.snapshot.anew", "ask")]);
+        requests.need("public.t", Need::new(NeedKind::Migration, "public.t was altered"));
+        requests.show(&events, "shop", &warnings, Timestamp(0));
+        assert_eq!(
+            warnings.texts(),
+            ["public.t was altered. To copy it anew, run ottla connector snapshot shop public.t"]
+        );
+        requests.need("public.t", Need::new(NeedKind::Order, "a user asks"));
+        requests.begin_copy(&events.anew, Timestamp(0));
+        requests.show(&events, "shop", &warnings, Timestamp(0));
+        assert_eq!((warnings.texts(), &*warnings.tables()[0].0), (Vec::new(), "shop.public.t"));
+    }
+}
