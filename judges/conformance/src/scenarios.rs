@@ -30,6 +30,7 @@ mod mongodb;
 mod moves;
 mod mqtt;
 mod operating;
+mod pipelines;
 mod platform;
 mod programs;
 mod questions;
@@ -127,6 +128,7 @@ pub(crate) const SCENARIOS: &[Entry] = &[
     entry(sink_topics::SCENARIO, Changed(&[Connect]), &[], 40),
     entry(copy::SCENARIO, Changed(&[Connect]), &[], 120),
     entry(copy::warehouses::SCENARIO, Changed(&[Connect]), &[], 240),
+    entry(pipelines::SCENARIO, Changed(&[Connect]), &[Python], 180),
     entry(iceberg::SCENARIO, Changed(&[Data, Connect]), &[], 180),
     entry(mongodb::SCENARIO, Changed(&[Connect]), &[Python], 120),
     entry(cloud_sources::SCENARIO, Changed(&[Connect]), &[], 90),

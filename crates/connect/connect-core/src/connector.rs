@@ -167,6 +167,11 @@ pub trait Source: Send {
         None
     }
 
+    /// Whether it was to take only a snapshot, and has returned all of that.
+    fn has_ended(&self) -> bool {
+        false
+    }
+
     /// The user has paused the task. The source lets go of what would hold up the other system, until [`Source::next`] is called again.
     fn pause(&mut self) {}
 

@@ -28,6 +28,7 @@ mod progress;
 pub mod rest;
 mod retained_log;
 mod retries;
+mod row_sums;
 mod sink_positions;
 mod statuses;
 mod table_copies;
@@ -65,6 +66,7 @@ pub use plugins::{ConnectorClass, ConnectorKind, ConverterClass, JavaKey, Plugin
 pub use progress::Progress;
 pub use retained_log::RetainedLog;
 pub use retries::{Retries, TaskError};
+pub use row_sums::{CopySums, KEY_RANGES, KEY_TEXT_MAX, RowSum, Sum, Sums, Suspects, differing_ranges};
 pub use sink_positions::{SinkPositions, SinkProgress};
 pub use statuses::{ConnectorStatuses, Statuses};
 pub use table_copies::{CopyRoute, CopyStep, Destination, TableCopies, Trouble, TroubleKind, copy_step};

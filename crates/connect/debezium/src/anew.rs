@@ -63,13 +63,13 @@ impl AnewSettings {
         let mode = found.map_or(AnewMode::Off, |(_, mode)| *mode);
         let obstacle =
             settings.iter().find(|(key, value)| mode != AnewMode::Off && is_obstacle(key, value.trim()));
-        let has_schemas = !text("value.converter").is_empty()
-            && !text("value.converter.schemas.enable").eq_ignore_ascii_case("false");
         Self {
             mode: if obstacle.is_some() { AnewMode::Off } else { mode },
             obstacle: obstacle.map(|(key, _)| key.clone()),
             per_hour: text(PER_HOUR.name).parse().unwrap_or(10).max(1),
-            announces: has_schemas && text("transforms").is_empty() && text("skipped.operations") == "none",
+            announces: has_schemas(settings)
+                && text("transforms").is_empty()
+                && text("skipped.operations") == "none",
         }
     }
 
@@ -80,6 +80,13 @@ impl AnewSettings {
     const fn cost_ms(&self) -> i64 {
         HOUR_MS / if self.per_hour > 0 { self.per_hour } else { 1 }
     }
+}
+
+/// Whether the events of a source with these settings have their schemas.
+pub fn has_schemas(settings: &Settings) -> bool {
+    let text = |key: &str| settings.get(key).map_or("", |value| value.trim());
+    !text("value.converter").is_empty()
+        && !text("value.converter.schemas.enable").eq_ignore_ascii_case("false")
 }
 
 /// Whether a snapshot would not be the whole of a topic with this setting, or would have rows that the user does not want.

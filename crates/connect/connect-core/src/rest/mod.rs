@@ -116,6 +116,10 @@ pub enum Outcome {
     DismissLetters(String),
     /// It removes what this stopped connector has created in the other system.
     DropResources(ConnectorEntry),
+    /// It begins to compare these tables of a sink, or all, with their source.
+    Verify(String, Vec<String>),
+    /// It answers with what that has found so far.
+    ReadVerification(String),
 }
 
 impl Outcome {
@@ -247,6 +251,12 @@ fn respond(route: Route, request: &Request<'_>, view: View<'_>) -> Result {
         }
         Route::RetryLetters(name) => Ok(Outcome::RetryLetters(name)),
         Route::DismissLetters(name) => Ok(Outcome::DismissLetters(name)),
+        Route::Verify(name) => {
+            view.existing(&name)?;
+            let tables = route::parameters(request.query).filter(|(key, _)| *key == "table");
+            Ok(Outcome::Verify(name, tables.map(|(_, table)| route::unescaped(table)).collect()))
+        }
+        Route::Verification(name) => Ok(Outcome::ReadVerification(name)),
         Route::DropResources(name) => {
             view.stopped(&name)?;
             Ok(Outcome::DropResources(view.existing(&name)?.clone()))

@@ -32,6 +32,8 @@ pub(super) enum Route {
     RetryLetters(String),
     DismissLetters(String),
     DropResources(String),
+    Verify(String),
+    Verification(String),
 }
 
 impl Route {
@@ -64,6 +66,8 @@ impl Route {
             | Self::ClearWarnings(name)
             | Self::RetryLetters(name)
             | Self::DismissLetters(name)
+            | Self::Verify(name)
+            | Self::Verification(name)
             | Self::DropResources(name) => Some(name),
         }
     }
@@ -113,6 +117,8 @@ pub(super) fn find(method: &str, path: &str) -> Option<Route> {
         ("DELETE", ["connectors", _, "resources"]) => Route::DropResources(name()),
         ("POST", ["connectors", _, "dead-letters", "retry"]) => Route::RetryLetters(name()),
         ("POST", ["connectors", _, "dead-letters", "dismiss"]) => Route::DismissLetters(name()),
+        ("POST", ["connectors", _, "verification"]) => Route::Verify(name()),
+        ("GET", ["connectors", _, "verification"]) => Route::Verification(name()),
         ("GET", ["ottla", "retained-logs"]) => Route::RetainedLogs,
         ("GET", ["connector-plugins"]) => Route::Plugins,
         ("GET", ["connector-plugins", _, "config"]) => Route::PluginKeys(name()),

@@ -319,10 +319,13 @@ fn connector_of_another_user_is_hidden() {
         Outcome::ReadRetainedLogs(vec!["own".to_owned()])
     );
     for (method, paths) in [
-        ("GET", &["", "config", "status", "topics", "tasks", "tasks/0/status", "offsets"][..]),
+        (
+            "GET",
+            &["", "config", "status", "topics", "tasks", "tasks/0/status", "offsets", "verification"][..],
+        ),
         ("PUT", &["config", "pause", "resume", "stop"]),
         ("PATCH", &["config", "offsets"]),
-        ("POST", &["restart", "tasks/0/restart"]),
+        ("POST", &["restart", "tasks/0/restart", "verification"]),
         ("DELETE", &["", "offsets", "warnings", "resources"]),
     ] {
         for path in paths {

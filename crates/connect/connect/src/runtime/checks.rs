@@ -26,7 +26,7 @@ const TRIAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause while the other system has not noticed yet that a stopped task is gone.
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
 
-fn context(worker: &Worker, settings: &Settings) -> Result<TaskContext, String> {
+pub(super) fn context(worker: &Worker, settings: &Settings) -> Result<TaskContext, String> {
     let settings = worker.config.resolved(settings)?;
     protected_files::check(&settings, &worker.config.protected)?;
     Ok(TaskContext {

@@ -18,6 +18,7 @@ use ottla_service::Caller;
 use tokio::sync::{Mutex, OnceCell, mpsc, oneshot, watch};
 
 use super::connector_offsets::{ConnectorOffsets, remains};
+use super::copies::Verifications;
 use super::java::Outage;
 use super::letter_retry::requests as letters;
 use super::membership::Assignment;
@@ -53,6 +54,7 @@ pub(super) struct Api {
     pub(super) cluster_id: OnceCell<String>,
     /// One change at a time: each depends on those before.
     pub(super) turn: Mutex<()>,
+    pub(super) verifications: Verifications,
 }
 
 pub(super) fn routes(api: Arc<Api>) -> Router {
@@ -233,6 +235,11 @@ impl Api {
                 reset.map_err(|problem| Answer::error(400, &problem))?;
                 self.clear_incidents(&name).await.map(|()| answer)
             }
+            Outcome::Verify(name, tables) => {
+                let begun = Box::pin(self.verifications.begin(worker, user, &name, &tables)).await;
+                begun.map_err(|problem| Answer::error(400, &problem))
+            }
+            Outcome::ReadVerification(name) => self.verifications.report(user, &name),
             Outcome::RetryLetters(name) => Box::pin(letters::retry(worker, &name)).await,
             Outcome::DismissLetters(name) => Box::pin(letters::dismiss(worker, &name)).await,
             Outcome::ClearWarnings(name, answer) => self.clear_incidents(&name).await.map(|()| answer),

@@ -123,6 +123,7 @@ async fn serve(
         assignment: membership.assignment.clone(),
         cluster_id: OnceCell::new(),
         turn: Mutex::new(()),
+        verifications: copies::Verifications::default(),
     });
     let measuring = tokio::spawn(retained_logs::follow(Arc::clone(&worker), membership.assignment.clone()));
     let herder = Herder::new(Arc::clone(&worker), membership, changed, requested);

@@ -184,7 +184,11 @@ impl Pipeline {
         }
     }
 
-    fn transform(&mut self, record: Record, offset: Option<i64>) -> Result<Option<Record>, Failure> {
+    pub(super) fn transform(
+        &mut self,
+        record: Record,
+        offset: Option<i64>,
+    ) -> Result<Option<Record>, Failure> {
         self.null_check.check(&record);
         if self.transforms.is_empty() {
             return Ok(Some(record));

@@ -133,6 +133,8 @@ impl User<'_> {
             | Outcome::ResetOffsets(..)
             | Outcome::ReadRetainedLogs(_)
             | Outcome::RestartTask(..)
+            | Outcome::Verify(..)
+            | Outcome::ReadVerification(_)
             | Outcome::RetryLetters(_)
             | Outcome::DismissLetters(_)
             | Outcome::ClearWarnings(..) => Ok(()),

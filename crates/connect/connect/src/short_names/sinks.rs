@@ -81,7 +81,7 @@ pub(crate) fn defaults(kind: &str, given: &Settings) -> Vec<Setting> {
             defaults.push(MESSAGE)
         }
         "ElasticsearchSink" | "OpensearchSink" => {
-            defaults.extend([MESSAGE, GUESSES]);
+            defaults.extend([MESSAGE, GUESSES, ("ottla.dates", "true")]);
             let changes_keys = given.iter().any(|(key, class)| {
                 key.starts_with("transforms.") && key.ends_with(".type") && class.trim().ends_with("Key")
             });

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::{Arc, LazyLock};
 
 use bytestring::ByteString;
-use ottla_connect_core::{CopyRoute, Destination, TableCopies, TaskError, TroubleKind, Work};
+use ottla_connect_core::{CopyRoute, CopySums, Destination, TableCopies, TaskError, TroubleKind, Work};
 use ottla_connect_data::{Field, Kind, Schema, SchemaAndValue, SinkRecord, Struct, Value, name_uuid};
 use ottla_debezium::envelope::member;
 
@@ -14,11 +14,14 @@ use super::database::{Failure, limited};
 use super::fault::Fault;
 use super::settings::KeyMode;
 use super::sink::JdbcSink;
+use super::sums::TableSums;
 use super::table::{Table, TableName};
 
 /// The key of rows that have none. It names their record, so that a repeated one adds no row.
+pub(super) const EVENT_COLUMN: &str = "_event";
+
 static EVENT_KEY: LazyLock<Arc<Schema>> =
-    LazyLock::new(|| Schema::of_fields([Field::new("_event", Schema::new(Kind::String))]).shared());
+    LazyLock::new(|| Schema::of_fields([Field::new(EVENT_COLUMN, Schema::new(Kind::String))]).shared());
 
 /// The table that is filled for this one. Its name has room in any database.
 pub(super) fn fresh_name(table: &TableName) -> TableName {
@@ -28,7 +31,7 @@ pub(super) fn fresh_name(table: &TableName) -> TableName {
     }
 }
 
-fn failed(failure: Failure) -> TaskError {
+pub(super) fn failed(failure: Failure) -> TaskError {
     TaskError::retriable(failure.cause)
 }
 
@@ -221,6 +224,10 @@ impl TableCopies for JdbcSink {
 
     fn swap<'a>(&'a mut self, table: &'a str) -> Work<'a, ()> {
         Box::pin(async move { self.swap_copy(&TableName::read(table, true).map_err(TaskError::Stop)?).await })
+    }
+
+    fn sums<'a>(&'a mut self, sample: &'a SinkRecord) -> Work<'a, Option<Box<dyn CopySums + 'a>>> {
+        Box::pin(async move { Ok(Some(Box::new(TableSums::open(self, sample).await?) as Box<dyn CopySums>)) })
     }
 
     fn discard<'a>(&'a mut self, table: &'a str) -> Work<'a, ()> {

@@ -33,6 +33,9 @@ pub(super) trait Database: Send {
     /// Runs a statement that returns no rows, such as one that creates a table or columns.
     fn define<'a>(&'a mut self, statement: &'a str) -> Answer<'a, ()>;
 
+    /// Runs a query. Null is an empty text.
+    fn select<'a>(&'a mut self, statement: &'a str) -> Answer<'a, Vec<Vec<String>>>;
+
     /// Creates or changes a table. It waits only for a moment for its lock, since all clients of the table queue behind it.
     fn alter<'a>(&'a mut self, statement: &'a str) -> Answer<'a, ()> {
         self.define(statement)

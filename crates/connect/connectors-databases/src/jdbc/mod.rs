@@ -54,6 +54,7 @@ mod settings;
 mod sink;
 pub mod source;
 mod source_column;
+mod sums;
 mod table;
 mod text;
 mod time;

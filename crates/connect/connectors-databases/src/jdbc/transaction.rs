@@ -121,6 +121,19 @@ mod tests {
     }
 
     impl Database for Strict {
+        fn select<'a>(&'a mut self, _: &'a str) -> Answer<'a, Vec<Vec<String>>> {
+            unreachable!("a transaction asks nothing")
+        }
+
+        fn swap<'a>(
+            &'a mut self,
+            _: Option<&'a TableName>,
+            _: &'a TableName,
+            _: &'a TableName,
+        ) -> Answer<'a, ()> {
+            unreachable!("a transaction replaces no table")
+        }
+
         fn table<'a>(&'a mut self, _: &'a TableName) -> Answer<'a, Option<Table>> {
             Box::pin(async { Ok(None) })
         }

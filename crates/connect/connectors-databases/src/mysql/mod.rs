@@ -145,6 +145,10 @@ impl Source for BinlogSource {
         self.lists.notes.take()
     }
 
+    fn has_ended(&self) -> bool {
+        matches!(self.phase, source::Phase::Done(_))
+    }
+
     fn stop(self: Box<Self>) -> Work<'static, ()> {
         Box::pin(async { Ok(()) })
     }

@@ -95,6 +95,10 @@ impl Source for PostgresSource {
         self.notes()
     }
 
+    fn has_ended(&self) -> bool {
+        matches!(self.phase, source::Phase::Done)
+    }
+
     fn pause(&mut self) {
         self.pause();
     }

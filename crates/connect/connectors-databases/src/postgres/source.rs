@@ -419,7 +419,11 @@ impl PostgresSource {
 impl Steps for PostgresSource {
     async fn step(&mut self, wait: Duration) -> Result<Option<Step>, TaskError> {
         match self.phase {
-            Phase::Copying(_) => self.copy().await.map(Some),
+            Phase::Copying(_) => {
+                let step = self.copy().await?;
+                Ok(Some(step)
+                    .filter(|(_, records)| !records.is_empty() || !matches!(self.phase, Phase::Done)))
+            }
             Phase::Streaming(ref mut streaming) => {
                 let wait = match streaming.copying {
                     Some(_) => wait,

@@ -5,6 +5,8 @@ use ottla_connect_data::logical::{Logical, scale};
 use ottla_connect_data::{DataError, Decimal, Kind, Schema, SinkRecord, Value};
 use serde_json::Value as Json;
 
+use super::dates;
+
 /// The field that documents of data streams need.
 pub(super) const TIMESTAMP: &str = "@timestamp";
 
@@ -25,6 +27,8 @@ pub(super) struct Documents {
     /// Whether maps with text as keys are objects.
     pub(super) has_compact_maps: bool,
     pub(super) timestamp: TimestampRule,
+    /// See [`dates::DATES`].
+    pub(super) has_dates: bool,
     converter: JsonConverter,
 }
 
@@ -32,7 +36,7 @@ impl Documents {
     pub(super) fn new(has_compact_maps: bool, timestamp: TimestampRule) -> Result<Self, DataError> {
         let options =
             JsonOptions { schemas_enable: false, replace_null_with_default: false, ..JsonOptions::default() };
-        Ok(Self { has_compact_maps, timestamp, converter: JsonConverter::new(options)? })
+        Ok(Self { has_compact_maps, timestamp, has_dates: false, converter: JsonConverter::new(options)? })
     }
 
     /// The document of a record, on one line, without the fields that `left_out` names.
@@ -67,6 +71,11 @@ impl Documents {
             }
             (value, _) => value,
         };
+        if self.has_dates
+            && let Some(text) = dates::text(schema, value)
+        {
+            return Ok(text.into());
+        }
         Ok(match (schema.kind(), value) {
             (_, Value::Null) => Value::Null,
             (_, Value::Bytes(bytes)) if Logical::of(schema) == Some(Logical::Decimal) => {

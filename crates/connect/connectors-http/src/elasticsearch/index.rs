@@ -47,8 +47,8 @@ pub(super) fn has_fields(answer: &[u8]) -> bool {
 }
 
 /// The request that gives an index the types of a schema.
-pub(super) fn mapping_put(name: &str, schema: &Schema) -> Put {
-    (mapping_path(name), mapping(schema).to_string())
+pub(super) fn mapping_put(name: &str, schema: &Schema, has_dates: bool) -> Put {
+    (mapping_path(name), mapping(schema, has_dates).to_string())
 }
 
 /// The request that makes an index.
@@ -95,8 +95,8 @@ mod tests {
         let fields = "{\"properties\":{\"id\":{\"type\":\"long\"}}}";
         for ((path, body), expected_path, expected_body) in [
             (index_put("a", None), "/a", "{}".to_owned()),
-            (index_put("a/_b", Some(mapping(&schema))), "/a%2F_b", format!("{{\"mappings\":{fields}}}")),
-            (mapping_put("a", &schema), "/a/_mapping", fields.to_owned()),
+            (index_put("a/_b", Some(mapping(&schema, false))), "/a%2F_b", format!("{{\"mappings\":{fields}}}")),
+            (mapping_put("a", &schema, false), "/a/_mapping", fields.to_owned()),
             (data_stream_put("a"), "/_data_stream/a", String::new()),
             (
                 Template { name: None, timestamp: "@timestamp".into() }.put("a"),

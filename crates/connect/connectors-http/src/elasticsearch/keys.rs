@@ -65,6 +65,7 @@ macro_rules! keys {
             ConfigKey::new(concat!($tls, "ssl.endpoint.identification.algorithm"), ConfigType::String, "With https, the certificate must name the host; empty for no check.").with_default("https").importance(Importance::Low),
             PLACEHOLDER,
             GUESS_COLUMNS,
+            super::dates::DATES,
             $($own,)*
         ]
     };

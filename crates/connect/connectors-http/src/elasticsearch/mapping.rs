@@ -12,7 +12,12 @@ const DAY_MS: i64 = 86_400_000;
 const LARGE: u64 = 1_000_000_000_000;
 
 /// The mapping of documents with this schema.
-pub(super) fn mapping(schema: &Schema) -> Json {
+pub(super) fn mapping(schema: &Schema, has_dates: bool) -> Json {
+    if has_dates && super::dates::is_date(schema) {
+        // PostgreSQL also has `infinity`, which must not cost the document.
+        return json!({"type": "date", "ignore_malformed": true});
+    }
+    let mapping = |part: &Schema| mapping(part, has_dates);
     if let Some(logical) = Logical::of(schema) {
         let kind = if logical == Logical::Decimal { "double" } else { "date" };
         return with_default(json!({"type": kind}), logical_default(logical, schema));
@@ -133,7 +138,7 @@ mod tests {
             Field::new("raw", Schema::new(Kind::Bytes)),
         ]);
         expect![[r#"{"properties":{"id":{"type":"long"},"name":{"type":"text","fields":{"keyword":{"type":"keyword","ignore_above":256}}},"tags":{"type":"short","null_value":3},"counts":{"properties":{"key":{"type":"byte"},"value":{"type":"float"}}},"price":{"type":"double","null_value":12.5},"day":{"type":"date","null_value":172800000},"raw":{"type":"binary"}}}"#]]
-            .assert_eq(&mapping(&schema).to_string());
+            .assert_eq(&mapping(&schema, false).to_string());
     }
 
     #[test]

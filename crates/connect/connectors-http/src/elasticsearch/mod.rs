@@ -12,6 +12,7 @@
 
 mod bulk;
 mod conflicts;
+mod dates;
 mod document;
 mod index;
 mod keys;

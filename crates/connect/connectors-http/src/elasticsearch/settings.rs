@@ -176,7 +176,7 @@ impl SearchSettings {
         options: HttpOptions,
         naming: Naming,
         resource: Resource,
-        rules: Rules,
+        mut rules: Rules,
     ) -> Result<Self, TaskError> {
         let login = values.optional("connection.username").zip(values.optional("connection.password"));
         let millis = |key: &str| match values.number(key) {
@@ -196,6 +196,7 @@ impl SearchSettings {
             let url = if url.contains("://") { url.to_owned() } else { format!("http://{url}") };
             client("connection.url", &url, options.clone())
         };
+        rules.documents.has_dates = values.is_true(super::dates::DATES.name);
         Ok(Self {
             nodes: values.list("connection.url").map(node).collect::<Result<_, _>>()?,
             naming,

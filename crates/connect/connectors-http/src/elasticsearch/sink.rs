@@ -315,7 +315,9 @@ impl SearchSink {
             }
             Resource::Index => {
                 let is_open = self.settings.guesses_columns && matches!(first, Value::Map(_));
-                let mapping = schema.map(mapping).or_else(|| is_open.then(|| open_mapping(first)));
+                let mapping = schema
+                    .map(|schema| mapping(schema, self.settings.rules.documents.has_dates))
+                    .or_else(|| is_open.then(|| open_mapping(first)));
                 self.create(index_put(name, mapping)).await
             }
             Resource::DataStream { template } => {
@@ -357,7 +359,7 @@ impl SearchSink {
 
     /// Gives an index the types of a schema. Types that contradict those of the index are no reason to stop: documents may still suit.
     async fn put_mapping(&self, name: &str, schema: &Schema) -> Result<(), TaskError> {
-        let (path, body) = mapping_put(name, schema);
+        let (path, body) = mapping_put(name, schema, self.settings.rules.documents.has_dates);
         let answer = self.node().put(&path, &[JSON], body.as_bytes()).await;
         if let Ok(HttpResponse { status: 400, body, .. }) = &answer {
             let cause = String::from_utf8_lossy(body);

@@ -250,7 +250,7 @@ fn answer(
         (Verdict::Again { .. }, None) if status == 404 => foreign(),
         (Verdict::Again { cause, after }, _) => Err((cause, after)),
         // Strict mode refuses good points, too, while the collection is full.
-        (Verdict::Refused(_), Some(error)) if error.contains("limit of") && error.contains("reached") => {
+        (Verdict::Refused(_), Some(error)) if is_full(&error) => {
             again(&format!("takes no more points; raise the limit of the collection{error}"))
         }
         (Verdict::Refused(_), Some(error)) => {
@@ -267,6 +267,12 @@ fn answer(
         },
         _ => foreign(),
     }
+}
+
+/// Whether a refusal is about the size of the collection or the memory of the server, and not about the points.
+fn is_full(error: &str) -> bool {
+    error.contains("limit of") && error.contains("reached")
+        || error.contains("exceeding the configured limit")
 }
 
 impl Sink for QdrantSink {
@@ -309,6 +315,11 @@ mod tests {
             (
                 400,
                 r#"{"status":{"error":"Max points count limit of 9 reached!"}}"#,
+                "Err((\"http://x takes no more points",
+            ),
+            (
+                400,
+                r#"{"status":{"error":"Resident memory usage is at 91%, exceeding the configured limit of 90%"}}"#,
                 "Err((\"http://x takes no more points",
             ),
             (413, "<html>", "Ok(Refused("),

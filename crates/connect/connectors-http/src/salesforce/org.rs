@@ -171,7 +171,7 @@ impl Org {
     }
 }
 
-const CHANNEL_REMEDY: &str = "check the name, that Change Data Capture is on for the object, and that the user may read all its records or the event";
+pub(super) const CHANNEL_REMEDY: &str = "check the name, that Change Data Capture is on for the object, and that the user may read all its records or the event";
 
 impl From<Failure> for TaskError {
     fn from(failure: Failure) -> Self {

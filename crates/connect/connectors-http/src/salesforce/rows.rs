@@ -14,7 +14,7 @@ use super::backlog::{Backlog, Change, Operation, Scope};
 use super::events::IDLE;
 use super::keys;
 use super::object::{Object, Page, is_name};
-use super::org::{Failure, Org, OrgSettings};
+use super::org::{CHANNEL_REMEDY, Failure, Org, OrgSettings};
 use super::position::{self, Load, Position};
 use super::subscriptions::{Delivery, Event, REPORT, Subscriptions};
 
@@ -123,23 +123,43 @@ impl RowSource {
         // Before any event is delivered: those count against another limit, and would come again at each start.
         source.check_limit().await?;
         source.queries = 1;
+        let mut left_out = Vec::new();
         for name in source.settings.names.clone() {
-            source.add(&name).await?;
+            left_out.extend(source.add(&name).await?.map(|cause| (name, cause)));
+        }
+        for (name, cause) in left_out {
+            if source.tables.is_empty() {
+                return Err(TaskError::retriable(cause));
+            }
+            let text = format!(
+                "{name} is not read, while the other objects are: {cause}; then restart the connector"
+            );
+            source.warnings.condition(format!("channel:{name}"), text);
         }
         Ok(source)
     }
 
-    async fn add(&mut self, name: &str) -> Result<(), TaskError> {
+    /// Returns the cause if the object has no change events.
+    async fn add(&mut self, name: &str) -> Result<Option<String>, TaskError> {
         let object = self.describe(name).await.map_err(|Failure { code, error }| match error {
             TaskError::Again { cause, .. } if code == "NOT_FOUND" => TaskError::Stop(cause),
             error => error,
         })?;
         let channel = object.channel();
         if self.tables.iter().any(|table| table.channel == channel) {
-            return Ok(());
+            return Ok(None);
         }
-        self.org.check_channel(&channel).await?;
-        let (position, load) = match Position::read(&self.offset, &channel)? {
+        let stored = Position::read(&self.offset, &channel)?;
+        match self.org.check_channel(&channel).await {
+            // An object that was read before would lose its position, and so its deletions.
+            Err(TaskError::Again { cause, .. } | TaskError::Stop(cause))
+                if stored.is_none() && cause.contains(CHANNEL_REMEDY) =>
+            {
+                return Ok(Some(cause));
+            }
+            checked => checked?,
+        }
+        let (position, load) = match stored {
             Some(position) => (position, Load::read(&self.offset, &channel)),
             None => (before_now(), (self.settings.mode != LoadMode::Never).then(Load::default)),
         };
@@ -154,7 +174,7 @@ impl RowSource {
             position,
             load,
         });
-        Ok(())
+        Ok(None)
     }
 
     /// Changes go first. While there is a load, one look at the channels comes before each of its pages.

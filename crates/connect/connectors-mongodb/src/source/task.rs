@@ -356,6 +356,10 @@ impl Source for MongoSource {
         })
     }
 
+    fn has_ended(&self) -> bool {
+        self.snapshot.is_none() && self.settings.snapshot == SnapshotMode::InitialOnly
+    }
+
     /// The server trims its oplog by itself.
     fn committed(&mut self, _: &SourceOffset) {}
 

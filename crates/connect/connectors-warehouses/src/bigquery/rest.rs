@@ -22,6 +22,17 @@ impl Rest {
         body: Option<&Value>,
         expected: &[u16],
     ) -> Result<Option<Value>, TaskError> {
+        Ok(self.attempt(method, path, body, expected).await?.ok())
+    }
+
+    /// The same, with BigQuery's own words for a status in `expected`.
+    pub(super) async fn attempt(
+        &self,
+        method: &str,
+        path: &str,
+        body: Option<&Value>,
+        expected: &[u16],
+    ) -> Result<Result<Value, String>, TaskError> {
         // A patch must not undo one that another task has made meanwhile.
         let version = body.and_then(|body| body["etag"].as_str()).map(|tag| ("If-Match", tag));
         let (path, body) = (format!("/bigquery/v2/{path}"), body.map(Value::to_string).unwrap_or_default());
@@ -40,8 +51,8 @@ impl Rest {
         };
         let cause = || refusal(&self.http, &answer);
         match answer.status {
-            200 => serde_json::from_slice(&answer.body).map(Some).map_err(|_| TaskError::retriable(cause())),
-            status if expected.contains(&status) => Ok(None),
+            200 => serde_json::from_slice(&answer.body).map(Ok).map_err(|_| TaskError::retriable(cause())),
+            status if expected.contains(&status) => Ok(Err(cause())),
             403 => {
                 Err(self.purpose.refusal(format!("{}; check the roles of {}", cause(), self.login.account())))
             }

@@ -158,18 +158,19 @@ impl BigQuery {
     async fn truncate(&self, name: &str) -> Result<(), TaskError> {
         let (dataset, table) = self.dataset_and_table(name);
         let query = json!({"query": format!("TRUNCATE TABLE `{}.{dataset}.{table}`", self.project), "useLegacySql": false, "timeoutMs": 200_000});
-        let Some(answer) = self
-            .rest
-            .call("POST", &format!("projects/{}/queries", self.project), Some(&query), &[400, 403])
-            .await?
-        else {
-            let text = format!(
-                "the source's table was emptied by TRUNCATE, but BigQuery refuses that for {name}, which keeps the old rows: give {} the \
-                 role BigQuery Job User, or drop the table and read the source's again",
-                self.rest.login.account()
-            );
-            self.warnings.incident(format!("truncate:{name}"), &text);
-            return if self.leaves_out { Ok(()) } else { Err(TaskError::Stop(text)) };
+        let path = format!("projects/{}/queries", self.project);
+        let answer = match self.rest.attempt("POST", &path, Some(&query), &[400, 403]).await? {
+            Ok(answer) => answer,
+            Err(cause) => {
+                let role = format!("give {} the role BigQuery Job User, or ", self.rest.login.account());
+                let text = format!(
+                    "the source's table was emptied by TRUNCATE, but {name} keeps the old rows: {cause}; {}drop the table and read the \
+                     source's again",
+                    if cause.contains("403") { &role } else { "" }
+                );
+                self.warnings.incident(format!("truncate:{name}"), &text);
+                return if self.leaves_out { Ok(()) } else { Err(TaskError::Stop(text)) };
+            }
         };
         match (answer["jobComplete"] == true, answer["errors"][0]["message"].as_str()) {
             (true, None) => Ok(()),

@@ -57,8 +57,16 @@ impl Client {
 
     /// Runs a statement that can be repeated, and returns its rows.
     pub(super) async fn query(&self, statement: &str) -> Result<Vec<Vec<String>>, TaskError> {
-        let answer =
-            self.post(&[("default_format", "JSONCompactStringsEachRow")], &[], statement.as_bytes()).await?;
+        self.query_with(statement, &[]).await
+    }
+
+    pub(super) async fn query_with(
+        &self,
+        statement: &str,
+        settings: &[(&str, &str)],
+    ) -> Result<Vec<Vec<String>>, TaskError> {
+        let parameters = [settings, &[("default_format", "JSONCompactStringsEachRow")]].concat();
+        let answer = self.post(&parameters, &[], statement.as_bytes()).await?;
         if answer.status != 200 {
             return Err(self.error(&answer));
         }

@@ -7,6 +7,7 @@ mod client;
 mod debezium;
 pub mod keys;
 mod rows;
+mod sums;
 mod swap;
 mod target;
 mod types;

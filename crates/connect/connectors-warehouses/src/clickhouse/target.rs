@@ -15,8 +15,8 @@ use crate::tables::service::Purpose;
 use crate::tables::settings::{EVOLVES, NAMES};
 use crate::tables::warehouse::Warehouse;
 use crate::tables::{
-    Abilities, Alteration, Batch, Cell, Change, Column, Mode, Outcome, Replacing, Table, TableSettings,
-    Target, Type,
+    Abilities, Alteration, Batch, Cell, Change, Column, Hashing, Mode, Outcome, Replacing, Table,
+    TableSettings, Target, Type,
 };
 
 /// The columns that the sink fills in its own tables with a key.
@@ -97,7 +97,7 @@ impl Engine {
         Self { name: name.to_owned(), drops_repeats, version, deleted, has_own_version, ..Self::default() }
     }
 
-    fn replaces(&self) -> bool {
+    pub(super) fn replaces(&self) -> bool {
         self.name.ends_with("ReplacingMergeTree")
     }
 }
@@ -383,6 +383,10 @@ impl Target for ClickHouse {
             }
             Ok(outcomes)
         })
+    }
+
+    fn hashing(&mut self) -> Option<&mut dyn Hashing> {
+        Some(self)
     }
 
     fn replacing(&mut self) -> Option<&mut dyn Replacing> {

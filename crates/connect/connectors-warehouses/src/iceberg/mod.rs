@@ -34,6 +34,7 @@ mod scratch;
 mod settings;
 mod snapshot;
 mod storage;
+mod sums;
 mod table;
 mod target;
 #[cfg(test)]

@@ -91,6 +91,10 @@ impl TableWriter {
         self.schema.table(&self.name())
     }
 
+    pub(super) const fn remote(&self) -> &Remote {
+        &self.remote
+    }
+
     fn name(&self) -> String {
         format!("{}{}", self.remote.name, if self.remote.is_fresh { FRESH } else { "" })
     }

@@ -19,8 +19,8 @@ use super::settings::{Settings, field_text};
 use super::table::TableWriter;
 use crate::tables::service::Purpose;
 use crate::tables::{
-    Abilities, Action, Alteration, Batch, Cell, Change, Column, FRESH, FlushMode, Mode, Outcome, Partition,
-    Replacing, Stored, Table, Target, Type,
+    Abilities, Action, Alteration, Batch, Cell, Change, Column, FRESH, FlushMode, Hashing, Mode, Outcome,
+    Partition, Replacing, Stored, Table, Target, Type,
 };
 
 /// The properties of new tables. Without the second, each commit would leave a copy of all metadata behind.
@@ -63,7 +63,7 @@ impl Iceberg {
         Remote::open(&self.catalog, &self.settings, name.trim_end_matches(FRESH)).await
     }
 
-    async fn existing(&self, name: &str) -> Result<Remote, TaskError> {
+    pub(super) async fn existing(&self, name: &str) -> Result<Remote, TaskError> {
         let missing =
             || TaskError::retriable(format!("the table {} is missing", name.trim_end_matches(FRESH)));
         self.remote(name).await?.ok_or_else(missing)
@@ -85,7 +85,7 @@ impl Iceberg {
         self.catalog.create(&table.name, request).await
     }
 
-    fn table(&mut self, name: &str) -> Result<&mut TableWriter, TaskError> {
+    pub(super) fn table(&mut self, name: &str) -> Result<&mut TableWriter, TaskError> {
         self.tables.get_mut(name).ok_or_else(|| TaskError::retriable(format!("the table {name} is missing")))
     }
 }
@@ -233,6 +233,10 @@ impl Target for Iceberg {
             }
             Ok(stored)
         })
+    }
+
+    fn hashing(&mut self) -> Option<&mut dyn Hashing> {
+        Some(self)
     }
 
     fn replacing(&mut self) -> Option<&mut dyn Replacing> {

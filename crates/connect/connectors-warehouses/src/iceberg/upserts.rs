@@ -46,7 +46,7 @@ struct Disk {
     deletes: Option<Deletes>,
 }
 
-fn delete_fields() -> [Field; 2] {
+pub(super) fn delete_fields() -> [Field; 2] {
     [
         Field::required(DELETED_PATH, "file_path", Kind::String),
         Field::required(DELETED_ROW, "pos", Kind::Long),

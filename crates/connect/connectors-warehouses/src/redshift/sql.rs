@@ -73,13 +73,17 @@ pub(super) fn spelling(kind: &Type) -> String {
     .to_owned()
 }
 
+pub(super) fn text_bytes_max(column: &Column) -> usize {
+    let length =
+        column.spelling.rsplit_once('(').and_then(|(_, length)| length.trim_end_matches(')').parse().ok());
+    length.unwrap_or(TEXT_BYTES_MAX)
+}
+
 /// Redshift would refuse the whole statement, and not say for which row.
 pub(super) fn check(column: &Column, cell: &Cell) -> Result<(), String> {
-    let length =
-        || column.spelling.rsplit_once('(').and_then(|(_, length)| length.trim_end_matches(')').parse().ok());
     let (bytes, most) = match cell {
         Cell::Text(text) if text.contains('\0') => return Err("the text has the character NUL".to_owned()),
-        Cell::Text(text) => (text.len(), length().unwrap_or(TEXT_BYTES_MAX)),
+        Cell::Text(text) => (text.len(), text_bytes_max(column)),
         Cell::Json(json) => (json.len(), TEXT_BYTES_MAX),
         Cell::Bytes(bytes) => (bytes.len(), TEXT_BYTES_MAX / 2),
         _ => return Ok(()),
@@ -126,7 +130,13 @@ pub(super) fn statements(
     let same_key = table
         .key_places()
         .into_iter()
-        .map(|place| format!("{} = {STAGE}.c{place}", stored(place)))
+        .map(|place| match (stored(place), &table.columns[place]) {
+            // Redshift ignores blanks at the end when it compares texts.
+            (name, Column { kind: Type::Text, spelling, .. }) if spelling.contains("var") => {
+                format!("{name} = {STAGE}.c{place} AND octet_length({name}) = octet_length({STAGE}.c{place})")
+            }
+            (name, _) => format!("{name} = {STAGE}.c{place}"),
+        })
         .collect::<Vec<_>>()
         .join(" AND ");
     statements.extend(kept.iter().map(|place| {

@@ -322,6 +322,8 @@ impl Target for Redshift {
     fn stored_type(&self, wanted: Type) -> Type {
         match wanted {
             Type::Decimal { precision: 39.., .. } | Type::Decimal { scale: 38.., .. } => Type::Text,
+            // No column can be widened later.
+            Type::Integer { bits: ..64, .. } => Type::INT64,
             nested if nested.is_nested() => Type::Json,
             other => other,
         }
@@ -329,6 +331,10 @@ impl Target for Redshift {
 
     fn can_widen(&self, _: &Column, _: &Type) -> bool {
         false
+    }
+
+    fn text_bytes_max(&self, column: &Column) -> usize {
+        sql::text_bytes_max(column)
     }
 
     fn check(&self, column: &Column, cell: &Cell) -> Result<(), String> {

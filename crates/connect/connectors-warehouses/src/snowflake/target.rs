@@ -391,8 +391,10 @@ impl Target for Snowflake {
         let parts =
             listed(table.columns.iter().map(definition).chain(key.map(|key| format!("PRIMARY KEY ({key})"))));
         let evolution = if self.asks_tables { " ENABLE_SCHEMA_EVOLUTION = TRUE" } else { "" };
+        // With the log, a merge would skip a row that fails, and succeed.
+        let logging = if table.key.is_empty() { " ERROR_LOGGING = TRUE" } else { "" };
         let statement = format!(
-            "CREATE TABLE IF NOT EXISTS {} ({parts}){evolution} ERROR_LOGGING = TRUE",
+            "CREATE TABLE IF NOT EXISTS {} ({parts}){evolution}{logging}",
             self.client.table(&table.name)
         );
         Box::pin(async move { self.client.run(&statement).await.map(drop) })

@@ -21,6 +21,8 @@ pub(super) enum Flaw {
     LeftOut(String),
     /// The column has fewer digits.
     Rounded,
+    /// The column holds only so many bytes of a text.
+    Cut(usize),
     /// The column has its default in place of a null.
     Defaulted,
     /// A number without a unit has become a time.
@@ -65,7 +67,16 @@ impl Conversion<'_> {
                     (Err(_), false) => return Err("the bytes are no text in UTF-8".to_owned()),
                 }
             }
-            (Type::Text, _) => Cell::Text(json::text(schema, value, self.is_exact)?),
+            (Type::Text, _) => {
+                let (mut text, most) =
+                    (json::text(schema, value, self.is_exact)?, self.target.text_bytes_max(column));
+                if self.is_event && text.len() > most {
+                    text.truncate(text.floor_char_boundary(most));
+                    self.flawed(Flaw::Cut(most), Cell::Text(text))
+                } else {
+                    Cell::Text(text)
+                }
+            }
             (Type::Json, _) => Cell::Json(self.json(schema, value)?),
             (Type::Boolean, _) => Cell::Boolean(boolean(value).ok_or("the value is not true or false")?),
             (Type::Integer { .. } | Type::Decimal { .. }, _) => self.number(schema, value, &column.kind)?,

@@ -19,6 +19,7 @@ mod row;
 pub(crate) mod service;
 pub(crate) mod settings;
 mod sink;
+mod sums;
 mod target;
 #[cfg(test)]
 mod tests;
@@ -33,4 +34,5 @@ pub(crate) use column::{Alteration, Column, Table, Type};
 pub(crate) use copies::FRESH;
 pub(crate) use settings::{Mode, TableSettings};
 pub(crate) use sink::start;
+pub(crate) use sums::{Compared, Hashing};
 pub(crate) use target::{Abilities, FlushMode, Outcome, Replacing, Stored, Target};

@@ -195,6 +195,7 @@ impl Layout {
                 return Err(self.misfit(column, &format!("it has no part {part}")));
             }
             // Two keys would become one.
+            Some(Flaw::Cut(_)) if is_key => return Err(self.misfit(column, "the key is longer")),
             Some(Flaw::Rounded) if is_key => return Err(self.misfit(column, "the key has more digits")),
             _ => reading.flaws.extend(flaw.map(|flaw| (column.name.clone(), flaw))),
         }

@@ -5,8 +5,8 @@ use std::time::{Duration, SystemTime};
 
 use bytestring::ByteString;
 use ottla_connect_core::{
-    Batches, CopyRoute, Destination, FoundPosition, OffsetUse, Prepared, Refused, RefusedDelivery, Sealing,
-    Sink, SinkOffsets, TableCopies, TaskContext, TaskError, Trouble, TroubleKind, Work,
+    Batches, CopyRoute, CopySums, Destination, FoundPosition, OffsetUse, Prepared, Refused, RefusedDelivery,
+    Sealing, Sink, SinkOffsets, TableCopies, TaskContext, TaskError, Trouble, TroubleKind, Work,
 };
 use ottla_connect_data::SinkRecord;
 use tokio::time::Instant;
@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use super::batch::{Batch, Partition};
 use super::lane::Lane;
 use super::settings::{Mode, TableSettings};
+use super::sums::TableSums;
 use super::target::{Abilities, FlushMode, Outcome, Stored, Target};
 use super::writer::{Refusal, Writer};
 
@@ -246,6 +247,14 @@ impl TableCopies for TableSink {
 
     fn swap<'a>(&'a mut self, table: &'a str) -> Work<'a, ()> {
         Box::pin(self.writer.swap_copy(table))
+    }
+
+    fn sums<'a>(&'a mut self, sample: &'a SinkRecord) -> Work<'a, Option<Box<dyn CopySums + 'a>>> {
+        Box::pin(async move {
+            Ok(TableSums::open(&mut self.writer, sample)
+                .await?
+                .map(|sums| Box::new(sums) as Box<dyn CopySums>))
+        })
     }
 
     fn discard<'a>(&'a mut self, table: &'a str) -> Work<'a, ()> {

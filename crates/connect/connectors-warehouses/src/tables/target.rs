@@ -7,6 +7,7 @@ use super::batch::{Batch, Partition};
 use super::cell::Cell;
 use super::change::Change;
 use super::column::{Alteration, Column, Table, Type};
+use super::sums::Hashing;
 
 /// A system with tables.
 ///
@@ -55,6 +56,12 @@ pub(crate) trait Target: Send {
     /// each with its own column, and no null.
     fn check(&self, column: &Column, cell: &Cell) -> Result<(), String>;
 
+    /// A longer text of an event is cut: without its row, the copy would keep older values in all columns.
+    fn text_bytes_max(&self, column: &Column) -> usize {
+        let _ = column;
+        usize::MAX
+    }
+
     /// The table as it is now, without the columns that the target fills itself. Its key is the one that it declares.
     fn describe<'a>(&'a mut self, name: &'a str) -> Work<'a, Option<Table>>;
 
@@ -92,6 +99,11 @@ pub(crate) trait Target: Send {
     /// Other tasks have these partitions now. None of their batches is pending.
     fn revoked(&mut self, partitions: &[Partition]) {
         let _ = partitions;
+    }
+
+    /// For targets that can be verified.
+    fn hashing(&mut self) -> Option<&mut dyn Hashing> {
+        None
     }
 
     /// For targets that can put a fresh table in the place of another.

@@ -488,6 +488,10 @@ fn report(warnings: &Warnings, table: &str, column: &str, flaw: &Flaw) {
                 "{column} of {table} has fewer digits than values that it has got: give it a wider type, or text for more than microseconds"
             ),
         ),
+        Flaw::Cut(most) => (
+            format!("cut:{column}"),
+            format!("{column} of {table} has only the start of longer texts: the limit is {most} bytes"),
+        ),
         Flaw::Defaulted => (
             format!("null:{column}"),
             format!(

@@ -28,6 +28,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use anyhow::{Context, ensure};
 use ottla_rival::Kind;
 
+pub(super) use self::pipeline::NODE_SETTINGS;
 use self::plan::Plan;
 use self::servers::Servers;
 use self::verdict::Tally;

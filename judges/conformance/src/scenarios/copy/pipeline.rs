@@ -33,7 +33,7 @@ const AVRO: [&str; 2] = [
 ];
 
 /// The node needs only Connect and the registry, and starts sooner with few partitions.
-pub(super) const NODE_SETTINGS: &[&str] = &[
+pub(crate) const NODE_SETTINGS: &[&str] = &[
     "ottla.sql.listener=",
     "ottla.console.listener=",
     "ottla.webhook.listener=",

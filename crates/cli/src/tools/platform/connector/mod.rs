@@ -8,6 +8,7 @@ pub(crate) mod pipeline;
 mod retry;
 mod show;
 mod snapshot;
+mod verify;
 
 use std::time::Duration;
 
@@ -31,8 +32,17 @@ pub(crate) const TOOL: Tool = Tool {
     summary: "Create and control connectors.",
     description: "USAGE: ottla connector create NAME CONNECTOR|CLASS|FILE [KEY=VALUE…] | validate (as create) | list | \
                   status|restart|pause|resume|stop|delete|offsets|reset-offsets|clear-warnings|dismiss NAME | \
-                  retry NAME [KEY=VALUE…] | snapshot NAME TABLE…",
-    syntax: Syntax::Options(&[WORKER, WITH_SCHEMAS, BOOTSTRAP_SERVER, COMMAND_CONFIG, TRACE, DROP, TIMEOUT]),
+                  retry NAME [KEY=VALUE…] | snapshot NAME TABLE… | verify SINK [TABLE…]",
+    syntax: Syntax::Options(&[
+        WORKER,
+        WITH_SCHEMAS,
+        BOOTSTRAP_SERVER,
+        COMMAND_CONFIG,
+        TRACE,
+        DROP,
+        verify::MEND,
+        TIMEOUT,
+    ]),
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
 };
 
@@ -87,6 +97,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         ["snapshot", name, ref tables @ ..] if !tables.is_empty() => {
             snapshot::snapshot(&worker, arguments, console, name, tables).await
         }
+        ["verify", name, ref tables @ ..] => verify::verify(&worker, arguments, console, name, tables).await,
         ["retry", name, ref settings @ ..] => retry::retry(&worker, console, name, settings).await,
         ["offsets", name] => show::offsets(&worker, console, name).await,
         ["delete", name] if arguments.has(&DROP) => delete_and_drop(&worker, console, name).await,

@@ -11,7 +11,7 @@ use ottla_connect_core::PIPELINE;
 use serde_json::Value;
 
 use super::address::{self, End};
-use super::{WORKER, Worker, create, delete_and_drop, show};
+use super::{WORKER, Worker, create, delete_and_drop, show, verify};
 use crate::tools::daily::lag::{lag, lags_of};
 
 pub(crate) const TOOL: Tool = Tool {
@@ -19,8 +19,17 @@ pub(crate) const TOOL: Tool = Tool {
     script: None,
     summary: "Keep a copy of a database in a warehouse, a lake or another database.",
     description: "USAGE: ottla pipeline create NAME --from ADDRESS --to ADDRESS [source.KEY=VALUE…] [sink.KEY=VALUE…] | list | \
-                  status|pause|resume|delete NAME",
-    syntax: Syntax::Options(&[FROM, TO, TABLES, WORKER, BOOTSTRAP_SERVER, COMMAND_CONFIG, TIMEOUT]),
+                  status|pause|resume|delete NAME | verify NAME [TABLE…]",
+    syntax: Syntax::Options(&[
+        FROM,
+        TO,
+        TABLES,
+        verify::MEND,
+        WORKER,
+        BOOTSTRAP_SERVER,
+        COMMAND_CONFIG,
+        TIMEOUT,
+    ]),
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
 };
 
@@ -54,10 +63,14 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
             let rows: Vec<_> = pipelines(&worker).await?.into_iter().map(row).collect();
             Ok(write_columns(console.out(), [Column::Left("PIPELINE"), Column::Left("STATE")], &rows)?)
         }
+        ["verify", name, ref tables @ ..] => {
+            for sink in parts(&worker, name).await?.iter().filter(|part| part.is_sink()) {
+                verify::verify(&worker, arguments, console, &sink.name, tables).await?;
+            }
+            Ok(())
+        }
         [verb @ ("status" | "pause" | "resume" | "delete"), name] => {
-            let unknown =
-                || Stop::Message(format!("there is no pipeline {name}; ottla pipeline list shows all"));
-            let parts = pipelines(&worker).await?.remove(name).ok_or_else(unknown)?;
+            let parts = parts(&worker, name).await?;
             if verb == "status" {
                 return status(arguments, console, &parts).await;
             }
@@ -171,6 +184,11 @@ async fn pipelines(worker: &Worker) -> Result<BTreeMap<String, Vec<Part>>, Stop>
         }
     }
     Ok(pipelines)
+}
+
+async fn parts(worker: &Worker, name: &str) -> Result<Vec<Part>, Stop> {
+    let unknown = || Stop::Message(format!("there is no pipeline {name}; ottla pipeline list shows all"));
+    pipelines(worker).await?.remove(name).ok_or_else(unknown)
 }
 
 fn summary(parts: &[Part]) -> String {

@@ -5,8 +5,7 @@
 
 mod holds;
 mod source;
-#[cfg(test)]
-mod tests;
+mod verify;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,6 +23,7 @@ use tokio::time::Instant;
 
 use self::holds::{FAILURES_BEFORE_COPY, Holds};
 use self::source::CopySource;
+pub(super) use self::verify::Verifications;
 use super::pipeline::Refusal;
 use super::sink::{Partition, Writing, consumer_error};
 use super::state::statuses;

@@ -21,6 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct CopySource {
     pub(super) name: String,
     prefix: String,
+    delimiter: String,
     signals: String,
 }
 
@@ -36,9 +37,20 @@ impl CopySource {
                 && AnewSettings::read(settings).is_on()
                 && worker.config.plugins.runtime(settings) == Runtime::Ottla;
             let signals = signal_topic(|key| settings.get(key).map(String::as_str)).filter(|_| is_it)?;
-            Some(Self { name: name.to_owned(), prefix: prefix.to_owned(), signals })
+            Some(Self {
+                name: name.to_owned(),
+                prefix: prefix.to_owned(),
+                delimiter: delimiter.to_owned(),
+                signals,
+            })
         };
         known.connectors.names().filter_map(of).max_by_key(|source| source.prefix.len())
+    }
+
+    /// A regular expression for the names of the tables that may have this topic, which has `_` for odd characters.
+    pub(super) fn table_pattern(&self, topic: &str) -> String {
+        let name = &topic[self.prefix.len() + self.delimiter.len()..];
+        name.replacen(&self.delimiter, ".", 1).replace('.', r"\.").replace("__", "..?").replace('_', ".")
     }
 
     /// Writes the signal with the rights of the sink's owner.

@@ -90,6 +90,13 @@ impl Database for Session {
         Box::pin(async move { Ok(self.connection.query(statement).await.map(drop)?) })
     }
 
+    fn select<'a>(&'a mut self, statement: &'a str) -> Answer<'a, Vec<Vec<String>>> {
+        Box::pin(async move {
+            let rows = self.connection.query(statement).await?;
+            Ok(rows.chunks(1).map(|row| (0..row[0].len()).map(|place| text(row, place)).collect()).collect())
+        })
+    }
+
     fn alter<'a>(&'a mut self, statement: &'a str) -> Answer<'a, ()> {
         Box::pin(async move {
             self.define("SET lock_wait_timeout = 2").await?;

@@ -75,6 +75,15 @@ impl Database for Connection {
         Box::pin(async move { Ok(self.query(statement).await.map(drop)?) })
     }
 
+    fn select<'a>(&'a mut self, statement: &'a str) -> Answer<'a, Vec<Vec<String>>> {
+        Box::pin(async move {
+            let rows = self.query(statement).await?.into_iter();
+            Ok(rows
+                .map(|row| row.iter().map(|cell| cell.as_deref().unwrap_or_default().to_owned()).collect())
+                .collect())
+        })
+    }
+
     fn alter<'a>(&'a mut self, statement: &'a str) -> Answer<'a, ()> {
         // Autovacuum gives way after a second.
         Box::pin(async move { self.define(&format!("SET LOCAL lock_timeout = '2s'; {statement}")).await })

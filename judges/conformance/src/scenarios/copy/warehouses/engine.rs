@@ -64,11 +64,11 @@ impl Program {
 
 /// A table as an engine has it.
 #[derive(Debug, Default)]
-pub(in super::super) struct StoredTable {
-    pub(super) name: String,
-    pub(super) columns: Vec<String>,
+pub(crate) struct StoredTable {
+    pub(crate) name: String,
+    pub(crate) columns: Vec<String>,
     /// A cell has its bytes in hexadecimal digits. Other values are text, and lists and records are JSON.
-    pub(super) rows: Vec<Vec<Option<String>>>,
+    pub(crate) rows: Vec<Vec<Option<String>>>,
 }
 
 impl StoredTable {
@@ -106,7 +106,7 @@ impl Engine {
     }
 
     /// The settings with which a sink reaches it.
-    pub(in super::super) fn settings(&self) -> anyhow::Result<Vec<String>> {
+    pub(crate) fn settings(&self) -> anyhow::Result<Vec<String>> {
         Ok(serde_json::from_value(self.control("GET /judge/settings", &Value::Null)?)?)
     }
 
@@ -130,7 +130,7 @@ impl Engine {
         Ok(serde_json::from_value(self.control("GET /judge/state", &Value::Null)?["faults"].take())?)
     }
 
-    pub(in super::super) fn tables(&self) -> anyhow::Result<Vec<StoredTable>> {
+    pub(crate) fn tables(&self) -> anyhow::Result<Vec<StoredTable>> {
         let tables: Vec<(_, _, _)> =
             serde_json::from_value(self.control("GET /judge/tables", &Value::Null)?)?;
         Ok(tables.into_iter().map(|(name, columns, rows)| StoredTable { name, columns, rows }).collect())

@@ -1,0 +1,171 @@
+//! Pipelines that mend themselves: after the [cases] of a database's life, each copy must become equal without a person, and
+//! without a warning that stays. `verify` must agree, and find what differs. [`large`] has a table that takes long to copy.
+
+mod cases;
+mod ends;
+mod large;
+
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use ottla_rival::process::{Output, execute, until_within};
+
+use self::cases::Case;
+use self::ends::{Copy, Product, Source, Target, difference};
+use super::Scenario;
+use super::connectors::Node;
+use super::copy::NODE_SETTINGS;
+use crate::report::Report;
+use crate::test_bed::TestBed;
+
+pub(super) const SCENARIO: Scenario = Scenario {
+    name: "pipelines",
+    about: "migrations, swaps and odd tables end in equal copies without a person; verify finds rows that differ",
+    is_of_our_tools: true,
+    run,
+};
+
+const PATIENCE: Duration = Duration::from_secs(150);
+
+const JDBC: Target = Target::Database(Product::Postgres);
+
+const QUICK: [(Product, Target); 2] = [(Product::Postgres, Target::ClickHouse), (Product::MariaDb, JDBC)];
+
+/// The name of each pipeline, and so the start of its tables' names.
+const NAME: &str = "p";
+
+fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
+    let sources = [Product::Postgres, Product::MariaDb, Product::MySql, Product::MongoDb];
+    let all = sources
+        .into_iter()
+        .flat_map(|source| [Target::ClickHouse, Target::Iceberg, JDBC].map(|target| (source, target)));
+    let all = all.chain([
+        (Product::Postgres, Target::Database(Product::MySql)),
+        (Product::MariaDb, Target::Database(Product::MariaDb)),
+    ]);
+    let is_wanted = |name: &str| bed.only.as_ref().is_none_or(|only| name.contains(only));
+    for (source, target) in bed.pick(all.collect::<Vec<_>>(), QUICK.into()) {
+        let name = format!("{source:?} to {target:?}");
+        if is_wanted(&name) {
+            report.check(&name, || Pipeline::start(bed, source, target)?.live());
+        }
+    }
+    if is_wanted("a large table") {
+        report.check("a large table", || large::run(Pipeline::start(bed, Product::Postgres, JDBC)?));
+    }
+    Ok(())
+}
+
+struct Pipeline<'a> {
+    bed: &'a TestBed,
+    node: Node<'a>,
+    source: Source,
+    copy: Copy,
+}
+
+impl<'a> Pipeline<'a> {
+    fn start(bed: &'a TestBed, product: Product, target: Target) -> anyhow::Result<Self> {
+        let name = format!("pipeline-{product:?}-{target:?}").replace(['(', ')'], "");
+        let node = Node::start_named(bed, &name, NODE_SETTINGS)?;
+        let (source, copy) =
+            (Source::start(bed, product, node.dir())?, Copy::start(bed, target, &node.dir().join("copy"))?);
+        Ok(Self { bed, node, source, copy })
+    }
+
+    fn ottla(&self, words: &[&str]) -> anyhow::Result<Output> {
+        let mut ottla = Command::new(&self.bed.pair.ottla);
+        ottla.args(words).args(["--bootstrap-server", &self.node.bootstrap()]);
+        ottla.args(["--worker", &format!("http://127.0.0.1:{}", self.node.connect_port())]);
+        execute(ottla, "", Duration::from_secs(900))
+    }
+
+    fn create(&self) -> anyhow::Result<()> {
+        let to = self.copy.words()?;
+        let words = ["pipeline", "create", NAME, "--from", &self.source.address]
+            .into_iter()
+            .chain(to.iter().map(String::as_str));
+        self.ottla(&words.collect::<Vec<_>>())?.ok().map(drop)
+    }
+
+    fn status(&self) -> anyhow::Result<String> {
+        Ok(self.ottla(&["pipeline", "status", NAME])?.ok()?.stdout)
+    }
+
+    fn copy_name(&self, table: &str) -> String {
+        format!("{NAME}_{}_{table}", if self.source.product == Product::Postgres { "public" } else { "shop" })
+    }
+
+    fn await_equal(&self, tables: &[&str]) -> anyhow::Result<()> {
+        let mut open = tables
+            .iter()
+            .map(|table| Ok((self.copy_name(table), self.source.rows(table)?)))
+            .collect::<anyhow::Result<Vec<_>>>()?;
+        let mut faults = Vec::new();
+        let waited = until_within(PATIENCE, || {
+            let copies = self.copy.tables(&open.iter().map(|(name, _)| name.clone()).collect::<Vec<_>>())?;
+            faults.clear();
+            open.retain(|(name, rows)| {
+                difference(rows, copies.get(name))
+                    .map(|fault| faults.push(format!("{name}: {fault}")))
+                    .is_some()
+            });
+            std::thread::sleep(Duration::from_millis(if open.is_empty() { 0 } else { 500 }));
+            Ok(open.is_empty())
+        });
+        waited.with_context(|| format!("{}\n{}", faults.join("\n"), self.status().unwrap_or_default()))
+    }
+
+    fn await_calm(&self) -> anyhow::Result<()> {
+        let is_calm = |line: &str| {
+            line.ends_with(": RUNNING") || line.ends_with("STATE") || line.ends_with(" 0  follows changes")
+        };
+        let waited = until_within(PATIENCE, || Ok(self.status()?.lines().all(is_calm)));
+        waited.with_context(|| self.status().unwrap_or_default())
+    }
+
+    fn live(&self) -> anyhow::Result<()> {
+        let cases = self.source.cases();
+        let filled = |case: &Case, statement: &str| statement.replace('@', case.0);
+        self.source.run(&cases.iter().map(|case| filled(case, case.1)).collect::<Vec<_>>())?;
+        self.create()?;
+        let first = cases.iter().filter(|case| !case.1.is_empty() && !case.1.contains("was_@"));
+        self.await_equal(&first.map(|case| case.0).collect::<Vec<_>>()).context("the first copy")?;
+        self.source.run(
+            &cases.iter().flat_map(|case| case.2.iter().map(|step| filled(case, step))).collect::<Vec<_>>(),
+        )?;
+        let names: Vec<_> = cases.iter().map(|case| case.0).collect();
+        self.await_equal(&names)?;
+        self.await_calm()?;
+        // A table that was equal early may have been replaced since.
+        self.await_equal(&names)?;
+        self.ottla(&[&["pipeline", "verify", NAME], &names[..]].concat())?.ok()?;
+        self.verify_finds_rows()
+    }
+
+    fn verify_finds_rows(&self) -> anyhow::Result<()> {
+        self.ottla(&["connector", "pause", NAME])?.ok()?;
+        until_within(PATIENCE, || Ok(self.status()?.contains("PAUSED")))?;
+        self.source.run(&match self.source.product {
+            Product::MongoDb => [
+                "db.changes.update_one({'_id': 1}, {'$inc': {'n': 1}})",
+                "db.changes.delete_one({'_id': 3})",
+                "db.changes.insert_one({'_id': 4})",
+            ],
+            _ => [
+                "update changes set name = null where id = 1",
+                "delete from changes where id = 3",
+                "insert into changes (id) values (4)",
+            ],
+        })?;
+        let found = self.ottla(&["pipeline", "verify", NAME, "changes"])?;
+        let expected = "changes: differs in 3 of 2 rows\n  different (1)\n  surplus (3)\n  missing (4)\n";
+        ensure!(
+            found.status == Some(1) && found.stdout.ends_with(expected),
+            "{}{}",
+            found.stdout,
+            found.stderr
+        );
+        Ok(())
+    }
+}
