@@ -8,7 +8,7 @@ import { ask } from "./dialog.js";
 import { button, concern, fill, h, heading, Part, place, refresh, renew } from "./dom.js";
 import { figuresOf, figuresText, flowPlace, graphOf } from "./flow-graph.js";
 import { plural } from "./format.js";
-import { pipelineCard, pipelineOf } from "./pipelines.js";
+import { pipelineCard } from "./pipelines.js";
 
 /**
  * @typedef {object} Connector
@@ -20,7 +20,7 @@ import { pipelineCard, pipelineOf } from "./pipelines.js";
  * @property {{id: number, state: string}[]} tasks
  * @property {Failure[]} failures
  * @property {string[]} warnings
- * @property {{topic: string, state: string}[]} tables those that are copied or wait
+ * @property {{topic: string, state: string}[]} tables
  * @property {{topic: string, count: number, cause: string | null}} [deadLetters]
  * @property {string | null} waiting
  * @property {string | null} lastRetry
@@ -100,17 +100,14 @@ export class ConnectorsPage extends Part {
           h("p", null, this.only ? `There is no connector ${this.only}.` : "There are no connectors yet."),
         );
       } else {
-        /** @type {Map<string, Connector[]>} the connectors of each card */
-        const groups = new Map();
-        for (const each of answer.connectors) {
-          const key = pipelineOf(each) && !this.only ? `pipeline:${pipelineOf(each)}` : `connector:${each.name}`;
-          groups.set(key, [...(groups.get(key) ?? []), each]);
-        }
+        /** @type {Connector[]} */
+        const all = answer.connectors;
+        const pipeline = (/** @type {Connector} */ each) => !this.only && each.settings["ottla.pipeline"];
+        const groups = all.map((one) => all.filter((other) => one === other || (pipeline(one) && pipeline(one) === pipeline(other))));
         /** @type {[string, HTMLElement][]} */
-        const drawn = [...groups].map(([key, parts]) => {
-          const own = parts.map((each) => this.connector(each, load));
-          const pipeline = key.startsWith("pipeline:") && key.slice("pipeline:".length);
-          const card = pipeline ? pipelineCard(pipeline, parts, this.flow, own) : own[0];
+        const drawn = groups.filter((parts, at) => parts[0] === all[at]).map((parts) => {
+          const [key, name, own] = [parts[0].name, pipeline(parts[0]), parts.map((each) => this.connector(each, load))];
+          const card = name ? pipelineCard(name, parts, this.flow, own) : own[0];
           const before = cards.get(key);
           if (before) renew(before, card);
           return [key, before ?? card];

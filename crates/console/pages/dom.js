@@ -248,3 +248,6 @@ export function place(path, query) {
   const suffix = entries.length ? `?${new URLSearchParams(entries)}` : "";
   return `#/${path.map(encodeURIComponent).join("/")}${suffix}`;
 }
+
+/** @type {(titles: HTMLElement[], rows: HTMLElement[]) => HTMLElement} */
+export const plainTable = (titles, rows) => h("table", null, h("thead", null, h("tr", null, titles)), h("tbody", null, rows));

@@ -3,7 +3,7 @@
 import { change, get } from "./api.js";
 import { ottla } from "./command.js";
 import { ask } from "./dialog.js";
-import { failure, field, fill, h, select } from "./dom.js";
+import { failure, field, fill, h, plainTable, select } from "./dom.js";
 import { number, plural } from "./format.js";
 
 /** @typedef {{topic: string, partition: number, committed: number | null, offset: number | null, lag: number | null}} Row */
@@ -163,10 +163,5 @@ function table(rows) {
   );
   const rest =
     rows.length > 200 ? h("p", { class: "hint" }, `and ${number(rows.length - 200)} more partitions`) : null;
-  return h(
-    "div",
-    null,
-    h("table", null, h("thead", null, h("tr", null, head)), h("tbody", null, cells)),
-    rest,
-  );
+  return h("div", null, plainTable(head, cells), rest);
 }

@@ -2,7 +2,7 @@
 
 import { address, change, lines, session } from "./api.js";
 import { commandLine, ottla, quote } from "./command.js";
-import { button, concern, failure, fill, h, heading, Part, place, refresh, select } from "./dom.js";
+import { button, concern, failure, fill, h, heading, Part, place, plainTable, refresh, select } from "./dom.js";
 import { downloadRows } from "./download.js";
 import { number, plural } from "./format.js";
 import { isLost } from "./live.js";
@@ -435,11 +435,7 @@ function table(columns, rows) {
     h("td", { class: typeof value === "number" ? "number" : null }, text(value));
   const titles = columns.map((name) => h("th", { scope: "col" }, name));
   const body = rows.map((row) => h("tr", null, row.map(cell)));
-  return h(
-    "div",
-    { class: "scroll" },
-    h("table", null, h("thead", null, h("tr", null, titles)), h("tbody", null, body)),
-  );
+  return h("div", { class: "scroll" }, plainTable(titles, body));
 }
 
 /**

@@ -1,7 +1,7 @@
 // Shows the rows of a query as a table, a number, a line, bars or a map.
 
 import { svg } from "./chart.js";
-import { fill, h, refresh } from "./dom.js";
+import { fill, h, plainTable, refresh } from "./dom.js";
 import { amount, number, time } from "./format.js";
 import { PositionMap } from "./map.js";
 import { plot } from "./plot.js";
@@ -87,7 +87,7 @@ function table(rows) {
   const cells = (/** @type {Row} */ row) =>
     row.map((_, index) => h("td", { class: style(index) }, text(row, index) ?? h("small", null, "null")));
   const body = shown.map((row) => h("tr", null, cells(row)));
-  const element = h("table", null, h("thead", null, h("tr", null, titles)), h("tbody", null, body));
+  const element = plainTable(titles, body);
   const all = `${rows.hasMore ? "more than " : ""}${number(rows.count)}`;
   const rest = !rows.isLive && rows.count > shown.length && note(`The first ${shown.length} of ${all} rows.`);
   return [h("div", { class: "scroll rows", tabindex: 0 }, element), rest];

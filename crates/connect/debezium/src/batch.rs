@@ -14,6 +14,9 @@ const FULL: Duration = Duration::from_millis(20);
 /// What a source has read: its size in bytes, and the records that it became.
 pub type Step = (usize, Vec<SourceRecord>);
 
+/// The cause for a table that was dropped or renamed before it was read. That has a warning of its own.
+pub const GONE: &str = "it does not exist any more";
+
 /// Why a table cannot be read again.
 pub enum SnapshotError {
     /// The user can mend it.

@@ -267,15 +267,14 @@ mod tests {
         fn close(&mut self) {
             let handled = self.handled;
             let Some((chunk, _)) = self.open.take_if(|(_, until)| handled >= *until) else { return };
-            let end = chunk.end.clone();
-            let Some(rows) = chunk.close(&self.requests) else { return };
-            for row in rows {
-                let id = row.key[0].parse().unwrap();
-                let known = self.told.insert(id, row.row);
-                assert!(known.is_none_or(|known| known <= row.row), "row {id} goes back in time");
-                self.requests.advance(row.place);
+            let Some(mut closed) = chunk.close(&self.requests) else { return };
+            let ids: Vec<_> = closed.rows.iter().map(|row| row.key[0].parse().unwrap()).collect();
+            let mut ids = ids.into_iter();
+            while let Some(ChunkEvent::Row(version)) = closed.next_event(&mut self.requests) {
+                let id = ids.next().unwrap();
+                let known = self.told.insert(id, version);
+                assert!(known.is_none_or(|known| known <= version), "row {id} goes back in time");
             }
-            self.requests.end_chunk(end);
         }
     }
 

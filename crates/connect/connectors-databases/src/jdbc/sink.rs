@@ -270,7 +270,19 @@ impl JdbcSink {
                 .or_else(|| self.schemas.get(&record.original).cloned())
         });
         let row = self.row(&change, before.as_ref().map(Option::as_deref), &mut notes).await;
-        // Such a source copies the table anew if its older rows have values in a new column.
+        let is_replaceable = || {
+            let table = self.tables.get(&change.table).filter(|_| route.can_ask);
+            table.is_some_and(|table| self.obstacle(table, &change, record).is_none())
+        };
+        if !notes.is_empty() && is_replaceable() {
+            if notes.iter().any(|note| note.key.starts_with("dropped:")) {
+                self.add_trouble(record, TroubleKind::Stale("the source has dropped a column".to_owned()));
+            }
+            // Such a source copies the table anew if a migration has changed its older rows.
+            notes.retain(|note| {
+                !["dropped:", "type:", "retyped:"].iter().any(|kind| note.key.starts_with(kind))
+            });
+        }
         for mut note in notes.into_iter().filter(|note| !(route.can_ask && note.key.starts_with("added:"))) {
             note.text = note.text.replace(&change.table.name, &name.name);
             self.report(record, &change.table, note);

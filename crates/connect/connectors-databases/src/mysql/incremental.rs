@@ -150,7 +150,6 @@ impl Stream {
 #[cfg(test)]
 mod tests {
     use ottla_connect_data::Value;
-    use ottla_debezium::window::Window;
 
     use super::super::definition::Definition;
     use super::super::settings::test_settings;
@@ -174,7 +173,6 @@ mod tests {
         let signal = RawSignal { id: "1".into(), kind: "execute-snapshot".into(), data };
         requests.handle(&signal, &["shop.a".to_owned()], &stream.settings.events);
         requests.begin_table(vec!["7".into()]);
-        let before = requests.progress().cloned().unwrap();
         let row = table.row(vec![Some("7".into()), Some("7".into())], &settings).unwrap();
         let chunk = OpenChunk::new(table, &stream.progress.position.requests, vec![row], true);
         stream.waiting = Some(WaitingChunk { chunk, until: LogPlace::default() });

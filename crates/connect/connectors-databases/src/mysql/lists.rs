@@ -89,6 +89,7 @@ mod tests {
         lists.report_gained(
             &settings,
             &Listing { tables: vec![table("a"), table("b")], ..Listing::default() },
+            &mut Requests::default(),
         );
         (lists, settings.warnings.texts())
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ottla_connect_core::{TaskError, TopicRecord};
 use ottla_debezium::anew::Stage;
-use ottla_debezium::batch::{SnapshotError, Step};
+use ottla_debezium::batch::{GONE, SnapshotError, Step};
 use ottla_debezium::chunk_size::ChunkSize;
 use ottla_debezium::clock::now;
 use ottla_debezium::requests::RequestedTable;
@@ -55,7 +55,9 @@ impl BinlogSource {
             Err(SnapshotError::Task(error)) => Err(error),
             Err(SnapshotError::Table(problem)) => {
                 let text = format!("{} is not read again: {problem}", request.name);
-                self.settings.warnings.incident(format!("unread:{}", request.name), text);
+                if problem != GONE || !self.settings.events.anew.is_on() {
+                    self.settings.warnings.incident(format!("unread:{}", request.name), text);
+                }
                 self.incremental = None;
                 self.queries.query("ROLLBACK").await?;
                 if let Phase::Streaming(streaming) = &mut self.phase {
@@ -231,7 +233,7 @@ impl BinlogSource {
 }
 
 fn gone() -> SnapshotError {
-    SnapshotError::Table("it does not exist any more".to_owned())
+    SnapshotError::Table(GONE.to_owned())
 }
 
 /// What the next statements see.

@@ -139,7 +139,6 @@ pub(super) fn name(relation: &Relation) -> String {
 
 #[cfg(test)]
 mod tests {
-    use ottla_debezium::window::Window;
 
     use super::super::Oid;
     use super::super::pgoutput::Identity;
@@ -174,9 +173,10 @@ mod tests {
         let table = Arc::new(table());
         let rows = ["1", "2"].map(|id| table.row(vec![Some(id.into()), Some("large".into())]));
         let columns = table.relation.columns.clone();
-        let (before, window) = (TableProgress::default(), Window::open(rows.into()));
-        let mut waiting =
-            WaitingChunk { mark: "".into(), chunk: OpenChunk::new(table, &Default::default(), rows, true) };
+        let mut waiting = WaitingChunk {
+            mark: "".into(),
+            chunk: OpenChunk::new(table, &Default::default(), rows.into(), true),
+        };
         waiting.handle_change(&columns, (old.as_ref(), new.as_ref()), is_sent);
         waiting.chunk.window.close().map(|rows| rows.map(|row| row.row).collect())
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ottla_connect_core::{TaskError, TopicRecord};
 use ottla_debezium::anew::Stage;
-use ottla_debezium::batch::{SnapshotError, Step};
+use ottla_debezium::batch::{GONE, SnapshotError, Step};
 use ottla_debezium::chunk_size::ChunkSize;
 use ottla_debezium::clock::now;
 use ottla_debezium::requests::RequestedTable;
@@ -71,9 +71,11 @@ impl PostgresSource {
             Err(SnapshotError::Table(problem)) => {
                 self.queries.query("ROLLBACK").await?;
                 let name = &request.name;
-                self.settings
-                    .warnings
-                    .incident(format!("unread:{name}"), format!("{name} is not read again: {problem}"));
+                if problem != GONE || !self.settings.events.anew.is_on() {
+                    self.settings
+                        .warnings
+                        .incident(format!("unread:{name}"), format!("{name} is not read again: {problem}"));
+                }
                 self.incremental = None;
                 if let Phase::Streaming(streaming) = &mut self.phase {
                     streaming.stream.give_up_table();
@@ -174,7 +176,7 @@ impl PostgresSource {
         &mut self,
         request: &RequestedTable,
     ) -> Result<(Listed, Relation, Arc<Table>), SnapshotError> {
-        let gone = || SnapshotError::Table("it does not exist any more".to_owned());
+        let gone = || SnapshotError::Table(GONE.to_owned());
         let survey = Survey::read(&mut self.queries, &self.settings, self.server.version).await?;
         let listed = survey.captured().find(|table| table.full_name() == *request.name).ok_or_else(gone)?;
         let relation = survey.relation(listed, &self.settings);

@@ -700,7 +700,7 @@ impl Known {
 mod tests {
     use ottla_connect_data::json::{JsonConverter, JsonOptions};
     use ottla_debezium::signal::RawSignal;
-    use ottla_debezium::window::{OpenChunk, Window};
+    use ottla_debezium::window::OpenChunk;
 
     use super::super::chunk::ChunkTable;
     use super::super::pgoutput::{Identity, RelationColumn};
@@ -946,7 +946,6 @@ mod tests {
         let table = ChunkTable::new(relation(), stream.table(ORDERS).unwrap(), String::new(), &["id".into()])
             .unwrap();
         let rows = ["1", "2"].map(|id| table.row(vec![Some(id.into()), None]));
-        let before = stream.position.requests.progress().cloned().unwrap();
         let chunk = OpenChunk::new(Arc::new(table), &stream.position.requests, rows.into(), true);
         stream.chunk = Some(WaitingChunk { mark: "m".into(), chunk });
         stream

@@ -16,7 +16,8 @@ use crate::databases::postgres::{Connection, ConnectionError, Row, literal, quot
 const TABLES: &str = "SELECT c.oid, n.nspname, c.relname, c.relreplident, c.relkind, c.relpersistence, c.relfilenode, \
     c.relispartition, (SELECT pg_catalog.string_agg(h.inhparent::text, ' ') FROM pg_catalog.pg_inherits h WHERE h.inhrelid = c.oid), \
     EXISTS (SELECT FROM pg_catalog.pg_inherits h, pg_catalog.pg_type t WHERE h.inhrelid = c.oid AND t.oid = c.reltype \
-    AND h.xmin::text <> t.xmin::text), \
+    AND (h.xmin::text <> t.xmin::text OR NOT EXISTS (SELECT FROM pg_catalog.pg_attribute a, pg_catalog.pg_attribute s \
+    WHERE a.attrelid = c.oid AND a.attnum > 0 AND s.attrelid = c.oid AND s.attnum = -1 AND a.cmin::text = s.cmin::text))), \
     c.relreplident = 'f' OR EXISTS (SELECT FROM pg_catalog.pg_index i WHERE i.indrelid = c.oid AND i.indimmediate AND i.indisvalid \
     AND (c.relreplident = 'd' AND i.indisprimary OR c.relreplident = 'i' AND i.indisreplident)), \
     pg_catalog.has_any_column_privilege(c.oid, 'SELECT') IS NOT FALSE, \
@@ -54,7 +55,8 @@ pub(super) struct Listed {
     pub(super) parent: Option<Oid>,
     /// Its partitions, or the tables that inherit from it.
     pub(super) children: Vec<Oid>,
-    /// It became a partition after it was created, so it may have brought rows along.
+    /// It became a partition after it was created, so it may have brought rows along. Within the transaction that
+    /// created it, that shows in the catalogue's rows for its columns, which `ATTACH` all writes anew.
     pub(super) is_attached: bool,
     /// Whether the log can name its rows. Otherwise PostgreSQL refuses UPDATE and DELETE once they are published.
     pub(super) has_identity: bool,

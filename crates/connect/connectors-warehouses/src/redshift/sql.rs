@@ -229,4 +229,16 @@ mod tests {
         assert!(check(&table.columns[1], &Cell::Text("ääääa".to_owned())).is_ok());
         assert!(check(&table.columns[1], &Cell::Text("äääää".to_owned())).is_err());
     }
+
+    #[test]
+    fn keys_that_differ_in_trailing_blanks() {
+        let columns = vec![column(["code", "character varying", "9", "", "", "NO", ""])];
+        let table = Table { name: "t".to_owned(), columns, key: vec!["code".to_owned()] };
+        let row = Row { cells: vec![Cell::Text("a ".to_owned())], ..Row::default() };
+        let deletion = &statements("t", &table, &HashMap::new(), &[row])[2];
+        assert!(
+            deletion.ends_with(r#"octet_length(t."code") = octet_length(ottla_changes.c0)"#),
+            "{deletion}"
+        );
+    }
 }

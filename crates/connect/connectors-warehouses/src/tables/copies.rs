@@ -171,7 +171,7 @@ impl Writer {
                 None => Some(HINTS[1].0),
             };
             hints.extend(hint.map(|hint| format!("{}\n", serde_json::json!([column.name, hint]))));
-            columns.push(column.name.clone());
+            columns.extend((!columns.contains(&column.name)).then(|| column.name.clone()));
         }
         let cause = format!("the source has values of another type for {}", columns.join(", "));
         (!columns.is_empty() && self.is_replaceable(name, record))

@@ -106,6 +106,10 @@ impl Target for Memory {
         Ok(())
     }
 
+    fn text_bytes_max(&self, _: &Column) -> usize {
+        1000
+    }
+
     fn describe<'a>(&'a mut self, _: &'a str) -> Work<'a, Option<Table>> {
         ready(Ok(self.warehouse.lock().table.clone()))
     }
@@ -490,4 +494,13 @@ fn unread_schema_is_refused() {
     bench.log[0].record.value =
         SchemaAndValue::schemaless(["schema", "payload"].map(|name| (name.into(), 1.into())).to_vec());
     assert!(bench.finish().is_empty() && bench.letters[&0].ends_with("--with-schemas"));
+}
+
+#[test]
+fn long_text_of_an_event_is_cut_and_named() {
+    let mut bench = Bench::new(Mode::Auto, true);
+    bench.event("c", 1, &json!({"id": 1, "body": "€".repeat(400)}));
+    bench.step(1, Some(Sealing::Last)).unwrap();
+    assert_eq!(bench.warehouse.lock().rows()[0]["body"], format!("{:?}", Cell::Text("€".repeat(333))));
+    assert!(bench.warnings.texts().concat().contains("body of t has only the start of longer texts"));
 }

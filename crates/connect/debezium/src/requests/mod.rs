@@ -433,7 +433,7 @@ mod tests {
             (r"public\.b.*", &["public.b", "public.b2"]),
         ] {
             let mut requests = Requests::default();
-            requests.follow("1", execute(&[pattern], &[]), &names(&CAPTURED));
+            requests.follow("1", execute(&[pattern], &[]), &names(&CAPTURED), &crate::test_events(&[]));
             assert_eq!(waiting(&requests), expected, "{pattern}");
         }
     }
@@ -456,7 +456,7 @@ mod tests {
     fn name_without_a_table_does_not_stop_the_others() {
         let follow = |tables: &[&str], conditions: &[(&str, &str)]| {
             let mut requests = Requests::default();
-            requests.follow("1", execute(tables, conditions), &names(&CAPTURED));
+            requests.follow("1", execute(tables, conditions), &names(&CAPTURED), &crate::test_events(&[]));
             let waiting: Vec<_> = waiting(&requests).into_iter().map(str::to_owned).collect();
             (waiting, requests.problems.into_keys().collect::<Vec<_>>())
         };
@@ -471,7 +471,12 @@ mod tests {
     #[test]
     fn offset_says_what_came_of_the_last_signal() {
         let mut requests = Requests::default();
-        requests.follow("1", execute(&["public.a", "public.c"], &[]), &names(&CAPTURED));
+        requests.follow(
+            "1",
+            execute(&["public.a", "public.c"], &[]),
+            &names(&CAPTURED),
+            &crate::test_events(&[]),
+        );
         requests.handled_signals(8);
         let shown = |requests: &Requests, signal| {
             let mut fields = Vec::new();
@@ -485,7 +490,7 @@ mod tests {
         let problem = "it matches none of the tables that the connector reads";
         assert_eq!(shown(&requests, 7), Some(vec![("public.c".to_owned(), problem.to_owned())]));
         assert_eq!(shown(&requests, 8), None, "this signal is still on its way");
-        requests.follow("2", Signal::Pause, &[]);
+        requests.follow("2", Signal::Pause, &[], &crate::test_events(&[]));
         assert_eq!(shown(&requests, 7), Some(vec![]));
     }
 
@@ -493,16 +498,16 @@ mod tests {
     fn offset_keeps_tables_and_progress() {
         let mut requests = Requests::default();
         let signal = execute(&["public.a", "shop.b"], &[("shop.b", "id > 5")]);
-        requests.follow("1", signal, &names(&CAPTURED));
+        requests.follow("1", signal, &names(&CAPTURED), &crate::test_events(&[]));
         requests.begin_table(vec!["9".into(), "x\"y".into()]);
         requests.advance(vec!["4".into(), "".into()]);
-        requests.follow("2", Signal::Pause, &[]);
+        requests.follow("2", Signal::Pause, &[], &crate::test_events(&[]));
         requests.handled_signals(3);
         let mut fields = Vec::new();
         requests.write(&mut fields);
         assert_eq!(Requests::read(&SourceOffset(fields)), requests);
         assert_eq!(requests.due(), None);
-        requests.follow("2", Signal::Resume, &[]);
+        requests.follow("2", Signal::Resume, &[], &crate::test_events(&[]));
         assert_eq!(&*requests.due().unwrap().name, "public.a");
         requests.end_table();
         assert_eq!(requests.due().unwrap().filter.as_deref(), Some("id > 5"));
@@ -526,11 +531,16 @@ mod tests {
     #[test]
     fn stopped_table_leaves_no_progress() {
         let mut requests = Requests::default();
-        requests.follow("1", execute(&["public.a", "public.b"], &[]), &names(&CAPTURED));
+        requests.follow(
+            "1",
+            execute(&["public.a", "public.b"], &[]),
+            &names(&CAPTURED),
+            &crate::test_events(&[]),
+        );
         requests.begin_table(vec!["9".into()]);
-        requests.follow("2", Signal::Stop(names(&["public.a"])), &[]);
+        requests.follow("2", Signal::Stop(names(&["public.a"])), &[], &crate::test_events(&[]));
         assert_eq!((waiting(&requests), requests.progress()), (vec!["public.b"], None));
-        requests.follow("3", Signal::Stop(Vec::new()), &[]);
+        requests.follow("3", Signal::Stop(Vec::new()), &[], &crate::test_events(&[]));
         assert_eq!(requests.due(), None);
     }
 }

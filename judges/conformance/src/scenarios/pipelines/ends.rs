@@ -182,7 +182,7 @@ pub(super) enum Target {
 
 /// A running target.
 pub(super) enum Copy {
-    Warehouse(Target, Engine),
+    Warehouse(Target, Box<Engine>),
     Database(Source),
 }
 
@@ -190,7 +190,7 @@ impl Copy {
     pub(super) fn start(bed: &TestBed, target: Target, dir: &Path) -> anyhow::Result<Self> {
         renew(dir)?;
         let engine =
-            |warehouse| Ok(Self::Warehouse(target, Engine::start(bed, Program::of(warehouse), dir)?));
+            |warehouse| Ok(Self::Warehouse(target, Engine::start(bed, Program::of(warehouse), dir)?.into()));
         match target {
             Target::ClickHouse => engine(Warehouse::ClickHouse),
             Target::Iceberg => engine(Warehouse::Iceberg),

@@ -26,7 +26,7 @@ pub(super) const SCENARIO: Scenario = Scenario {
     run,
 };
 
-const PATIENCE: Duration = Duration::from_secs(150);
+const PATIENCE: Duration = Duration::from_secs(90);
 
 const JDBC: Target = Target::Database(Product::Postgres);
 
@@ -119,6 +119,8 @@ impl<'a> Pipeline<'a> {
     fn await_calm(&self) -> anyhow::Result<()> {
         let is_calm = |line: &str| {
             line.ends_with(": RUNNING") || line.ends_with("STATE") || line.ends_with(" 0  follows changes")
+                // The copies of tables that are gone stay, which users must know.
+                || ["was_", "new_", "old_"].iter().any(|gone| line.split(" was ").next().is_some_and(|table| table.contains(&format!(".{gone}"))))
         };
         let waited = until_within(PATIENCE, || Ok(self.status()?.lines().all(is_calm)));
         waited.with_context(|| self.status().unwrap_or_default())
