@@ -23,6 +23,9 @@ pub const MODE: ConfigKey = ConfigKey::new("ottla.snapshot.anew", ConfigType::St
 #[rustfmt::skip]
 pub const PER_HOUR: ConfigKey = ConfigKey::new("ottla.snapshot.anew.per.hour", ConfigType::Int, "How often in an hour the connector copies one table by itself. A long copy counts more, so that a table is read for at most a tenth of the time.").with_default("10").valid_if(Validator::AtLeast(1)).importance(Importance::Low);
 
+/// The runtime sets this for the task that takes the snapshots of `ottla connector verify`.
+pub const VERIFICATION: &str = "ottla.snapshot.verification";
+
 const HOUR_MS: i64 = 3_600_000;
 
 /// A copy uses up so many times the time that it takes.
@@ -51,6 +54,7 @@ pub struct AnewSettings {
     /// The setting that is in the way.
     pub obstacle: Option<String>,
     per_hour: i64,
+    is_verification: bool,
     /// Whether a table without rows gets an event, of which sinks can make a table only if it has its schema.
     pub announces: bool,
 }
@@ -66,6 +70,7 @@ impl AnewSettings {
         Self {
             mode: if obstacle.is_some() { AnewMode::Off } else { mode },
             obstacle: obstacle.map(|(key, _)| key.clone()),
+            is_verification: settings.contains_key(VERIFICATION),
             per_hour: text(PER_HOUR.name).parse().unwrap_or(10).max(1),
             announces: has_schemas(settings)
                 && text("transforms").is_empty()
@@ -75,6 +80,11 @@ impl AnewSettings {
 
     pub fn is_on(&self) -> bool {
         self.mode != AnewMode::Off
+    }
+
+    /// Whether keys, columns and topics are those of a connector that copies its tables anew.
+    pub fn is_wanted(&self) -> bool {
+        self.is_on() || self.is_verification
     }
 
     const fn cost_ms(&self) -> i64 {

@@ -23,7 +23,13 @@ const TOPIC_LENGTH_MAX: usize = 249;
 impl EventSettings {
     /// `PREFIX.SCHEMA.TABLE`, with underscores for what Kafka does not allow.
     pub fn topic(&self, schema: &str, table: &str) -> ByteString {
-        let parts = [&*self.prefix, schema, table];
+        // Debezium would give all such names of one length the same topic.
+        let is_foreign = self.anew.is_wanted()
+            && !table.is_ascii()
+            && !table.contains(|c: char| c.is_ascii_alphanumeric());
+        let escaped =
+            is_foreign.then(|| table.encode_utf16().map(|unit| format!("_u{unit:04x}")).collect::<String>());
+        let parts = [&*self.prefix, schema, escaped.as_deref().unwrap_or(table)];
         let joined = parts.into_iter().filter(|part| !part.trim().is_empty()).collect::<Vec<_>>();
         let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
         // Java counts characters beyond 16 bits twice.

@@ -31,6 +31,17 @@ pub(super) fn fresh_name(table: &TableName) -> TableName {
     }
 }
 
+/// The characters of a name in MySQL. Those for PostgreSQL are cut before.
+const NAME_MAX: usize = 64;
+
+fn second_name(table: &TableName, full_name: &str) -> TableName {
+    let start = &table.name[..table.name.floor_char_boundary(54)];
+    TableName {
+        schema: table.schema.clone(),
+        name: format!("{start}_{:.8}", name_uuid(full_name.as_bytes())),
+    }
+}
+
 pub(super) fn failed(failure: Failure) -> TaskError {
     TaskError::retriable(failure.cause)
 }
@@ -47,6 +58,23 @@ impl From<Fault> for TaskError {
 impl JdbcSink {
     pub(super) fn route(&self, record: &SinkRecord) -> CopyRoute {
         self.routes.get(&record.original.0).copied().unwrap_or_default()
+    }
+
+    /// Gives a change a table of its own if its name is too long, or has become that of another topic's table.
+    pub(super) async fn choose_table(&mut self, change: &mut Change<'_>) -> Result<(), Fault> {
+        let Some(full_name) = change.full_name.as_deref().filter(|_| self.settings.has_table_per_topic())
+        else {
+            return Ok(());
+        };
+        let second = || second_name(&change.table, full_name);
+        let is_taken = match self.table(&change.table).await? {
+            Some(table) => table.full_name().is_some_and(|owner| owner != full_name),
+            None => change.table.name.chars().count() > NAME_MAX || self.table(&second()).await?.is_some(),
+        };
+        if is_taken {
+            change.table = second();
+        }
+        Ok(())
     }
 
     /// The event of a table without a key gets one, if new copies can follow that table's updates and deletions.
@@ -134,10 +162,11 @@ impl JdbcSink {
 
     async fn begin_copy(&mut self, first: &SinkRecord) -> Result<Destination, Fault> {
         let keyed = self.keyed(first);
-        let change = match change::read(&self.settings, &keyed) {
+        let mut change = match change::read(&self.settings, &keyed) {
             Ok(Some(change)) => change,
             Ok(None) | Err(_) => return Ok(Destination::InPlace("its first record makes no row".to_owned())),
         };
+        self.choose_table(&mut change).await?;
         let (name, has_row) = (change.table.clone(), change.action == Action::Write);
         self.tables.remove(&name);
         let Some(table) = self.table(&name).await? else {

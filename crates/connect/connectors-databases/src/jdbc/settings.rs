@@ -115,6 +115,11 @@ impl FieldFilter {
 }
 
 impl Settings {
+    /// Whether the sink creates a table for each topic, and may so choose another name where two would be the same.
+    pub(super) fn has_table_per_topic(&self) -> bool {
+        self.product == Product::Debezium && self.creates_tables && self.table_format.contains("${topic}")
+    }
+
     /// Reads the keys of Debezium's class.
     pub(super) fn debezium(values: &Configuration) -> Result<Self, TaskError> {
         let keys = KeyValues::new(DEBEZIUM_KEYS, values)?;

@@ -235,6 +235,7 @@ impl JdbcSink {
         let Some(mut change) = change::read(&self.settings, &keyed).map_err(Fault::Record)? else {
             return Ok(None);
         };
+        self.choose_table(&mut change).await?;
         let name = change.table.clone();
         if route.is_fresh {
             change.table = fresh_name(&name);

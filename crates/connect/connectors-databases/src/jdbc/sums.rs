@@ -31,10 +31,13 @@ impl<'a> TableSums<'a> {
     /// See [`TableCopies::sums`](ottla_connect_core::TableCopies::sums).
     pub(super) async fn open(sink: &'a mut JdbcSink, sample: &SinkRecord) -> Result<Self, TaskError> {
         let keyed = sink.keyed(sample);
-        let change = change::read(&sink.settings, &keyed)
+        let mut change = change::read(&sink.settings, &keyed)
             .ok()
             .flatten()
             .filter(|change| change.action == Action::Write);
+        if let Some(change) = &mut change {
+            sink.choose_table(change).await?;
+        }
         let name = match &change {
             Some(change) => Some(change.table.clone()),
             None => {

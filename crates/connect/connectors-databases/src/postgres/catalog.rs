@@ -53,8 +53,9 @@ pub(super) async fn read_facts(
     );
     let mut tables = facts(&queries.query(&columns).await?, &queries.query(&indexes).await?);
     // Debezium takes an index that is partial or allows null for the key, so that rows replace each other.
-    let is_unsound =
-        |table: &&mut TableFacts| settings.events.anew.is_on() && table.key_flaw == Some(KeyFlaw::NotUnique);
+    let is_unsound = |table: &&mut TableFacts| {
+        settings.events.anew.is_wanted() && table.key_flaw == Some(KeyFlaw::NotUnique)
+    };
     for table in tables.values_mut().filter(is_unsound) {
         (table.key, table.key_flaw) = (table.row_key.clone(), None);
     }

@@ -244,7 +244,9 @@ impl Survey {
     /// The table with the columns that a snapshot reads, in the form in which the log describes one.
     pub(super) fn relation(&self, table: &Listed, settings: &Settings) -> Relation {
         // Debezium's snapshots have the generated columns that its changes lack.
-        let keeps_generated = !(settings.is_consistent() && settings.streams() || table.is_restricted());
+        let keeps_generated = !(settings.is_consistent()
+            && (settings.streams() || settings.events.anew.is_wanted())
+            || table.is_restricted());
         let is_read =
             |column: &&ColumnFacts| self.sends(table, column) || column.is_generated && keeps_generated;
         let column = |column: &ColumnFacts| RelationColumn {

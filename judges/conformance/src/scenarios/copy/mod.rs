@@ -82,7 +82,7 @@ fn play(bed: &TestBed, report: &mut Report, plans: &[(u64, Plan)], at_once: usiz
                 let outcome = trial::run(bed, servers.as_ref().context("no server runs")?, *seed, plan)?;
                 *total.lock().expect("no seed panics") += outcome.tally;
                 let stop = outcome.stop.map(|stop| format!("; stopped: {stop}")).unwrap_or_default();
-                eprintln!("      {}: {}{stop}", plan.name(*seed), outcome.tally);
+                eprintln!("      {}: {} {:?}{stop}", plan.name(*seed), outcome.tally, outcome.named);
                 ensure!(outcome.faults.is_empty(), "{}", outcome.faults.join("\n"));
                 Ok(())
             });

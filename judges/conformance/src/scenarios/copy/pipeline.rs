@@ -166,6 +166,14 @@ impl<'a> Pipeline<'a> {
         Ok(())
     }
 
+    /// Whether a new copy of a table is on its way.
+    pub(super) fn is_copying(&self) -> anyhow::Result<bool> {
+        let statuses = json!([self.status(SOURCE)?, self.status(SINK)?]).to_string();
+        Ok(["is copied anew,", "gets a new copy,", "is read in chunks"]
+            .iter()
+            .any(|state| statuses.contains(&format!("\"{state}"))))
+    }
+
     pub(super) fn is_paused(&self) -> anyhow::Result<bool> {
         Ok(self.status(SOURCE)?.is_some_and(|status| status["tasks"][0]["state"] == "PAUSED"))
     }

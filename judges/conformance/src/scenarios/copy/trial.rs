@@ -43,6 +43,8 @@ pub(super) struct Outcome {
     pub(super) tally: Tally,
     /// The cause for which a task has rightly stopped.
     pub(super) stop: Option<Notice>,
+    /// The quirks of the tables that are not equal, but named.
+    pub(super) named: Vec<&'static str>,
     pub(super) faults: Vec<String>,
 }
 
@@ -304,13 +306,16 @@ impl Trial<'_> {
         let tables = &self.plan.tables;
         let sources: Result<Vec<_>, _> = rows::of_source(&self.source, tables)?.into_iter().collect();
         let sources = sources.map_err(|error| anyhow!("cannot read the source: {error}"))?;
-        let start = Instant::now();
+        let begin = Instant::now();
+        let mut start = begin;
         let verdicts = loop {
-            // A table that the connector finds late is read beside the changes, and so may come after the marker.
+            // A table that is found late, or copied anew, is read beside the changes, and so may come after the marker.
             let verdicts = self.verdicts(&sources)?;
-            if !verdicts.iter().any(|verdict| matches!(verdict, Verdict::Wrong(_)))
-                || start.elapsed() > STATUS_DELAY
-            {
+            let is_copying = self.pipeline.is_copying()?;
+            if is_copying && begin.elapsed() < PATIENCE {
+                start = Instant::now();
+            }
+            if verdicts.iter().all(|verdict| *verdict == Verdict::Equal) || start.elapsed() > STATUS_DELAY {
                 break verdicts;
             }
             thread::sleep(LOOKS[1]);
@@ -366,7 +371,12 @@ impl Trial<'_> {
         for (table, verdict) in self.plan.tables.iter().zip(verdicts) {
             match verdict {
                 Verdict::Equal => tally.equal += 1,
-                Verdict::Named => tally.named += 1,
+                Verdict::Named => {
+                    tally.named += 1;
+                    if self.outcome.tally == Tally::default() {
+                        self.outcome.named.push(table.quirk.map_or("no quirk", |quirk| quirk.name));
+                    }
+                }
                 Verdict::Wrong(difference) => {
                     tally.wrong += 1;
                     let quirk = table.quirk.map_or("no quirk", |quirk| quirk.name);

@@ -29,7 +29,7 @@ pub(super) const SQL: &[Case] = &[
     ),
     ("recreated_empty", PLAIN, &["drop table @", "create table @ (id int primary key, other int)"]),
     ("created_later", "", &[PLAIN]),
-    ("empty", "create table @ (id int primary key, n int)", &[]),
+    ("without_rows", "create table @ (id int primary key, n int)", &[]),
     ("filled_later", "create table @ (id int primary key, n int, name varchar(40))", &[ROW]),
     (
         "renamed_table",

@@ -50,7 +50,18 @@ impl CopySource {
     /// A regular expression for the names of the tables that may have this topic, which has `_` for odd characters.
     pub(super) fn table_pattern(&self, topic: &str) -> String {
         let name = &topic[self.prefix.len() + self.delimiter.len()..];
-        name.replacen(&self.delimiter, ".", 1).replace('.', r"\.").replace("__", "..?").replace('_', ".")
+        let (schema, table) = name.split_once(&self.delimiter).unwrap_or(("", name));
+        let units = table
+            .split("_u")
+            .skip(1)
+            .map(|unit| u16::from_str_radix(unit, 16).ok().filter(|_| unit.len() == 4));
+        let escaped = units.collect::<Option<Vec<_>>>().filter(|units| units.len() * 6 == table.len());
+        let pattern = |part: &str| part.replace('.', r"\.").replace("__", "..?").replace('_', ".");
+        format!(
+            r"{}\.{}",
+            pattern(schema),
+            escaped.map_or_else(|| pattern(table), |units| String::from_utf16_lossy(&units))
+        )
     }
 
     /// Writes the signal with the rights of the sink's owner.

@@ -324,6 +324,7 @@ impl<'a> SourceTable<'a> {
             ("snapshot.include.collection.list", &pattern),
             ("snapshot.locking.mode", "none"),
             ("snapshot.delay.ms", "0"),
+            (ottla_debezium::anew::VERIFICATION, "true"),
         ];
         settings.extend(own.map(|(key, value)| (key.to_owned(), value.to_owned())));
         let pipelines = [party.pipeline(worker).map_err(cause_of)?, sink.pipeline(worker).map_err(cause_of)?];
