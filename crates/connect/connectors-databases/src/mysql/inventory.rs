@@ -338,6 +338,15 @@ impl Inventory {
         }
     }
 
+    pub(super) fn handle_unreadable(&mut self, name: &TableName, cause: &str) {
+        self.report(
+            "unreadable",
+            name,
+            &format!("has changes that cannot be read from the log ({cause})"),
+            Remedy::Refill,
+        );
+    }
+
     fn report_removal(&mut self, name: &TableName, what: &str) {
         if !self.empty.contains(name) {
             self.gone.insert(name.clone());
@@ -350,7 +359,7 @@ impl Inventory {
         let is_alone =
             self.topics.get(&events.topic(database, table)).is_some_and(|tables| tables.len() == 1);
         if events.anew.is_on() && is_alone && !matches!(remedy, Remedy::Empty) && kind != "truncate" {
-            let may_recur = ["cascaded", "statement"].contains(&kind);
+            let may_recur = ["cascaded", "statement", "unreadable"].contains(&kind);
             let need = Need::new(
                 if may_recur { NeedKind::Rows } else { NeedKind::Migration },
                 format!("{name} {problem}"),

@@ -68,6 +68,8 @@ pub(super) struct Mapped {
     pub(super) map: Arc<TableMap>,
     /// None if the lists leave the table out.
     table: Option<Arc<Table>>,
+    /// Why it is captured and yet has no table.
+    unreadable: Option<String>,
 }
 
 /// What the stream made of an event.
@@ -539,17 +541,21 @@ impl Stream {
         if is_wanted || self.settings.signals.table.as_ref() == Some(&name) {
             map = self.decoded(TableMap::decode(body, self.settings.product))?;
         }
-        let mut table = None;
+        let (mut table, mut unreadable) = (None, None);
         if is_wanted {
             if !map.is_complete() {
                 return Err(StreamError::NoMetadata(name));
             }
-            table =
-                Some(Arc::new(Table::of_log(&map, definition.as_deref(), &self.collations, &self.settings)?));
+            match Table::of_log(&map, definition.as_deref(), &self.collations, &self.settings) {
+                Err(error @ TableError::Charset { .. }) if self.settings.events.anew.is_on() => {
+                    unreadable = Some(error.to_string())
+                }
+                made => table = Some(Arc::new(made?)),
+            }
         }
         // Each change of a table gives it a new number.
         self.tables.retain(|_, old| old.map.database != map.database || old.map.table != map.table);
-        self.tables.insert(id, Mapped { body: body.clone(), map: Arc::new(map), table });
+        self.tables.insert(id, Mapped { body: body.clone(), map: Arc::new(map), table, unreadable });
         Ok(())
     }
 
@@ -579,8 +585,11 @@ impl Stream {
         let map = Arc::clone(&mapped.map);
         self.inventory.handle_rows(&map.database, &map.table);
         let table = mapped.table.clone();
+        if let Some(cause) = mapped.unreadable.clone() {
+            self.pass_over(&map, &cause);
+        }
         if operation != 'c' {
-            self.watch_cascades(rows, &map, table.is_some())?;
+            self.watch_cascades(rows, &map, table.is_some());
         }
         let is_skipped = self.settings.events.skipped.contains(operation);
         let is_read = |waiting: &WaitingChunk| {
@@ -590,7 +599,13 @@ impl Stream {
         let is_read = self.waiting.as_ref().is_some_and(is_read);
         let table = table.filter(|_| !self.is_filtered && (!is_skipped || is_read));
         let Some(table) = table else { return Ok(Vec::new()) };
-        let images = self.images(rows, &map)?;
+        let images = match self.images(rows, &map) {
+            Err(StreamError::Rows { error, .. }) if self.settings.events.anew.is_on() => {
+                self.pass_over(&map, &error.to_string());
+                return Ok(Vec::new());
+            }
+            images => images?,
+        };
         let time = self.time();
         let mut records = Vec::with_capacity(images.len());
         let first = done - usize::from(done > 0 && std::mem::take(&mut self.is_partial));
@@ -630,14 +645,22 @@ impl Stream {
         Ok(records)
     }
 
+    /// A new copy has the changes that cannot be read, and other tables go on.
+    fn pass_over(&mut self, map: &TableMap, cause: &str) {
+        let name = (map.database.clone(), map.table.clone());
+        self.inventory.handle_unreadable(&name, cause);
+        self.spoil_chunk(&name);
+        self.take_needs();
+    }
+
     /// The log lacks the rows that foreign keys change, so their tables are copied anew.
-    fn watch_cascades(&mut self, rows: &Rows, map: &TableMap, is_decoded: bool) -> Result<(), StreamError> {
+    fn watch_cascades(&mut self, rows: &Rows, map: &TableMap, is_decoded: bool) {
         let parent = (map.database.clone(), map.table.clone());
         let is_update = rows.kind == super::binlog::RowsKind::Update;
         if !self.inventory.has_children(&parent) {
-            return Ok(());
+            return;
         }
-        let images = if is_update && is_decoded { Some(self.images(rows, map)?) } else { None };
+        let images = (is_update && is_decoded).then(|| self.images(rows, map).ok()).flatten();
         let has_changed = |column: &str| {
             let place = map.columns.iter().position(|known| known.name.eq_ignore_ascii_case(column));
             let differs = |(images, place): (&Vec<RowImages>, usize)| {
@@ -649,7 +672,6 @@ impl Stream {
         };
         self.inventory.handle_cascades(&parent, is_update.then_some(&has_changed));
         self.take_needs();
-        Ok(())
     }
 
     /// The records of a row behind the first. Kafka may have them already, but a repeated one does no harm.

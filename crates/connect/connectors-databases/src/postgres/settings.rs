@@ -219,6 +219,7 @@ fn modes(keys: &KeyValues<'_>) -> Modes {
         // As most locales have, until the server has told its own.
         currency_digits: 2,
         includes_unknown: keys.is_true("include.unknown.datatypes"),
+        has_all_columns: ottla_debezium::anew::AnewSettings::read(keys.all()).is_wanted(),
         placeholder: keys.string("unavailable.value.placeholder").into(),
     }
 }

@@ -70,6 +70,11 @@ const WITHOUT_ARRAYS: [u32; 7] = [600, 142, 790, 19, 1186, 1562, 1790];
 impl Kind {
     /// The form for a column's type; none if its values have no place in events.
     pub(crate) fn of(id: Oid, modifier: i32, types: &Types, modes: &Modes) -> Option<Self> {
+        Self::of_debezium(id, modifier, types, modes)
+            .or_else(|| modes.has_all_columns.then_some(Self::Text(None)))
+    }
+
+    fn of_debezium(id: Oid, modifier: i32, types: &Types, modes: &Modes) -> Option<Self> {
         let (root, modifier) = types.root(id, modifier);
         let known = match types.get(root).map(|known| &known.form) {
             Some(Form::Enum(labels)) => Some(Self::Enum(labels.clone())),
@@ -85,7 +90,11 @@ impl Kind {
             return None;
         }
         let is_known = !matches!(form, Some(Form::Domain { .. }));
-        let kind = if is_known { Self::of(element, modifier, types, modes)? } else { Self::unknown(modes)? };
+        let kind = if is_known {
+            Self::of_debezium(element, modifier, types, modes)?
+        } else {
+            Self::unknown(modes)?
+        };
         let has_nulls = !matches!(
             kind,
             Self::Enum(_)

@@ -23,6 +23,8 @@ pub struct Modes {
     pub currency_digits: u16,
     /// `include.unknown.datatypes`
     pub includes_unknown: bool,
+    /// Whether a column that Debezium leaves out is sent as the server's text.
+    pub has_all_columns: bool,
     /// `unavailable.value.placeholder`
     pub placeholder: ByteString,
 }
