@@ -132,7 +132,20 @@ impl Statuses {
         keys.map(deletion).collect()
     }
 
-    /// The same for those that are [mended](crate::Warnings::end_incidents).
+    /// The records after which no copy that a sink has begun replaces its table, since a user moves the sink's offsets.
+    pub fn break_copies(&self, connector: &str) -> Vec<StatusRecord> {
+        let copies = self.find(connector).into_iter().flat_map(|entry| entry.copies.clone());
+        let broken = |(topic, mut state): (String, CopyState)| {
+            state.break_off().then(|| StatusRecord::Copy {
+                connector: connector.to_owned(),
+                topic,
+                state: Some(state),
+            })
+        };
+        copies.filter_map(broken).collect()
+    }
+
+    /// The same as [`clear_incidents`](Self::clear_incidents) for those that are [mended](crate::Warnings::end_incidents).
     pub fn end_incidents(&self, connector: &str, mended: &[String]) -> Vec<StatusRecord> {
         let mut records = self.clear_incidents(connector);
         records.retain(|record| {

@@ -15,8 +15,9 @@ pub trait TableCopies: Send {
     /// values, or no row at all. Creates a fresh table in the place of any earlier one.
     fn begin<'a>(&'a mut self, first: &'a SinkRecord, hints: &'a str) -> Work<'a, Destination>;
 
-    /// Puts the fresh table in the place of this one, at once for readers. It does nothing if that has happened already.
-    fn swap<'a>(&'a mut self, table: &'a str) -> Work<'a, ()>;
+    /// Puts the fresh table in the place of this one, at once for readers. Returns false if there is none: it was swapped
+    /// before a crash, or a user has dropped it.
+    fn swap<'a>(&'a mut self, table: &'a str) -> Work<'a, bool>;
 
     /// Drops the fresh table for this one, if there is one.
     fn discard<'a>(&'a mut self, table: &'a str) -> Work<'a, ()>;
@@ -179,5 +180,16 @@ mod tests {
         assert_eq!(step(&mut state, 10, "id=7;first;last"), Drop);
         state.filling = None;
         assert_eq!(step(&mut state, 11, "skip"), Take);
+    }
+
+    #[test]
+    fn copy_with_a_gap_never_ends() {
+        let mut state = filling();
+        assert_eq!(step(&mut state, 13, "id=7;last"), Take);
+        assert!(state.break_off());
+        assert_eq!(
+            [(13, "id=7;last"), (14, "")].map(|(offset, mark)| step(&mut state, offset, mark)),
+            [Abandon, Abandon]
+        );
     }
 }

@@ -99,12 +99,19 @@ pub fn has_schemas(settings: &Settings) -> bool {
         && !text("value.converter.schemas.enable").eq_ignore_ascii_case("false")
 }
 
+/// Whether a transform of these settings may send records to other topics, or leave them out.
+pub fn moves_records(settings: &Settings) -> bool {
+    settings.iter().any(|(key, value)| key.starts_with("transforms.") && is_obstacle(key, value.trim()))
+}
+
 /// Whether a snapshot would not be the whole of a topic with this setting, or would have rows that the user does not want.
 fn is_obstacle(key: &str, value: &str) -> bool {
     match key {
         _ if value.is_empty() => false,
         "snapshot.mode" => {
-            ["no_data", "never", "initial_only"].iter().any(|mode| mode.eq_ignore_ascii_case(value))
+            ["no_data", "never", "initial_only", "schema_only", "recovery", "schema_only_recovery"]
+                .iter()
+                .any(|mode| mode.eq_ignore_ascii_case(value))
         }
         "snapshot.include.collection.list"
         | "snapshot.select.statement.overrides"
@@ -364,6 +371,7 @@ mod tests {
         for (key, value) in [
             ("transforms.a.type", "io.debezium.transforms.ByLogicalTableRouter"),
             ("snapshot.mode", "no_data"),
+            ("snapshot.mode", "schema_only"),
             ("skipped.operations", "d"),
             ("capture.mode", "change_streams"),
         ] {

@@ -17,6 +17,9 @@ pub type Step = (usize, Vec<SourceRecord>);
 /// The cause for a table that was dropped or renamed before it was read. That has a warning of its own.
 pub const GONE: &str = "it does not exist any more";
 
+/// The cause for a table whose copy would replace the rows of others.
+pub const SHARED_TOPIC: &str = "another table has the same topic: rename one, or leave it out";
+
 /// Why a table cannot be read again.
 pub enum SnapshotError {
     /// The user can mend it.

@@ -35,7 +35,18 @@ pub struct Filling {
     pub obstacle: Option<String>,
 }
 
+impl Filling {
+    /// The id of a copy of which the sink has missed records. No mark has it.
+    pub const BROKEN: i64 = -1;
+}
+
 impl CopyState {
+    /// The sink misses records, so a copy that has begun must replace no table. Returns whether there is one.
+    pub fn break_off(&mut self) -> bool {
+        self.filling.iter_mut().for_each(|filling| (filling.id, filling.last) = (Filling::BROKEN, None));
+        self.filling.is_some()
+    }
+
     pub(super) fn value(&self) -> Value {
         let filling = self.filling.as_ref().map(|filling| {
             object([

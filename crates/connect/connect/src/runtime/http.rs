@@ -227,6 +227,10 @@ impl Api {
                 Ok(Answer::ok(serde_json::json!(logs)))
             }
             Outcome::WriteOffsets(name, changes, answer) => {
+                let broken = worker.state.read().statuses.break_copies(&name);
+                if !broken.is_empty() {
+                    worker.statuses.write(&statuses(&broken)).await.map_err(failed)?;
+                }
                 let changed = offsets(&name)?.alter(changes).await;
                 changed.map(|()| answer).map_err(|problem| Answer::error(400, &problem))
             }

@@ -262,7 +262,7 @@ async fn copy(
         if writing.topics.has_changed() {
             // The polled records may be those of a new topic, so they are read again.
             writing.hold().await;
-            return task.watched(writing.flush(Some(task), consumer, Sealing::Last)).await;
+            return task.watched(writing.flush(Some(task), consumer, Sealing::Last)).await.map(drop);
         }
         missing.check(consumer.subscription()).await;
         let polled = polled.map_err(|error| consumer_error(&error))?;
@@ -452,24 +452,25 @@ impl Writing {
         }
     }
 
-    /// Has the connector write what it holds, and commits up to where it is done.
+    /// Has the connector write what it holds, and commits up to where it is done. Returns whether the group has taken that.
     pub(super) async fn flush(
         &mut self,
         task: Option<&Task>,
         consumer: &mut Consumer,
         sealing: Sealing,
-    ) -> Result<(), TaskError> {
+    ) -> Result<bool, TaskError> {
+        let mut is_taken = false;
         if !self.topics.has_changed() {
             Box::pin(self.write_batches(task, consumer, sealing)).await?;
-            self.commit(consumer).await?;
+            is_taken = self.commit(consumer).await?;
         }
         if self.topics.has_changed() {
             // What the sink holds of a deleted topic is the only copy.
             self.sink.stop_holding();
             Box::pin(self.write_batches(task, consumer, Sealing::Last)).await?;
-            self.commit(consumer).await?;
+            is_taken = self.commit(consumer).await?;
         }
-        Ok(())
+        Ok(is_taken)
     }
 
     /// The same without writing batches. Returns whether the group has taken the offsets.

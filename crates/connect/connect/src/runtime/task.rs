@@ -407,7 +407,12 @@ impl Task {
             generation: self.generation,
             version: Some(self.built_in.class.version.to_owned()),
             waiting: self.waiting_in(state).cloned(),
-            tables: self.warnings.tables(),
+            tables: self
+                .warnings
+                .tables()
+                .into_iter()
+                .map(|(topic, state)| (topic, self.variables.hide(&state)))
+                .collect(),
             warnings: self.warnings.conditions().iter().map(|text| self.variables.hide(text)).collect(),
         }
     }

@@ -11,7 +11,9 @@ use ottla_debezium::envelope::member;
 use super::change::{self, Action, Change, is_event};
 use super::creation::creation;
 use super::database::{Failure, limited};
+use super::dialect::Dialect;
 use super::fault::Fault;
+use super::postgres;
 use super::settings::KeyMode;
 use super::sink::JdbcSink;
 use super::sums::TableSums;
@@ -99,9 +101,8 @@ impl JdbcSink {
     }
 
     /// Why the table cannot be replaced by a copy from this record's topic.
-    pub(super) fn obstacle(&self, table: &Table, change: &Change<'_>, record: &SinkRecord) -> Option<String> {
-        let is_for_topic =
-            record.record.topic == record.original.0 && self.settings.table_format.contains("${topic}");
+    pub(super) fn obstacle(&self, table: &Table, change: &Change<'_>) -> Option<String> {
+        let is_for_topic = !self.has_router && self.settings.table_format.contains("${topic}");
         if !table.is_own() || !self.settings.creates_tables {
             Some(format!("{} is not a table that the sink has created", table.name))
         } else if !is_for_topic || table.full_name() != change.full_name.as_deref() {
@@ -131,7 +132,7 @@ impl JdbcSink {
         if has_key && (!is_keyless || is_insert()) {
             return Ok(());
         }
-        match self.obstacle(table, change, record) {
+        match self.obstacle(table, change) {
             Some(_) if is_keyless => Err(Fault::Record(change::NO_KEY.to_owned())),
             Some(_) => Ok(()),
             None if has_key => {
@@ -149,9 +150,7 @@ impl JdbcSink {
             .flatten()
             .filter(|_| self.route(record) == CopyRoute { can_ask: true, is_fresh: false });
         let is_replaceable = change.is_some_and(|change| {
-            self.tables
-                .get(&change.table)
-                .is_some_and(|table| self.obstacle(table, &change, record).is_none())
+            self.tables.get(&change.table).is_some_and(|table| self.obstacle(table, &change).is_none())
         });
         match fault {
             Fault::Outgrown(cause) => TroubleKind::Outgrown { cause, hints: String::new() },
@@ -175,7 +174,7 @@ impl JdbcSink {
             }
             return Ok(Destination::New);
         };
-        if let Some(obstacle) = self.obstacle(&table, &change, first) {
+        if let Some(obstacle) = self.obstacle(&table, &change) {
             return Ok(if has_row && change.key.is_empty() {
                 Destination::Nowhere(obstacle)
             } else {
@@ -191,6 +190,9 @@ impl JdbcSink {
             false => self.settings.dialect.create_like(&fresh, &table),
         };
         self.define(&fresh, &statement).await?;
+        if self.settings.dialect == Dialect::Postgres {
+            self.define(&fresh, &postgres::revocation(&fresh)).await?;
+        }
         self.warnings.end_incidents(format!("{fresh}:*"));
         Ok(Destination::Fresh(name.to_string()))
     }
@@ -209,11 +211,12 @@ impl JdbcSink {
         }
     }
 
-    async fn swap_copy(&mut self, name: &TableName) -> Result<(), TaskError> {
+    async fn swap_copy(&mut self, name: &TableName) -> Result<bool, TaskError> {
         let fresh = fresh_name(name);
         let old = TableName { name: fresh.name.replace("_new_", "_old_"), ..fresh.clone() };
         self.tables.clear();
-        if self.table(&fresh).await?.is_some() {
+        let is_there = self.table(&fresh).await?.is_some();
+        if is_there {
             let exists = match self.table(name).await? {
                 Some(table) if !table.is_own() => {
                     let cause = format!(
@@ -236,7 +239,7 @@ impl JdbcSink {
         self.tables.clear();
         self.warnings.end_incidents(format!("{name}:*"));
         self.warnings.set_conditions(&format!("{name}:"), Vec::new());
-        Ok(())
+        Ok(is_there)
     }
 }
 
@@ -251,7 +254,7 @@ impl TableCopies for JdbcSink {
         Box::pin(async move { Ok(self.begin_copy(first).await?) })
     }
 
-    fn swap<'a>(&'a mut self, table: &'a str) -> Work<'a, ()> {
+    fn swap<'a>(&'a mut self, table: &'a str) -> Work<'a, bool> {
         Box::pin(async move { self.swap_copy(&TableName::read(table, true).map_err(TaskError::Stop)?).await })
     }
 

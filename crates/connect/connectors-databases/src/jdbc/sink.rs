@@ -46,6 +46,8 @@ pub(super) struct JdbcSink {
     feeds: Feeds,
     pub(super) schemas: Schemas,
     progress: Progress,
+    /// Whether a transform may send the records of one topic to the table of another.
+    pub(super) has_router: bool,
     pub(super) routes: HashMap<ByteString, CopyRoute>,
     /// None if the runtime takes none.
     troubles: Option<Vec<Trouble>>,
@@ -83,6 +85,7 @@ impl JdbcSink {
             feeds: Feeds::default(),
             schemas: Schemas::new(),
             progress: Progress::default(),
+            has_router: ottla_debezium::anew::moves_records(&context.settings),
             routes: HashMap::new(),
             troubles: context.holds_tables.then(Vec::new),
         })
@@ -240,7 +243,10 @@ impl JdbcSink {
         if route.is_fresh {
             change.table = fresh_name(&name);
         }
-        let has_fields = |change: &Change<'_>| change.is_document && change.action == Action::Write;
+        // A transform may make a row of only the fields that an update has changed.
+        let is_whole = route.can_ask || is_event(record);
+        let has_fields =
+            |change: &Change<'_>| is_whole && change.is_document && change.action == Action::Write;
         if route.can_ask || route.is_fresh || has_fields(&change) {
             match self.table(&change.table).await? {
                 None if route.is_fresh => {
@@ -273,12 +279,9 @@ impl JdbcSink {
         let row = self.row(&change, before.as_ref().map(Option::as_deref), &mut notes).await;
         let is_replaceable = || {
             let table = self.tables.get(&change.table).filter(|_| route.can_ask);
-            table.is_some_and(|table| self.obstacle(table, &change, record).is_none())
+            table.is_some_and(|table| self.obstacle(table, &change).is_none())
         };
         if !notes.is_empty() && is_replaceable() {
-            if notes.iter().any(|note| note.key.starts_with("dropped:")) {
-                self.add_trouble(record, TroubleKind::Stale("the source has dropped a column".to_owned()));
-            }
             // Such a source copies the table anew if a migration has changed its older rows.
             notes.retain(|note| {
                 !["dropped:", "type:", "retyped:"].iter().any(|kind| note.key.starts_with(kind))

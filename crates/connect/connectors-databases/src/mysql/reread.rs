@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ottla_connect_core::{TaskError, TopicRecord};
 use ottla_debezium::anew::Stage;
-use ottla_debezium::batch::{GONE, SnapshotError, Step};
+use ottla_debezium::batch::{GONE, SHARED_TOPIC, SnapshotError, Step};
 use ottla_debezium::chunk_size::ChunkSize;
 use ottla_debezium::clock::now;
 use ottla_debezium::requests::RequestedTable;
@@ -16,7 +16,7 @@ use super::catalog;
 use super::chunk::{ChunkTable, LogPlace};
 use super::copy::{BEGIN, lock};
 use super::incremental::{WaitingChunk, seen_text};
-use super::settings::Settings;
+use super::settings::{LockingMode, Settings};
 use super::snapshot::{Snapshot, SnapshotTable, columns};
 use super::source::{BinlogSource, Phase, reopen};
 use super::statement::TableName;
@@ -92,7 +92,8 @@ impl BinlogSource {
     async fn read_chunk(&mut self, request: &RequestedTable, seen: Seen) -> Result<Step, SnapshotError> {
         let is_same =
             |known: &IncrementalSnapshot| format!("{}.{}", known.name.0, known.name.1) == *request.name;
-        let mut incremental = match self.incremental.take().filter(is_same) {
+        let is_opening = matches!(&self.phase, Phase::Streaming(streaming) if matches!(streaming.stream.position().requests.copy(), Some((_, Stage::Opening))));
+        let mut incremental = match self.incremental.take().filter(is_same).filter(|_| !is_opening) {
             Some(known) => known,
             None => {
                 let size = ChunkSize::first(self.settings.signals.chunk_rows);
@@ -161,6 +162,11 @@ impl BinlogSource {
 
     async fn name(&mut self, request: &RequestedTable) -> Result<TableName, SnapshotError> {
         let names = catalog::tables(&mut self.queries, &self.settings).await?;
+        let full: Vec<_> = names.iter().map(|(database, table)| format!("{database}.{table}")).collect();
+        let is_copy = matches!(&self.phase, Phase::Streaming(streaming) if streaming.stream.position().requests.copy().is_some());
+        if is_copy && !self.settings.events.has_own_topic(&request.name, full.iter().map(String::as_str)) {
+            return Err(SnapshotError::Table(SHARED_TOPIC.to_owned()));
+        }
         let name = names.into_iter().find(|(database, table)| format!("{database}.{table}") == *request.name);
         name.ok_or_else(gone)
     }
@@ -193,13 +199,7 @@ impl BinlogSource {
                 // Only a lock says which changes a transaction of MySQL sees.
                 Seen::All => {
                     self.queries.query("COMMIT").await?;
-                    let _lock =
-                        lock(&self.settings, &[described.name.clone()].into()).await.map_err(|error| {
-                            match error {
-                                TaskError::Stop(cause) => SnapshotError::Table(cause),
-                                passing => SnapshotError::Task(passing),
-                            }
-                        })?;
+                    let _lock = lock_table(&self.settings, &described).await?;
                     let end = catalog::position(&mut self.queries, self.settings.product).await?.place();
                     self.queries.query(BEGIN).await?;
                     end
@@ -230,6 +230,26 @@ impl BinlogSource {
         streaming.stream.has_moved = true;
         Ok((0, last.into_iter().collect()))
     }
+}
+
+/// Keeps others from writing to the table, and only to that one if the user has the right.
+async fn lock_table(settings: &Settings, table: &SnapshotTable) -> Result<Connection, SnapshotError> {
+    if settings.locking == LockingMode::None {
+        return Err(SnapshotError::Table(
+            "it has no key, and snapshot.locking.mode is none: add a primary key".to_owned(),
+        ));
+    }
+    let mut own = catalog::connect(settings).await?;
+    own.query(&format!("SET SESSION lock_wait_timeout={}", settings.lock_timeout.as_secs().max(1))).await?;
+    let locked = match own.query(&format!("LOCK TABLES {} READ", table.quoted_name())).await {
+        Ok(_) => return Ok(own),
+        Err(error) if catalog::NO_RIGHTS.iter().any(|code| error.is(*code)) => {
+            lock(settings, &[].into()).await
+        }
+        Err(error) if error.server().is_some() => Err(TaskError::Stop(error.to_string())),
+        Err(error) => return Err(error.into()),
+    };
+    locked.map_err(|(TaskError::Stop(cause) | TaskError::Again { cause, .. })| SnapshotError::Table(cause))
 }
 
 fn gone() -> SnapshotError {

@@ -37,6 +37,11 @@ fn inspect(context: TaskContext) -> Work<'static, ()> {
                 table.identity = identity;
             }
         }
+        let gaining: Vec<_> =
+            publication::without_identity(&survey, &settings, &server).iter().map(|table| table.id).collect();
+        for table in survey.tables.values_mut().filter(|table| gaining.contains(&table.id)) {
+            (table.identity, table.has_identity) = (Identity::Full, true);
+        }
         // A connector whose slot exists has most likely read its tables already.
         if plan.has_snapshot && server.slot.is_none() {
             refuse_unreadable(&survey, &settings)?;

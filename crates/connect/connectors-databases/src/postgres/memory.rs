@@ -118,6 +118,16 @@ impl Memory {
                     shape.remember_names(before);
                     shape.compare_rows(before, survey, table, &mut add);
                     shape.compare_columns(before, table, &mut add);
+                    let is_dropped = |old: &&Column| shape.columns.iter().all(|column| column.0 != old.0);
+                    if let Some((_, column, ..)) =
+                        before.columns.iter().find(is_dropped).filter(|_| settings.events.anew.is_on())
+                    {
+                        add(
+                            "altered",
+                            Harm::Outdated,
+                            &format!("has lost the column {column}, whose values copies still have"),
+                        );
+                    }
                 }
                 None if next.gone.contains(&name) => {
                     next.gone.retain(|gone| *gone != name);

@@ -260,6 +260,16 @@ pub(super) fn corrections(survey: &Survey, settings: &Settings, server: &ServerF
 /// The statements after which the log has the updates and deletes of tables without a primary key. They change no row, and unlike
 /// the choice of an index they hold whatever the application drops later.
 pub(super) fn identities(survey: &Survey, settings: &Settings, server: &ServerFacts) -> Vec<String> {
+    let statement = |table: &Listed| format!("ALTER TABLE {} REPLICA IDENTITY FULL", table.quoted());
+    without_identity(survey, settings, server).into_iter().map(statement).collect()
+}
+
+/// The tables that get those statements.
+pub(super) fn without_identity<'a>(
+    survey: &'a Survey,
+    settings: &Settings,
+    server: &ServerFacts,
+) -> Vec<&'a Listed> {
     let will_keep = survey.publication.is_none()
         && settings.is_consistent()
         && settings.publication_mode == PublicationMode::Filtered
@@ -281,10 +291,7 @@ pub(super) fn identities(survey: &Survey, settings: &Settings, server: &ServerFa
             table.identity != Identity::Default || settings.identities.wanted(&table.full_name()).is_some();
         !table.has_identity && !table.is_unlogged && table.is_owned && !is_chosen
     };
-    tables
-        .filter(lacks)
-        .map(|table| format!("ALTER TABLE {} REPLICA IDENTITY FULL", table.quoted()))
-        .collect()
+    tables.filter(lacks).collect()
 }
 
 /// The tables that a publication must list, and which of the two. A partitioned table brings its partitions along.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ottla_connect_core::{TaskError, TopicRecord};
 use ottla_debezium::anew::Stage;
-use ottla_debezium::batch::{GONE, SnapshotError, Step};
+use ottla_debezium::batch::{GONE, SHARED_TOPIC, SnapshotError, Step};
 use ottla_debezium::chunk_size::ChunkSize;
 use ottla_debezium::clock::now;
 use ottla_debezium::requests::RequestedTable;
@@ -179,6 +179,11 @@ impl PostgresSource {
         let gone = || SnapshotError::Table(GONE.to_owned());
         let survey = Survey::read(&mut self.queries, &self.settings, self.server.version).await?;
         let listed = survey.captured().find(|table| table.full_name() == *request.name).ok_or_else(gone)?;
+        let names: Vec<_> = survey.captured().map(Listed::full_name).collect();
+        let is_copy = matches!(&self.phase, Phase::Streaming(streaming) if streaming.stream.position.requests.copy().is_some());
+        if is_copy && !self.settings.events.has_own_topic(&request.name, names.iter().map(String::as_str)) {
+            return Err(SnapshotError::Table(SHARED_TOPIC.to_owned()));
+        }
         let relation = survey.relation(listed, &self.settings);
         let types = catalog::read_types(&mut self.queries).await?;
         let table = make_table(&relation, &listed.facts, &types, &self.settings).map_err(TaskError::from)?;
@@ -191,7 +196,17 @@ impl PostgresSource {
         let Phase::Streaming(streaming) = &mut self.phase else { return Ok(0) };
         let (requests, source) = (&mut streaming.stream.position.requests, request.source(&listed.source()));
         let [begin, question] = BEGIN_SEEING;
-        self.queries.query(begin).await?;
+        // A table that is rewritten after the first query looks empty. A role that may read only some columns cannot lock it.
+        match self
+            .queries
+            .query(&format!("{begin}; LOCK TABLE {} IN ACCESS SHARE MODE", listed.alone()))
+            .await
+        {
+            Err(error) if error.has_code("42501") => {
+                self.queries.query(&format!("ROLLBACK; {begin}")).await?
+            }
+            locked => locked?,
+        };
         let seen = self.queries.query(question).await?;
         if requests.is_announcement()
             && !self.queries.query(&format!("SELECT FROM {source} LIMIT 1")).await?.is_empty()

@@ -156,7 +156,7 @@ impl Server {
         limit: i32,
         time: Option<Timestamp>,
     ) -> Result<(Vec<RawDocumentBuf>, bool), TaskError> {
-        let concern = match time {
+        let concern = |time: Option<Timestamp>| match time {
             Some(time) => rawdoc! {"level": "majority", "afterClusterTime": time},
             None => rawdoc! {"level": "majority"},
         };
@@ -165,11 +165,22 @@ impl Server {
         let filter = id
             .map(|id| rawdoc! {"$expr": {"$gte": ["$_id", {"$literal": mongodb::bson::RawBson::from(id)}]}})
             .unwrap_or_default();
-        let command = rawdoc! {
-            "find": name.as_str(), "filter": filter, "sort": {"_id": 1}, "limit": limit, "batchSize": limit, "readConcern": concern
+        let command = |time| {
+            rawdoc! {
+                "find": name.as_str(), "filter": filter.clone(), "sort": {"_id": 1}, "limit": limit, "batchSize": limit, "readConcern": concern(time)
+            }
         };
         let read = async {
-            let (mut cursor, mut found) = (self.cursor(database, command).await?, Vec::new());
+            let mut cursor = match self.cursor(database, command(time)).await {
+                // The token of a quiet stream is one step ahead of the server's clock.
+                Err(error) if error.to_string().contains("afterClusterTime") => {
+                    let earlier =
+                        time.map(|time| Timestamp { increment: time.increment.saturating_sub(1), ..time });
+                    self.cursor(database, command(earlier)).await?
+                }
+                cursor => cursor?,
+            };
+            let mut found = Vec::new();
             while let Some(batch) = cursor.next().await {
                 found.extend(documents(&batch?)?);
                 let bytes: usize = found.iter().map(|document| document.as_bytes().len()).sum();

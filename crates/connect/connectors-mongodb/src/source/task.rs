@@ -9,7 +9,8 @@ use mongodb::error::Error;
 use mongodb::raw_batch_cursor::RawBatchCursor;
 use ottla_connect_core::{Source, TaskContext, TaskError, TopicRecord, Warnings, Work};
 use ottla_connect_data::{SourceOffset, SourceRecord};
-use ottla_debezium::batch::{Step, Steps, next_batch};
+use ottla_debezium::anew::Stage;
+use ottla_debezium::batch::{SHARED_TOPIC, Step, Steps, next_batch};
 use ottla_debezium::clock::now;
 use ottla_debezium::document::iso_time;
 use ottla_debezium::signal_topic::SignalTopic;
@@ -151,11 +152,14 @@ impl MongoSource {
         Ok(())
     }
 
+    async fn names(&mut self) -> Result<Vec<String>, TaskError> {
+        let collections = self.server.collections().await?.into_iter().filter(|listed| !listed.is_view);
+        Ok(collections.map(|listed| format!("{}.{}", listed.namespace.0, listed.namespace.1)).collect())
+    }
+
     async fn handle_signal(&mut self, record: &TopicRecord) -> Result<(), TaskError> {
         if let Some(signal) = self.signals.signal(record) {
-            let collections = self.server.collections().await?.into_iter().filter(|listed| !listed.is_view);
-            let names: Vec<_> =
-                collections.map(|listed| format!("{}.{}", listed.namespace.0, listed.namespace.1)).collect();
+            let names = self.names().await?;
             self.requests.handle(&signal, &names, &self.settings.events);
         }
         self.requests.handled_signals(record.offset + 1);
@@ -200,6 +204,14 @@ impl MongoSource {
             return Ok(None);
         }
         let mut wait = self.pacer.attend(&mut self.requests, &self.settings.events, wait, now);
+        if let (Some(table), Some((_, Stage::Opening))) = (self.requests.due(), self.requests.copy()) {
+            let (name, names) = (table.name.clone(), Box::pin(self.names()).await?);
+            if !self.settings.events.has_own_topic(&name, names.iter().map(String::as_str)) {
+                self.warnings
+                    .incident(format!("unread:{name}"), format!("{name} is not read again: {SHARED_TOPIC}"));
+                self.requests.end_table();
+            }
+        }
         if self.requests.due().is_some() {
             self.is_chunks_turn = !self.is_chunks_turn;
             if self.is_chunks_turn {

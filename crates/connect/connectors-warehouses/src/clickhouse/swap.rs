@@ -49,7 +49,7 @@ impl Replacing for ClickHouse {
         Box::pin(self.set_comment(table, "Created by Ottla"))
     }
 
-    fn swap<'a>(&'a mut self, table: &'a str, fresh: &'a str) -> Work<'a, ()> {
+    fn swap<'a>(&'a mut self, table: &'a str, fresh: &'a str) -> Work<'a, bool> {
         Box::pin(async move {
             let (names, cluster) = ([table, fresh].map(quoted), &self.on_cluster);
             let (old, new) = (self.comment(table).await?, self.comment(fresh).await?);
@@ -69,11 +69,12 @@ impl Replacing for ClickHouse {
                 self.client.query_once(&statement).await?;
             }
             let comment = self.comment(table).await?;
-            if let Some(topic) = comment.as_deref().and_then(|comment| comment.strip_prefix(FILLED)) {
-                self.discard(fresh).await?;
-                self.set_comment(table, &format!("{CREATED}{topic}")).await?;
-            }
-            Ok(())
+            let Some(topic) = comment.as_deref().and_then(|comment| comment.strip_prefix(FILLED)) else {
+                return Ok(false);
+            };
+            self.discard(fresh).await?;
+            self.set_comment(table, &format!("{CREATED}{topic}")).await?;
+            Ok(true)
         })
     }
 

@@ -15,7 +15,7 @@ use crate::tables::service::Purpose;
 use crate::tables::settings::{EVOLVES, NAMES};
 use crate::tables::warehouse::Warehouse;
 use crate::tables::{
-    Abilities, Alteration, Batch, Cell, Change, Column, Hashing, Mode, Outcome, Replacing, Table,
+    Abilities, Alteration, Batch, Cell, Change, Column, FRESH, Hashing, Mode, Outcome, Replacing, Table,
     TableSettings, Target, Type,
 };
 
@@ -406,10 +406,18 @@ pub(super) fn creation(table: &Table, on_cluster: &str) -> String {
     };
     let [version, deleted] = [VERSION, DELETED]
         .map(|name| format!("{}{name}", if table.place(name).is_some() { PREFIX } else { "" }));
+    // A server's default path may have the table's name, and a table keeps its path when it is swapped in.
+    let path = if !on_cluster.is_empty() && table.name.ends_with(FRESH) {
+        "'/clickhouse/tables/{uuid}/{shard}', '{replica}'"
+    } else {
+        ""
+    };
+    let (alone, first) =
+        if path.is_empty() { Default::default() } else { (format!("({path})"), format!("{path}, ")) };
     let rest = match table.key.is_empty() {
-        true => format!(") ENGINE = {replicated}MergeTree ORDER BY tuple() SETTINGS {window}"),
+        true => format!(") ENGINE = {replicated}MergeTree{alone} ORDER BY tuple() SETTINGS {window}"),
         false => format!(
-            ", {version} UInt64, {deleted} UInt8) ENGINE = {replicated}ReplacingMergeTree({version}, {deleted}) ORDER BY ({})",
+            ", {version} UInt64, {deleted} UInt8) ENGINE = {replicated}ReplacingMergeTree({first}{version}, {deleted}) ORDER BY ({})",
             listed(table.key.iter().map(|name| quoted(name)))
         ),
     };

@@ -74,10 +74,12 @@ pub(super) async fn begin(mut remote: Remote, table: &Table) -> Result<(), TaskE
     Commit { truncates: true, files: &[], moves: &BTreeMap::new() }.run(&mut remote, None).await
 }
 
-/// Makes the branch the main one.
-pub(super) async fn swap(mut remote: Remote) -> Result<(), TaskError> {
+/// Makes the branch the main one. Returns false if there is none.
+pub(super) async fn swap(mut remote: Remote) -> Result<bool, TaskError> {
     let metadata = &remote.metadata;
-    let Some((head, schema)) = metadata.reference(BRANCH).zip(schema_place(metadata)) else { return Ok(()) };
+    let Some((head, schema)) = metadata.reference(BRANCH).zip(schema_place(metadata)) else {
+        return Ok(false);
+    };
     let mut main = metadata
         .refs
         .get(MAIN)
@@ -94,7 +96,7 @@ pub(super) async fn swap(mut remote: Remote) -> Result<(), TaskError> {
     }
     updates.extend(removals(&remote));
     let requirements = vec![remote.unmoved(MAIN), remote.unmoved(BRANCH)];
-    update(&mut remote, requirements, updates).await
+    update(&mut remote, requirements, updates).await.map(|()| true)
 }
 
 /// Removes the branch. Its files go when its snapshots expire.

@@ -262,7 +262,7 @@ impl Replacing for Iceberg {
         Box::pin(async move { fresh::disown(self.existing(table).await?).await })
     }
 
-    fn swap<'a>(&'a mut self, table: &'a str, fresh: &'a str) -> Work<'a, ()> {
+    fn swap<'a>(&'a mut self, table: &'a str, fresh: &'a str) -> Work<'a, bool> {
         self.tables.retain(|name, _| name != table && name != fresh);
         Box::pin(async move {
             let remote = self.existing(table).await?;

@@ -85,13 +85,12 @@ impl Writer {
         Ok(Destination::Fresh(name.clone()))
     }
 
-    pub(super) async fn swap_copy(&mut self, name: &str) -> Result<(), TaskError> {
-        if let Some(target) = self.target.replacing() {
-            target.swap(name, &fresh_name(name)).await?;
-        }
+    pub(super) async fn swap_copy(&mut self, name: &str) -> Result<bool, TaskError> {
+        let Some(target) = self.target.replacing() else { return Ok(false) };
+        let is_swapped = target.swap(name, &fresh_name(name)).await?;
         [name, &fresh_name(name)].into_iter().for_each(|name| self.forget(name));
         self.warnings.end_incidents(format!("*:{name}"));
-        Ok(())
+        Ok(is_swapped)
     }
 
     pub(super) async fn discard_copy(&mut self, name: &str) -> Result<(), TaskError> {

@@ -245,7 +245,7 @@ impl TableCopies for TableSink {
         })
     }
 
-    fn swap<'a>(&'a mut self, table: &'a str) -> Work<'a, ()> {
+    fn swap<'a>(&'a mut self, table: &'a str) -> Work<'a, bool> {
         Box::pin(self.writer.swap_copy(table))
     }
 

@@ -7,7 +7,7 @@ use ottla_connect_data::SinkRecord;
 
 use super::batch::Row;
 use super::change::{self, Action, Change};
-use super::column::Table;
+use super::column::{Alteration, Table};
 use super::convert::Flaw;
 use super::copies::is_document;
 use super::row::Layout;
@@ -84,7 +84,15 @@ impl<'a> TableSums<'a> {
     fn row(&mut self, record: &SinkRecord) -> Result<Row, TaskError> {
         let name = &self.compared.table.name;
         let change = change(self.writer, name, record)?;
-        let reading = self.layout.read(self.writer.rules(&[]), &change, 0).map_err(TaskError::Stop)?;
+        let mut reading = self.layout.read(self.writer.rules(&[]), &change, 0).map_err(TaskError::Stop)?;
+        // The sink has tried that, too. ClickHouse's lists take no null, and are empty in its place.
+        if reading.alterations.iter().any(|alteration| matches!(alteration, Alteration::AllowNull(_))) {
+            reading.alterations.retain(|alteration| matches!(alteration, Alteration::AllowNull(_)));
+            reading = self
+                .layout
+                .read(self.writer.rules(&reading.alterations), &change, 0)
+                .map_err(TaskError::Stop)?;
+        }
         if let Some(alteration) = reading.alterations.first() {
             let column = &alteration.column().name;
             return Err(TaskError::Stop(format!(

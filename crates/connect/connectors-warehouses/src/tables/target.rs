@@ -125,8 +125,8 @@ pub(crate) trait Replacing: Send {
     /// The table gets rows of another topic, so it must never be replaced.
     fn disown<'a>(&'a mut self, table: &'a str) -> Work<'a, ()>;
 
-    /// Readers see the old rows or the new ones, and never none. It can be repeated after a crash.
-    fn swap<'a>(&'a mut self, table: &'a str, fresh: &'a str) -> Work<'a, ()>;
+    /// Readers see the old rows or the new ones, and never none. It can be repeated after a crash. Returns false if it finds no fresh table.
+    fn swap<'a>(&'a mut self, table: &'a str, fresh: &'a str) -> Work<'a, bool>;
 
     /// Drops a fresh table if it is there.
     fn discard<'a>(&'a mut self, fresh: &'a str) -> Work<'a, ()>;

@@ -41,6 +41,25 @@ impl Pipeline<'_> {
         Ok(start.elapsed())
     }
 
+    /// A materialized view keeps the swap from happening, and a user drops the fresh table. The rights must not grow meanwhile.
+    fn drop_blocked_copy(&self, rows: u64) -> anyhow::Result<()> {
+        self.in_copy("create role guest; alter default privileges grant select on tables to guest")?;
+        self.in_copy("create materialized view seen as select n from p_public_small")?;
+        self.source.run(&["alter table small add late int default 1"])?;
+        until_within(PATIENCE, || Ok(self.status()?.contains("cannot replace")))?;
+        let found = self.ottla(&["pipeline", "verify", NAME, "small"])?.stdout;
+        ensure!(found.contains("not compared: the table waits"), "{found}");
+        let fresh = self
+            .in_copy("select relname from pg_class where relname like '\\_ottla\\_new%' and relkind = 'r'")?;
+        self.in_copy(&format!("drop table {fresh}; drop materialized view seen"))?;
+        until_within(super::PATIENCE, || Ok(self.in_copy("select late from p_public_small").is_ok()))?;
+        ensure!(
+            self.in_copy("select has_table_privilege('guest', 'p_public_small', 'select')")? == "f"
+                && self.count("*") == rows
+        );
+        Ok(())
+    }
+
     /// Adds a column, and returns the delays until the copy has it. Readers must see all rows, and all of its values or none.
     fn migrate(&mut self, column: &str, rows: u64, mut crashes: bool) -> anyhow::Result<Vec<Duration>> {
         self.source.run(&[format!("alter table large add {column} int not null default 1")])?;
@@ -87,6 +106,9 @@ pub(super) fn run(mut pipeline: Pipeline<'_>) -> anyhow::Result<()> {
     until_within(PATIENCE, has_all).context("the first copy")?;
     pipeline.await_calm()?;
     pipeline.migrate("through_kill", rows, true)?;
+    if pipeline.bed.quick {
+        pipeline.drop_blocked_copy(rows)?;
+    }
     if !pipeline.bed.quick {
         pipeline.await_calm()?;
         pipeline.crash()?;

@@ -142,7 +142,11 @@ impl<'a> Pipeline<'a> {
         // A table that was equal early may have been replaced since.
         self.await_equal(&names)?;
         self.ottla(&[&["pipeline", "verify", NAME], &names[..]].concat())?.ok()?;
-        self.verify_finds_rows()
+        self.verify_finds_rows()?;
+        // The topics stay, and lack the changes of that check.
+        self.ottla(&["pipeline", "delete", NAME])?.ok()?;
+        self.create()?;
+        self.await_equal(&["changes"]).context("a second pipeline with the same name")
     }
 
     fn verify_finds_rows(&self) -> anyhow::Result<()> {

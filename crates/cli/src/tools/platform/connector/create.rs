@@ -80,6 +80,19 @@ pub(super) async fn create(
     Ok(())
 }
 
+/// Why the worker cannot reach or log in to the other system, if it cannot.
+pub(super) async fn unreachable(
+    worker: &Worker,
+    arguments: &Arguments,
+    words: &[&str],
+) -> Result<Option<String>, Stop> {
+    let config = complete(worker, arguments, configuration(words, true)?, &legacy(worker).await?).await?;
+    let found = checked(worker, &config).await.unwrap_or_default();
+    let mut warnings = found["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    let cause = warnings.find_map(|warning| warning.strip_prefix("the other system was not checked: "));
+    Ok(cause.or_else(|| found["refusal"].as_str()).map(str::to_owned))
+}
+
 /// Has the worker check a configuration, without creating the connector.
 pub(super) async fn validate(
     worker: &Worker,

@@ -11,7 +11,7 @@ use ottla_connect_core::PIPELINE;
 use serde_json::Value;
 
 use super::address::{self, End};
-use super::{WORKER, Worker, create, delete_and_drop, show, verify};
+use super::{WORKER, Worker, create, delete_and_drop, show, snapshot, verify};
 use crate::tools::daily::lag::{lag, lags_of};
 
 pub(crate) const TOOL: Tool = Tool {
@@ -136,6 +136,17 @@ async fn create(
             "the connector {taken} exists: choose another name, or delete it"
         )));
     }
+    for (option, part, end) in [("--from", name, &source), ("--to", &*sink_name, &sink)] {
+        let words = words(part, end);
+        if let Some(cause) =
+            create::unreachable(worker, arguments, &words.iter().map(String::as_str).collect::<Vec<_>>())
+                .await?
+        {
+            return Err(Stop::Message(format!("{name} was not created: {option}: {cause}")));
+        }
+    }
+    let topics = arguments.admin().await?.list_topics().await.map_err(|error| Stop::Failed(error.into()))?;
+    let has_topics = topics.iter().any(|topic| topic.name.starts_with(&format!("{name}.")));
     // The sink comes first: unlike the source, it leaves nothing behind in a database if the other one is refused.
     for (part, end) in [(&*sink_name, &sink), (name, &source)] {
         let words = words(part, end);
@@ -147,6 +158,10 @@ async fn create(
             drop(worker.ask("DELETE", &format!("/connectors/{}", escape(&sink_name)), None).await);
         }
         created?;
+    }
+    // No event of the first snapshot removes the rows that were deleted since an earlier pipeline of this name.
+    if has_topics {
+        snapshot::snapshot(worker, arguments, console, name, &[".*"]).await?;
     }
     Ok(writeln!(console.out(), "Its tables show with: ottla pipeline status {name}")?)
 }
@@ -226,9 +241,15 @@ async fn status(arguments: &Arguments, console: &mut Console<'_>, parts: &[Part]
             tables.entry(topic.to_owned()).or_default().1.push(state);
         }
     }
+    let usual =
+        if parts.iter().all(|part| part.state()["state"] != "PAUSED" && part.state()["state"] != "FAILED") {
+            "follows changes"
+        } else {
+            "stands still"
+        };
     let row = |(topic, (lag, states)): (String, (i64, Vec<&str>))| {
         let table = topic.split_once('.').map_or(&*topic, |(_, table)| table);
-        [table.to_owned(), lag.to_string(), states.first().copied().unwrap_or("follows changes").to_owned()]
+        [table.to_owned(), lag.to_string(), states.first().copied().unwrap_or(usual).to_owned()]
     };
     let rows: Vec<_> = tables.into_iter().map(row).collect();
     write_columns(

@@ -67,7 +67,9 @@ pub(super) async fn verify(
     }
     match with("unknown").count() {
         0 => Ok(()),
-        count => Err(Stop::Message(format!("{count} of {} tables could not be compared", found.len()))),
+        count => {
+            Err(Stop::Message(format!("{count} of {} tables could not be compared in full", found.len())))
+        }
     }
 }
 
@@ -79,6 +81,9 @@ fn lines(table: &Value) -> String {
         return format!("{topic}: {state}: {}\n", text(&table["cause"]));
     }
     let mut lines = match (table["differing"].as_u64().unwrap_or_default(), table["is_counted"] == true) {
+        (0, _) if table["state"] == "unknown" => {
+            format!("{topic}: equal only in what events can hold, rows: {}", table["rows"])
+        }
         (0, _) => format!("{topic}: equal, rows: {}", table["rows"]),
         (count, is_counted) => {
             format!(
@@ -94,6 +99,9 @@ fn lines(table: &Value) -> String {
     let inexact: Vec<_> = table["inexact_columns"].as_array().into_iter().flatten().map(text).collect();
     if !inexact.is_empty() {
         lines += &format!("; not compared exactly: {}", inexact.join(", "));
+    }
+    for loss in table["losses"].as_array().into_iter().flatten() {
+        lines += &format!("\n  {}", text(loss));
     }
     for row in table["named"].as_array().into_iter().flatten() {
         lines += &format!("\n  {} {}", text(&row["fault"]), text(&row["key"]));

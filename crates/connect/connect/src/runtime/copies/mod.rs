@@ -132,9 +132,12 @@ impl Writing {
         let state = state.cloned().unwrap_or_default();
         drop(known);
         self.copies.is_shown |= state.need.is_some() || state.filling.is_some();
-        self.copies
-            .topics
-            .insert(topic.clone(), TopicCopy { stored: state.clone(), state, ..TopicCopy::default() });
+        let is_broken = state.filling.as_ref().is_some_and(|filling| filling.id == Filling::BROKEN);
+        let barrier = is_broken.then_some(Barrier::Abandon);
+        self.copies.topics.insert(
+            topic.clone(),
+            TopicCopy { stored: state.clone(), state, barrier, ..TopicCopy::default() },
+        );
         self.find_source(topic);
     }
 
@@ -151,7 +154,7 @@ impl Writing {
     pub(super) fn handle_gap(&mut self, topic: &str, has_read: bool) -> bool {
         self.find_source(topic);
         let Some(copy) = self.copies.topics.get_mut(topic) else { return false };
-        if copy.state.filling.is_some() {
+        if copy.state.break_off() {
             copy.barrier = Some(Barrier::Abandon);
         }
         if copy.source.is_some() {
@@ -231,7 +234,8 @@ impl Writing {
                         self.stop_at(&partition, offset, stops);
                         continue;
                     }
-                    (cause, String::new())
+                    // The target's words may have a secret, and the need is stored.
+                    ("it cannot be altered for its records".to_owned(), String::new())
                 }
             };
             self.stop_at(&partition, offset, stops);
@@ -304,7 +308,10 @@ impl Writing {
             self.copies.topics.iter().filter(is_due).map(|(topic, _)| (topic.clone(), 0)).collect();
         if !due.is_empty() {
             self.pass_markers(consumer);
-            task.watched(self.flush(Some(task), consumer, Sealing::Last)).await?;
+            // Another task may have the partitions by now, and fill the same tables.
+            if !task.watched(self.flush(Some(task), consumer, Sealing::Last)).await? {
+                return Ok(());
+            }
         }
         for partition in due {
             if self.positions.holds(&partition) || self.topics.has_changed() {
@@ -369,7 +376,14 @@ impl Writing {
             }
             None => {
                 if let Some(table) = &table {
-                    sink.swap(table).await?;
+                    if !sink.swap(table).await? {
+                        copy.state.filling = None;
+                        copy.need(
+                            "its last copy was gone before it could replace the table".to_owned(),
+                            true,
+                        );
+                        return Ok(());
+                    }
                     tracing::info!(
                         connector = self.topics.connector,
                         table,

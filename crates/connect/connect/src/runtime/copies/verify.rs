@@ -107,7 +107,13 @@ impl Verifications {
         }
         let clients = Clients::new(worker, &sink.owner.with_group(name), &sink.context.settings);
         let mut topics = existing_topics(&clients, &sink.context.settings).await.map_err(cause_of)?;
-        let is_of = |topic: &String, table: &String| topic == table || topic.ends_with(&format!(".{table}"));
+        let is_of = |topic: &String, table: &String| {
+            let name = table.rsplit('.').next().unwrap_or_default();
+            let escaped: String = name.encode_utf16().map(|unit| format!("_u{unit:04x}")).collect();
+            let plain =
+                table.replace(|sign: char| !sign.is_ascii_alphanumeric() && !".-".contains(sign), "_");
+            topic == table || [plain, escaped].iter().any(|name| topic.ends_with(&format!(".{name}")))
+        };
         if let Some(unknown) = tables.iter().find(|table| !topics.iter().any(|topic| is_of(topic, table))) {
             return Err(format!("{name} reads no topic of the table {unknown}"));
         }
@@ -198,7 +204,16 @@ impl Verification {
             changed += suspects.changed;
             rows.extend(suspects.into_rows());
         }
-        found["state"] = if rows.is_empty() { "equal" } else { "differs" }.into();
+        // The checksums are of events, which lack values such as `NaN` in a decimal.
+        let losses: Vec<_> =
+            table.party.context.warnings.incidents().into_iter().map(|(_, text)| text).collect();
+        found["state"] = match (rows.is_empty(), losses.is_empty()) {
+            (true, true) => "equal",
+            (true, false) => "unknown",
+            (false, _) => "differs",
+        }
+        .into();
+        found["losses"] = losses.into();
         (found["differing"], found["is_counted"]) = (rows.len().into(), is_whole.into());
         (found["changed_meanwhile"], found["inexact_columns"]) =
             (changed.into(), sums.inexact_columns().into());
@@ -265,11 +280,18 @@ impl Verification {
             let is_done = ends.as_chunks().0.iter().all(|[(partition, first), (_, end)]| {
                 first == end || matches!(done.get(partition), Some(Ok(Some(done))) if done.offset >= *end)
             });
-            let is_copying = {
+            let (is_copying, obstacle) = {
                 let known = self.worker.state.read();
-                let state = known.statuses.find(name).and_then(|known| known.copies.get(topic));
-                state.is_some_and(|state| state.filling.is_some())
+                let known = known.statuses.find(name);
+                let mut tables =
+                    known.iter().flat_map(|known| known.tasks.values()).flat_map(|task| &task.tables);
+                let waiting = tables.find(|(known, state)| known == topic && state.starts_with("waits:"));
+                let state = known.and_then(|known| known.copies.get(topic));
+                (state.is_some_and(|state| state.filling.is_some()), waiting.map(|(_, state)| state.clone()))
             };
+            if let Some(obstacle) = obstacle {
+                return Err(TaskError::retriable(format!("the table {obstacle}")));
+            }
             if is_done && !is_copying {
                 return Ok(());
             }

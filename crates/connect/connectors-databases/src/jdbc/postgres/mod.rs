@@ -14,6 +14,7 @@ use super::table::{Table, TableName};
 use crate::databases::postgres::{Address, Connection, ConnectionError, Statement};
 use crate::postgres::catalog::is_true;
 
+pub(super) use self::swap::revocation;
 pub(super) use self::target::{JAVA_PARAMETERS, PARAMETERS, target};
 pub(super) use self::types::column_type;
 pub(super) use crate::databases::postgres::{literal, quoted};

@@ -30,6 +30,17 @@ FOR found IN SELECT DISTINCT v.oid, v.reloptions FROM pg_depend d JOIN pg_rewrit
     'WITH (' || array_to_string(found.reloptions, ', ') || ')', pg_get_viewdef(found.oid));
 END LOOP;";
 
+/// Takes back what default privileges have granted on a fresh table, which is to have the rights of the old one alone.
+pub(in crate::jdbc) fn revocation(fresh: &TableName) -> String {
+    let block = format!(
+        "DECLARE new regclass := {}; who oid; BEGIN FOR who IN SELECT DISTINCT a.grantee FROM pg_class c, aclexplode(c.relacl) a \
+         WHERE c.oid = new AND a.grantee <> c.relowner LOOP EXECUTE format('REVOKE ALL ON %s FROM %s', new, \
+         CASE WHEN who = 0 THEN 'PUBLIC' ELSE who::regrole::text END); END LOOP; END",
+        literal(&Dialect::Postgres.table(fresh))
+    );
+    format!("DO {}", literal(&block))
+}
+
 /// One transaction. If anything else depends on the table, PostgreSQL refuses it, and names that.
 pub(super) fn statement(old: Option<&TableName>, table: &TableName, fresh: &TableName) -> String {
     let [name, fresh] = [table, fresh].map(|name| Dialect::Postgres.table(name));
