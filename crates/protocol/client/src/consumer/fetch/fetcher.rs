@@ -25,6 +25,11 @@ pub(crate) const DECOMPRESSED_BYTES_MAX: usize = i32::MAX as usize;
 /// How many bytes of the decompressor's buffer are kept between polls.
 const DECOMPRESSOR_BYTES_KEPT: usize = 4 << 20;
 
+/// While a backlog fills the buffer, the other partitions are fetched so often. A slow user may need minutes for compressed batches.
+const BYPASS_INTERVAL: Duration = Duration::from_millis(250);
+/// So few bytes of a partition with nothing buffered are returned before the backlog of others.
+const BYPASS_BYTES: usize = 64 << 10;
+
 /// A fetch request for a broker.
 #[derive(Clone, Debug)]
 pub(crate) struct FetchCall {
@@ -62,6 +67,8 @@ pub(crate) struct Fetcher {
     in_flight: HashSet<i32>,
     /// Brokers that did not respond are not asked before this time.
     retry_at: BTreeMap<i32, Instant>,
+    /// When each broker last got a fetch.
+    asked_at: BTreeMap<i32, Instant>,
     buffer: VecDeque<Fetched>,
     /// The offsets after the buffered batches, if the buffer continues from the current position.
     ahead: BTreeMap<TopicPartition, Offset>,
@@ -78,6 +85,7 @@ impl Fetcher {
             sessions: BTreeMap::new(),
             in_flight: HashSet::new(),
             retry_at: BTreeMap::new(),
+            asked_at: BTreeMap::new(),
             buffer: VecDeque::new(),
             ahead: BTreeMap::new(),
             decompressor: Decompressor::with_limit(DECOMPRESSED_BYTES_MAX),
@@ -123,11 +131,26 @@ impl Fetcher {
             }
         }
         let mut calls = Vec::new();
-        for (node, partitions) in wanted {
+        for (node, mut partitions) in wanted {
             let busy = self.in_flight.contains(&node) || self.retry_at.contains_key(&node);
-            if busy || self.buffered_bytes(node, subscription) >= self.read_ahead_bytes() {
+            if busy {
                 continue;
             }
+            let is_full = self.buffered_bytes(node, subscription) >= self.read_ahead_bytes();
+            if is_full {
+                if self.asked_at.get(&node).is_some_and(|at| now < *at + BYPASS_INTERVAL) {
+                    continue;
+                }
+                self.buffer.iter().for_each(|fetched| _ = partitions.remove(&fetched.partition));
+                self.asked_at.insert(node, now);
+                // Many partitions with a backlog must not fill the memory.
+                if partitions.is_empty()
+                    || self.buffered_bytes(node, subscription) >= self.read_ahead_bytes().saturating_mul(4)
+                {
+                    continue;
+                }
+            }
+            self.asked_at.insert(node, now);
             // A session repeats no end offset, so a partition that was assigned again would have no known lag until its next record.
             let lacks_end = |partition: &TopicPartition| {
                 subscription.state(partition).is_some_and(|state| state.high_watermark.is_none())
@@ -138,7 +161,12 @@ impl Fetcher {
             {
                 session.close_and_restart();
             }
-            calls.push(self.call(node, partitions));
+            let mut call = self.call(node, partitions);
+            if is_full {
+                // The next fetch of the backlog must not wait for this one.
+                (call.request.max_wait_ms, call.request.min_bytes) = (0, 0);
+            }
+            calls.push(call);
         }
         calls
     }
@@ -312,7 +340,10 @@ impl Fetcher {
             // The error is found when the records are polled; until then they must not be fetched again.
             None => self.ahead.insert(partition, expected),
         };
-        self.buffer.push_back(fetched);
+        let is_small = |fetched: &Fetched| fetched.bytes_left() < BYPASS_BYTES;
+        let passes = is_small(&fetched) && expected == position.offset;
+        let backlog = passes.then(|| self.buffer.iter().position(|other| !is_small(other))).flatten();
+        self.buffer.insert(backlog.unwrap_or(self.buffer.len()), fetched);
         Ok(())
     }
 

@@ -328,3 +328,23 @@ fn partition_that_is_assigned_again_gets_a_full_fetch() {
     subscription.assigned_mut(&partition(0)).unwrap().seek_validated(position);
     assert_eq!([epoch_of_fetch(&mut subscription), epoch_of_fetch(&mut subscription)], [0, 1]);
 }
+
+#[test]
+fn quiet_partition_passes_a_backlog() {
+    let mut reader = Reader::new();
+    let config =
+        ConsumerConfig::new([("bootstrap.servers", "memory:9001"), ("fetch.max.bytes", "100000")]).unwrap();
+    reader.fetcher = Fetcher::new(config.fetch, &config.client);
+    let position = reader.subscription.state(&partition(0)).unwrap().position().unwrap();
+    reader.subscription.assign_manually([partition(0), partition(1)]).unwrap();
+    (0..2).for_each(|index| {
+        reader.subscription.assigned_mut(&partition(index)).unwrap().seek_validated(position)
+    });
+    for (partition_index, value) in [(0, "x".repeat(70_000)), (1, "y".to_owned())] {
+        let records = Some(batch(BatchSettings::default(), &[&value]).into());
+        reader.fetch();
+        reader.answered(1, Some(PartitionData { partition_index, records, ..Default::default() }));
+    }
+    let records = reader.fetcher.collect(1, &mut reader.subscription).unwrap();
+    assert_eq!(records.iter().next().unwrap().value(), Some(&b"y"[..]));
+}
