@@ -340,11 +340,19 @@ fn quiet_partition_passes_a_backlog() {
     (0..2).for_each(|index| {
         reader.subscription.assigned_mut(&partition(index)).unwrap().seek_validated(position)
     });
-    for (partition_index, value) in [(0, "x".repeat(70_000)), (1, "y".to_owned())] {
-        let records = Some(batch(BatchSettings::default(), &[&value]).into());
-        reader.fetch();
-        reader.answered(1, Some(PartitionData { partition_index, records, ..Default::default() }));
-    }
+    let data = |partition_index, value: &str| {
+        let records = (!value.is_empty()).then(|| batch(BatchSettings::default(), &[value]).into());
+        PartitionData { partition_index, records, ..Default::default() }
+    };
+    let partitions = vec![data(0, &"x".repeat(70_000)), data(1, "")];
+    let responses = vec![FetchableTopicResponse { topic: "t".into(), partitions, ..Default::default() }];
+    let answer = FetchAnswer {
+        node: reader.fetch(),
+        response: Some((FetchResponse { responses, ..Default::default() }, 12)),
+    };
+    reader.fetcher.handle(reader.now, reader.now, answer, &mut reader.subscription).1.unwrap();
+    reader.fetch();
+    reader.answered(1, Some(data(1, "y")));
     let records = reader.fetcher.collect(1, &mut reader.subscription).unwrap();
     assert_eq!(records.iter().next().unwrap().value(), Some(&b"y"[..]));
 }
