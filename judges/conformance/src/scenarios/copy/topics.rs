@@ -80,7 +80,11 @@ impl Topics {
             if !unread.is_empty() {
                 for records in self.consumer.poll(POLL).await?.partitions() {
                     self.last.extend(records.last().map(|record| (records.partition().clone(), record.offset())));
-                    let with_value = records.iter().filter(|record| record.value().is_some());
+                    // The event that only says that a table is empty is no change, and sinks append no row for it.
+                    let is_notice = |(key, mark): (&[u8], Option<&[u8]>)| {
+                        key == b"__ottla.snapshot" && String::from_utf8_lossy(mark.unwrap_or_default()).contains(";empty=")
+                    };
+                    let with_value = records.iter().filter(|record| record.value().is_some() && !record.headers().any(is_notice));
                     let offsets = self.offsets.entry(records.partition().clone()).or_default();
                     offsets.extend(with_value.map(|record| record.offset().0));
                 }
