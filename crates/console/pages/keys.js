@@ -13,6 +13,7 @@ const PAGES = /** @type {[string, string, string][]} */ ([
   ["w", "webhooks", "Webhooks"],
   ["q", "sql", "SQL"],
   ["b", "boards", "Boards"],
+  ["d", "cost", "Cost"],
   ["a", "access", "Access"],
 ]);
 

@@ -5,6 +5,7 @@ import { change, folder, loadSession, session } from "./api.js";
 import { BoardPage } from "./board.js";
 import { BoardsPage } from "./boards.js";
 import { ConnectorsPage } from "./connectors.js";
+import { CostPage } from "./cost.js";
 import { button, failure, fill, h, select } from "./dom.js";
 import { FlowPage } from "./flow.js";
 import { GroupPage } from "./group.js";
@@ -66,6 +67,8 @@ function page() {
       return second ? new WebhookPage(second) : new WebhooksPage();
     case "nodes":
       return new NodePage(second);
+    case "cost":
+      return new CostPage(second);
     case "access":
       return new AccessPage();
     case "sql":

@@ -11,6 +11,7 @@
 //!
 //! [`ClusterSummary`] is the overview for a terminal, and [`ClusterObserver`] repeats it. [`EmptyTails`] tells a lag from markers of
 //! transactions. [`Tiers`] says what lies in tiered storage. [`RecordFilter`] is the filter of a search for other tools.
+//! [`Costs`] has what a bill needs.
 //!
 //! An engine that the node hands in answers [`Questions`]; the console does not depend on it.
 //!
@@ -18,6 +19,7 @@
 
 mod api;
 mod core;
+mod costs;
 mod empty_tails;
 mod mcp;
 mod questions;
@@ -28,6 +30,7 @@ mod tiers;
 
 pub use crate::core::health::QUORUM_REMEDY;
 pub use crate::core::tiers::{PartitionTiers, StoreFailure, Tiers};
+pub use costs::Costs;
 pub use empty_tails::EmptyTails;
 pub use questions::{QuestionAnswer, Questions};
 pub use record_filter::{RecordFilter, RecordPart, Verdict};

@@ -28,6 +28,7 @@ const PURE: &[&str] = &[
     "balance",
     "residency",
     "zones",
+    "cost",
     "controller",
     "replica",
     "raft",

@@ -58,6 +58,7 @@ pub(crate) static GROUPS: &[(&str, &[&Tool])] = &[
         "Clusters",
         &[
             &node::disk::TOOL,
+            &daily::cost::TOOL,
             &node::balance::BALANCE,
             &node::balance::DRAIN,
             &platform::mirror::TOOL,

@@ -11,6 +11,7 @@ mod connector_plugins;
 mod connector_secrets;
 mod connectors;
 mod copies;
+mod cost;
 mod dead_letters;
 mod decoder;
 mod demo;
@@ -165,6 +166,7 @@ pub(crate) async fn answer(context: &Context, request: &Request) -> Answer {
     let answered: BoxFuture<'_, Answer> = match (request.method, &path[..]) {
         (Get, ["overview"]) => Box::pin(overview::show(context)),
         (Get, ["flow"]) => Box::pin(flow::show(context)),
+        (Get, ["cost"]) => Box::pin(cost::show(context, request)),
         (Get, ["history"]) => Box::pin(history::of_node(context, request)),
         (Get, ["traffic"]) => return history::of_traffic(context, None, request),
         (Get, ["message-counts"]) => Box::pin(message_counts::list(context)),

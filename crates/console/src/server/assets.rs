@@ -49,6 +49,7 @@ const FILES: &[File] = files! {
     "/pipelines.js" SCRIPT "pipelines.js",
     "/connectors.js" SCRIPT "connectors.js",
     "/copies.js" SCRIPT "copies.js",
+    "/cost.js" SCRIPT "cost.js",
     "/dialog.js" SCRIPT "dialog.js",
     "/difference.js" SCRIPT "difference.js",
     "/dom.js" SCRIPT "dom.js",
@@ -129,7 +130,7 @@ mod tests {
     use super::*;
 
     /// The limit for all files together.
-    const BYTES_MAX: usize = 355_000;
+    const BYTES_MAX: usize = 360_000;
 
     #[test]
     fn all_files_are_small() {

@@ -61,6 +61,8 @@ pub struct Connection {
     pub batch_sample: BatchSample,
     /// Its produce requests that go through the queue of this broker as an entry.
     pub queued: OnceLock<Arc<QueuedRequests>>,
+    /// See [`RequestContext::is_far`].
+    is_far: OnceLock<Option<bool>>,
     /// Set if it represents a client of an entry, for one request: where the batches begin in its body that the store has.
     pub references: Option<Vec<(usize, Reference)>>,
 }
@@ -87,6 +89,7 @@ impl Connection {
             share: OnceLock::new(),
             batch_sample: BatchSample::default(),
             queued: OnceLock::new(),
+            is_far: OnceLock::new(),
             references: None,
         }
     }
@@ -247,8 +250,27 @@ impl RequestContext {
 
     /// The client's zone, if it has one and a topic has `ottla.cross.zone`.
     pub fn zone<'a>(&'a self, broker: &'a Broker) -> Option<ClientZone<'a>> {
-        let racks = broker.partitions.zones.racks().filter(|_| self.connection.references.is_none())?;
-        racks.zone_of(self.client_id.as_deref().unwrap_or_default(), self.connection.client_address.ip())
+        (broker.partitions.zones.is_on() && self.connection.references.is_none()).then_some(())?;
+        let (client_id, image) = (self.client_id.as_deref().unwrap_or_default(), broker.metadata.peek());
+        let racks = image.cluster().brokers.values().filter_map(|broker| broker.rack.as_deref());
+        broker.partitions.zones.racks(&broker.partitions).zone_of(
+            client_id,
+            self.connection.client_address.ip(),
+            racks,
+        )
+    }
+
+    /// Whether the client is in another zone than this broker; `None` if that is unknown. `rack` is its `client.rack`, or empty.
+    pub fn is_far(&self, broker: &Broker, rack: &str) -> Option<bool> {
+        *self.connection.is_far.get_or_init(|| {
+            let own = broker.config.keys.general.broker_rack.as_deref()?;
+            let (client_id, image) = (self.client_id.as_deref().unwrap_or_default(), broker.metadata.peek());
+            let racks = || image.cluster().brokers.values().filter_map(|broker| broker.rack.as_deref());
+            let networks = broker.partitions.zones.racks(&broker.partitions);
+            let is_outside =
+                networks.is_outside(own, client_id, self.connection.client_address.ip(), racks());
+            is_outside.or_else(|| racks().any(|known| known == rack).then_some(rack != own))
+        })
     }
 
     /// Exempts the request from quotas, since it comes from a node.

@@ -202,7 +202,8 @@ section! {
         placement: String = Key::string("ottla.placement", "").internal(),
 
         /// How records get from one zone to another: `direct`, or through the `store` of `ottla.remote.storage`, which [costs less and takes longer](../operating/zones.md).
-        cross_zone: String = Key::string("ottla.cross.zone", "direct").one_of(&["direct", "store"]).internal(),
+        cross_zone: String = Key::string("ottla.cross.zone", "direct").one_of(&["direct", "store"]).internal()
+            .inherits(&["ottla.cross.zone.default"]),
 
         /// Set by `ottla restore`: the id of the topic that first had these records, and the restored end offsets. Queries and sinks keep their positions by it.
         origin: String = Key::string("ottla.origin", "").internal(),

@@ -9,7 +9,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use ottla_config::{Endpoint, Layers, ServerConfig, Written};
-use ottla_controller::features::registered_features;
+use ottla_controller::features::features_of_node;
 use ottla_controller::image::{MetadataImage, MetadataLoader, ReplayError};
 use ottla_controller::{Controller, ControllerOptions};
 use ottla_io::{Clock, Disk, DiskLock};
@@ -223,7 +223,7 @@ impl Metadata {
             broker_endpoints: options.broker_endpoints,
             controller_endpoints: options.controller_endpoints,
             rack: config.keys.general.broker_rack.clone(),
-            supported_features: registered_features(config.keys.general.unstable_feature_versions_enable),
+            supported_features: features_of_node(&config),
             directories: Vec::new(),
             cordoned_directories: Vec::new(),
             previous_broker_epoch: -1,
@@ -466,7 +466,7 @@ fn new_controller(
     let options = ControllerOptions {
         node_id: config.node_id,
         cluster_id: storage.cluster_id.clone(),
-        supported_features: registered_features(config.keys.general.unstable_feature_versions_enable),
+        supported_features: features_of_node(config),
         static_voters: voters::static_voters(config).ids().collect(),
         config: config.clone(),
         layers: Layers::new(written),

@@ -38,31 +38,61 @@ impl FromStr for ClientRacks {
 }
 
 impl ClientRacks {
-    /// The zone in the client's id, or else that of the smallest network with its address.
-    pub fn zone_of<'a>(&'a self, client_id: &'a str, address: IpAddr) -> Option<ClientZone<'a>> {
-        let named =
-            MARKERS.iter().find_map(|marker| client_id.split_once(marker)?.1.split([',', ';', ' ']).next());
-        let of_network = || {
-            self.0
-                .iter()
-                .filter(|(network, _)| network.contains(&address))
-                .max_by_key(|(network, _)| network.prefix_len())
-        };
+    /// The zone in the client's id if it is one of the brokers' `racks`, or else that of the smallest network with its address.
+    pub fn zone_of<'a, 'r>(
+        &'a self,
+        client_id: &'a str,
+        address: IpAddr,
+        racks: impl Iterator<Item = &'r str>,
+    ) -> Option<ClientZone<'a>> {
         // Tools should show true leaders, and some of ours must read from the very broker that they ask.
-        let name = named
-            .or_else(|| Some(&of_network().filter(|_| !client_id.starts_with("ottla"))?.1))
+        let name = named_in(client_id, racks)
+            .or_else(|| self.rack_of(address).filter(|_| !client_id.starts_with("ottla")))
             .filter(|_| !client_id.contains("admin"))?;
         // Members of share groups can only read from true leaders.
         Some(ClientZone { name, takes_entries: !client_id.contains("consumer") })
     }
+
+    /// Whether any client, also a tool, runs outside the rack `own`. `None` if that is unknown.
+    pub fn is_outside<'r>(
+        &self,
+        own: &str,
+        client_id: &str,
+        address: IpAddr,
+        racks: impl Iterator<Item = &'r str>,
+    ) -> Option<bool> {
+        match named_in(client_id, racks).or_else(|| self.rack_of(address)) {
+            Some(name) => Some(name != own),
+            // A service of this node. Another client may come through a proxy beside it.
+            None => (address.is_loopback() && client_id.starts_with("ottla")).then_some(false),
+        }
+    }
+
+    /// The racks that it names, each as often as it does.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|(_, rack)| rack.as_str())
+    }
+
+    fn rack_of(&self, address: IpAddr) -> Option<&str> {
+        let networks = self.0.iter().filter(|(network, _)| network.contains(&address));
+        networks.max_by_key(|(network, _)| network.prefix_len()).map(|(_, rack)| rack.as_str())
+    }
+}
+
+/// The longest of the racks that follows a marker. Kafka Streams and Connect append words such as `-producer` to an id.
+fn named_in<'a, 'r>(client_id: &'a str, racks: impl Iterator<Item = &'r str>) -> Option<&'a str> {
+    let (_, rest) = MARKERS.iter().find_map(|marker| client_id.split_once(marker))?;
+    let is_named = |rack: &&str| {
+        rest.strip_prefix(rack)
+            .is_some_and(|after| after.is_empty() || after.starts_with([',', ';', ' ', '-']))
+    };
+    racks.filter(is_named).map(str::len).max().map(|length| &rest[..length])
 }
 
 impl ClientZone<'_> {
-    /// Whether a rack is in it. Kafka Streams appends the names of its threads to the id.
+    /// Whether a rack is in it.
     pub fn has(&self, rack: &str) -> bool {
-        self.name.strip_prefix(rack).is_some_and(|rest| {
-            rest.is_empty() || rest.starts_with("-StreamThread") || rest.starts_with("-Global")
-        })
+        self.name == rack
     }
 
     /// The broker that the client takes for the leader of a partition. `rack_of` has none for a broker that cannot be an entry.
@@ -86,7 +116,7 @@ mod tests {
     /// Broker 1 leads. Brokers 1 to 3 are in the racks a to c, and 3 is not in sync.
     fn entry(client_id: &str, address: &str) -> Option<i32> {
         let racks: ClientRacks = "10.0.0.0/8=c, 10.2.0.0/16 = b, fd00::/8=b".parse().unwrap();
-        let zone = racks.zone_of(client_id, address.parse().unwrap())?;
+        let zone = racks.zone_of(client_id, address.parse().unwrap(), ["a", "b", "b-2", "c"].into_iter())?;
         Some(zone.entry(1, &[1, 2], |broker| Some(["a", "b", "c"][broker as usize - 1])))
     }
 
@@ -97,10 +127,16 @@ mod tests {
             ["10.2.0.1", "fd00::1", "10.3.0.1"].map(|address| entry("shop", address)),
             [Some(2), Some(2), Some(1)]
         );
-        for id in ["ottla_rack=b", "shop,diskless_az=b,x=1", "diskless_rack_id=b-StreamThread-1-producer"] {
+        for id in [
+            "ottla_rack=b",
+            "shop,diskless_az=b,x=1",
+            "diskless_rack_id=b-StreamThread-1-producer",
+            "x,ottla_rack=b-configs",
+        ] {
             assert_eq!(entry(id, "10.3.0.1"), Some(2), "{id}");
         }
         assert_eq!(entry("ottla_rack=b-2", "10.2.0.1"), Some(1));
+        assert_eq!(entry("typo,ottla_rack=cc", "10.2.0.1"), Some(2));
     }
 
     #[test]

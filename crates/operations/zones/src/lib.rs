@@ -16,6 +16,7 @@ mod queue;
 mod references;
 mod routes;
 mod sweep;
+mod tickets;
 
 pub use clients::{ClientRacks, ClientZone};
 pub use packed::{Gap, ObjectId, Packed, Reference, body_of};
@@ -23,12 +24,19 @@ pub use queue::{Arrival, Direct, Limits, Queue, Way};
 pub use references::References;
 pub use routes::{Routes, Sequence, deadline};
 pub use sweep::Sweep;
+pub use tickets::Tickets;
 
 /// The key of a topic. Its values are `direct` and `store`.
 pub const CROSS_ZONE: &str = "ottla.cross.zone";
 
 /// Brokers that forward requests, and take forwarded ones, register with level 1 of this feature. It is never finalized.
 pub const FEATURE: &str = "ottla.zones.version";
+
+/// The brokers' key for topics without [`CROSS_ZONE`].
+pub const CROSS_ZONE_DEFAULT: &str = "ottla.cross.zone.default";
+
+/// The level of [`FEATURE`] of a broker whose own file has the default `store`. While that is rolled out, the others are no entries.
+pub const LEVEL_OF_DEFAULT: i16 = 2;
 
 /// The id of a topic, and the number of a partition.
 pub type PartitionId = (ottla_wire::Uuid, i32);

@@ -19,6 +19,8 @@ const TAG: u32 = 0x7a6f_6e65;
 pub struct Bundle {
     /// The clients.
     pub clients: Vec<Client>,
+    /// The [tickets](ClientAnswers::ticket) of earlier bundles that the entry still waits for.
+    pub tickets: Vec<i64>,
 }
 
 /// A connection to the entry, with its requests in their order.
@@ -51,7 +53,16 @@ pub struct Forwarded {
 pub struct Answers {
     /// Why the leader has no bytes for a reference, and so has begun no request; empty if it has all.
     pub store_failure: KafkaString,
-    /// One for each request, client after client.
+    /// One for each client of the bundle, and then one for each of its tickets.
+    pub clients: Vec<ClientAnswers>,
+}
+
+/// The responses for a [`Client`].
+#[derive(Debug, Clone, PartialEq, Eq, Struct)]
+pub struct ClientAnswers {
+    /// Above 0 while its requests still run. They must not hold up those of other clients, so the entry asks again with this number.
+    pub ticket: i64,
+    /// One for each request; none if they still run, or are lost.
     pub responses: Vec<Answer>,
 }
 

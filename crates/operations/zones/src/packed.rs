@@ -51,6 +51,11 @@ pub struct Packed {
     pub gaps: Vec<Gap>,
 }
 
+impl Gap {
+    /// Its size in a message.
+    pub const BYTES: usize = 32;
+}
+
 impl fmt::Display for ObjectId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{:016x}-{}", self.broker, self.run, self.number)
@@ -58,10 +63,11 @@ impl fmt::Display for ObjectId {
 }
 
 /// The body of the batch at this place, if it is one whole batch and worth a reference. The leader gets anything else as it is, and
-/// refuses it as always.
-pub fn body_of(bytes: &[u8], records: Range<usize>) -> Option<Range<usize>> {
-    (records.len() >= HEADER_SIZE + BODY_BYTES_MIN && is_batch(&bytes[records.clone()]))
-        .then_some(records.start + HEADER_SIZE..records.end)
+/// refuses it as always. A body of `direct_bytes` is worth even an object.
+pub fn body_of(bytes: &[u8], records: Range<usize>, direct_bytes: usize) -> Option<Range<usize>> {
+    (records.len() >= HEADER_SIZE + direct_bytes.clamp(1, BODY_BYTES_MIN)
+        && is_batch(&bytes[records.clone()]))
+    .then_some(records.start + HEADER_SIZE..records.end)
 }
 
 fn is_batch(bytes: &[u8]) -> bool {
@@ -139,8 +145,8 @@ mod tests {
         let whole = Bytes::from(
             [&b"before"[..], &builder.build(&mut Compressor::default()).unwrap(), b"after"].concat(),
         );
-        assert_eq!(body_of(&whole, 6..whole.len()), None);
-        let body = body_of(&whole, 6..whole.len() - 5).unwrap();
+        assert_eq!(body_of(&whole, 6..whole.len(), 0), None);
+        let body = body_of(&whole, 6..whole.len() - 5, 0).unwrap();
         let reference =
             Reference { position: body.start as i32, length: body.len() as i32, ..Reference::default() };
         let mut packed = Packed::new(&whole, &[(body, reference)]);

@@ -2,13 +2,17 @@
 //!
 //! Uploads overlap, but the requests of a connection leave in the order in which they came.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 /// An idempotent producer has no more requests on their way.
 const IN_FLIGHT_MAX: usize = 5;
 
 /// A buffer that holds up a producer is uploaded early, once the requests to the store cost only this share of the direct way.
 const EARLY_SHARE: usize = 5;
+
+/// For so long the small requests of a producer that has stalled go directly. Otherwise some would land in a buffer that closes before the
+/// fifth arrives, again and again.
+const STALLED_MS: i64 = 10_000;
 
 /// With so many buffers the store does not keep up.
 const UPLOADS_MAX: usize = 32;
@@ -65,9 +69,21 @@ pub struct Queue<T> {
     closed: VecDeque<Buffer<T>>,
     next_number: i64,
     ready: VecDeque<(T, Way)>,
+    /// Each connection with requests in a buffer.
+    waiting: BTreeMap<u64, Waiting>,
+    /// The connections that have stalled, and until when that counts.
+    stalled: BTreeMap<u64, i64>,
     /// The number of the current interval, its bytes, and those of the interval before.
     recent: (i64, usize, usize),
     store_works: bool,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Waiting {
+    requests: usize,
+    /// Those of them in the open buffer.
+    open: usize,
+    bytes: usize,
 }
 
 #[derive(Debug)]
@@ -102,6 +118,8 @@ impl<T> Queue<T> {
             closed,
             next_number: 0,
             ready,
+            waiting: BTreeMap::new(),
+            stalled: BTreeMap::new(),
             recent: (0, 0, 0),
             store_works: true,
         }
@@ -114,38 +132,56 @@ impl<T> Queue<T> {
 
     /// Adds a request.
     pub fn add(&mut self, now: i64, arrival: Arrival, request: T) {
-        let is_own = |(other, _): &(Arrival, T)| other.connection == arrival.connection;
-        let has_closed = |queue: &Self| queue.closed.iter().any(|buffer| buffer.requests.iter().any(is_own));
-        let recent_bytes = self.count(now, arrival.bytes);
-        if let Some(cause) = self.obstacle(if arrival.bytes == 0 { 0 } else { recent_bytes })
-            && !self.open.iter().any(is_own)
-            && !has_closed(self)
+        let Arrival { connection, bytes, has_sequences } = arrival;
+        if self
+            .stalled
+            .get(&connection)
+            .is_some_and(|until| *until <= now || bytes * IN_FLIGHT_MAX >= self.limits.direct_bytes)
         {
+            self.stalled.remove(&connection);
+        }
+        let obstacle = if bytes == 0 {
+            Some(Direct::Quiet)
+        } else if self.stalled.contains_key(&connection) {
+            Some(Direct::Stalled)
+        } else {
+            let recent_bytes = self.count(now, bytes);
+            self.obstacle(recent_bytes)
+        };
+        if let Some(cause) = obstacle.filter(|_| !self.waiting.contains_key(&connection)) {
             return self.ready.push_back((request, Way::Direct(cause)));
         }
         if self.open.is_empty() {
             self.opened = now;
         }
         self.open.push((arrival, request));
-        self.open_bytes += arrival.bytes;
-        if arrival.has_sequences {
-            let (count, bytes) = self
-                .open
-                .iter()
-                .filter(|own| is_own(own))
-                .fold((0, 0), |(count, bytes), (own, _)| (count + 1, bytes + own.bytes));
-            if count >= IN_FLIGHT_MAX && bytes < self.limits.direct_bytes && !has_closed(self) {
-                self.open_bytes -= bytes;
-                self.ready.extend(
-                    self.open
-                        .extract_if(.., |own| is_own(own))
-                        .map(|(_, request)| (request, Way::Direct(Direct::Stalled))),
-                );
-            } else if count >= IN_FLIGHT_MAX && self.open_bytes >= EARLY_SHARE * self.limits.direct_bytes {
-                self.opened = now - self.limits.interval_ms;
-            }
+        self.open_bytes += bytes;
+        let waiting = self.waiting.entry(connection).or_default();
+        *waiting =
+            Waiting { requests: waiting.requests + 1, open: waiting.open + 1, bytes: waiting.bytes + bytes };
+        if has_sequences && waiting.requests >= IN_FLIGHT_MAX && waiting.bytes < self.limits.direct_bytes {
+            self.stalled.insert(connection, now + STALLED_MS);
+        } else if has_sequences
+            && waiting.open >= IN_FLIGHT_MAX
+            && self.open_bytes >= EARLY_SHARE * self.limits.direct_bytes
+        {
+            self.opened = now - self.limits.interval_ms;
         }
+        self.release_stalled(connection);
         self.tick(now);
+    }
+
+    /// Takes the requests of a stalled connection out of the open buffer, unless they would overtake earlier ones.
+    fn release_stalled(&mut self, connection: u64) {
+        if self.stalled.contains_key(&connection)
+            && let Some(&Waiting { requests, open, bytes }) = self.waiting.get(&connection)
+            && requests == open
+        {
+            self.waiting.remove(&connection);
+            self.open_bytes -= bytes;
+            let own = self.open.extract_if(.., |(arrival, _)| arrival.connection == connection);
+            self.ready.extend(own.map(|(_, request)| (request, Way::Direct(Direct::Stalled))));
+        }
     }
 
     /// Returns the bytes of this interval and the one before.
@@ -174,6 +210,8 @@ impl<T> Queue<T> {
     pub fn tick(&mut self, now: i64) {
         if self.next_due().is_some_and(|due| due <= now || self.open_bytes >= self.limits.buffer_bytes) {
             let way = self.obstacle(self.open_bytes).map(Way::Direct);
+            self.waiting.values_mut().for_each(|waiting| waiting.open = 0);
+            self.stalled.retain(|_, until| now < *until);
             self.closed.push_back(Buffer {
                 number: self.next_number,
                 requests: std::mem::take(&mut self.open),
@@ -203,7 +241,15 @@ impl<T> Queue<T> {
         while let Some(Buffer { requests, way: Some(way), .. }) =
             self.closed.pop_front_if(|buffer| buffer.way.is_some())
         {
-            self.ready.extend(requests.into_iter().map(|(_, request)| (request, way)));
+            for (Arrival { connection, bytes, .. }, request) in requests {
+                self.ready.push_back((request, way));
+                let waiting = self.waiting.entry(connection).or_default();
+                (waiting.requests, waiting.bytes) = (waiting.requests - 1, waiting.bytes - bytes);
+                if waiting.requests == 0 {
+                    self.waiting.remove(&connection);
+                }
+                self.release_stalled(connection);
+            }
         }
         self.ready.pop_front()
     }
@@ -274,5 +320,23 @@ mod tests {
         assert!(queue.next_upload().is_none());
         add(&mut queue, 1, 1, 100, 'e');
         assert_eq!(queue.next_upload().unwrap().1.count(), 5);
+    }
+
+    #[test]
+    fn producer_that_stalls_over_two_buffers_goes_directly_for_a_while() {
+        let (mut queue, stalled) = (queue(), Way::Direct(Direct::Stalled));
+        add(&mut queue, 0, 1, 500, 'x');
+        "ab".chars().for_each(|name| add(&mut queue, 1, 2, 10, name));
+        queue.tick(250);
+        "cde".chars().for_each(|name| add(&mut queue, 251, 2, 10, name));
+        assert_eq!(ready(&mut queue), []);
+        queue.uploaded(0, true);
+        assert_eq!(
+            ready(&mut queue)[2..],
+            [('b', Way::Store), ('c', stalled), ('d', stalled), ('e', stalled)]
+        );
+        add(&mut queue, 300, 2, 10, 'f');
+        add(&mut queue, 300, 2, 20, 'g');
+        assert_eq!(ready(&mut queue), [('f', stalled)]);
     }
 }

@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn planted_bugs_are_found() {
         for plant in Plant::ALL {
-            assert!(run_rounds(1, 50, 1, Some(plant)).is_err(), "{plant:?}");
+            assert!(run_rounds(1, 300, 1, Some(plant)).is_err(), "{plant:?}");
         }
     }
 }

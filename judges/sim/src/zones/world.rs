@@ -209,7 +209,7 @@ impl World {
         let request =
             Request { id, batch: forms[0].clone(), leader: self.leader, arrival: self.now, reference: None };
         self.sent.insert(id, (forms, self.now));
-        let bytes = body_of(&request.batch, 0..request.batch.len()).map_or(0, |body| body.len());
+        let bytes = body_of(&request.batch, 0..request.batch.len(), usize::MAX).map_or(0, |body| body.len());
         let (overtakes, broker) = (bytes == 0 && self.has(Plant::DirectOvertakes), &mut self.brokers[entry]);
         if !broker.routes.entry(id.0).or_default().admit(self.now, PARTITION, self.leader as i32, None) {
             self.fail(id);
@@ -228,7 +228,9 @@ impl World {
         while let Some((number, requests)) = broker.queue.next_upload() {
             let mut bytes = Vec::new();
             for request in requests {
-                let Some(body) = body_of(&request.batch, 0..request.batch.len()) else { continue };
+                let Some(body) = body_of(&request.batch, 0..request.batch.len(), usize::MAX) else {
+                    continue;
+                };
                 request.reference = Some(Reference {
                     object: ObjectId { number, ..first },
                     position: bytes.len() as i32,

@@ -2,6 +2,7 @@
 
 pub(crate) mod completion;
 pub(crate) mod consume;
+pub(crate) mod cost;
 pub(crate) mod lag;
 pub(crate) mod man;
 pub(crate) mod produce;

@@ -11,6 +11,7 @@ use ottla_broker::remote;
 use ottla_broker::request::RequestContext;
 use ottla_contract::BreachReport;
 use ottla_controller::incidents::IncidentReport;
+use ottla_cost::CostReport;
 use ottla_record::Timestamp;
 use ottla_security::AclOperation;
 use ottla_telemetry::ProducerReport;
@@ -45,6 +46,12 @@ pub(super) async fn handle(
     }
     if ProducerReport::within(&request.unknown_tagged_fields).is_some() {
         producers(broker, context).add_to(&mut unknown_tagged_fields);
+    }
+    if let Some(CostReport { is_of_minute, .. }) = CostReport::within(&request.unknown_tagged_fields) {
+        let (broker, context) = (Arc::clone(broker), context.clone());
+        let report =
+            tokio::task::spawn_blocking(move || super::cost::report(&broker, &context, is_of_minute));
+        report.await.iter().for_each(|report| report.add_to(&mut unknown_tagged_fields));
     }
     let describe = move || {
         let wanted = request.topics.as_deref().map(wanted);

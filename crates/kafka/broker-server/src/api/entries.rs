@@ -7,23 +7,27 @@ use std::collections::BTreeMap;
 use bytes::BytesMut;
 use futures_util::future::join_all;
 use ottla_broker::Broker;
+use ottla_broker::partitions::Partitions;
 use ottla_broker::request::RequestContext;
 use ottla_broker::zones::client_of;
-use ottla_controller::image::{MetadataImage, PartitionRegistration};
+use ottla_controller::image::{ConfigResource, ConfigResourceType, MetadataImage, PartitionRegistration};
 use ottla_wire::api::Request;
 use ottla_wire::api::delete_records::DeleteRecordsRequest;
 use ottla_wire::api::list_offsets::ListOffsetsRequest;
 use ottla_wire::api::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
 use ottla_wire::{ErrorCode, KafkaString, Message, Uuid};
-use ottla_zones::{CROSS_ZONE, ClientZone, FEATURE};
+use ottla_zones::{CROSS_ZONE, CROSS_ZONE_DEFAULT, ClientZone, FEATURE, LEVEL_OF_DEFAULT};
 
 /// The entries of one client.
-#[derive(Debug, Clone, Copy)]
+#[derive(Clone, Copy)]
 pub(super) struct Entries<'a> {
     zone: ClientZone<'a>,
     image: &'a MetadataImage,
+    partitions: &'a Partitions,
     listener: &'a str,
     node_id: i32,
+    /// The level of the feature that an entry must have.
+    level: i16,
 }
 
 impl<'a> Entries<'a> {
@@ -37,28 +41,29 @@ impl<'a> Entries<'a> {
         Some(Self {
             zone,
             image,
+            partitions: &broker.partitions,
             listener: context.connection.endpoint.listener.as_str(),
             node_id: broker.config.node_id,
+            level: 1,
         })
     }
 
-    /// The same if a topic has entries. A broker without a replica must know that, too.
+    /// The same if a topic has entries.
     pub(super) fn for_topic(self, name: &KafkaString) -> Option<Self> {
-        let resource = ottla_controller::image::ConfigResource::topic(name.clone());
-        let is_internal = name.starts_with("__");
-        self.image
-            .configs()
-            .value(&resource, CROSS_ZONE)
-            .is_some_and(|way| way.trim() == "store" && !is_internal)
-            .then_some(self)
+        self.partitions.topics().by_name(name)?.state.settings().crosses_by_store.then_some(())?;
+        let has = |resource, key| self.image.configs().value(&resource, key).is_some();
+        let is_for_all = has(ConfigResource::topic(name.clone()), CROSS_ZONE)
+            || has(ConfigResource::new(ConfigResourceType::Broker, ""), CROSS_ZONE_DEFAULT);
+        Some(Self { level: if is_for_all { 1 } else { LEVEL_OF_DEFAULT }, ..self })
     }
 
     /// The broker that the client takes for the leader of a partition of such a topic.
     pub(super) fn entry(self, partition: &PartitionRegistration) -> i32 {
         self.zone.entry(partition.leader, &partition.isr, |id| {
             let broker = self.image.cluster().broker(id).filter(|broker| !broker.fenced)?;
-            let can_forward = broker.supported_features.contains_key(FEATURE)
-                && broker.listeners.contains_key(self.listener);
+            let can_forward =
+                broker.supported_features.get(FEATURE).is_some_and(|levels| levels.max >= self.level)
+                    && broker.listeners.contains_key(self.listener);
             broker.rack.as_deref().filter(|_| can_forward)
         })
     }

@@ -128,10 +128,8 @@ fn report(
 ) -> Option<ReplicaReport> {
     let local = broker.partitions.erasure_progress(id, offsets)?;
     let remote = remote::erasure_progress(&broker.partitions, image, id, offsets);
-    let topic = image.topics().topic(id.topic_id).filter(|_| remote.is_done);
-    let remote = topic
-        .and_then(|topic| broker.partitions.zones.erasure_obstacle(&topic.name, order.id))
-        .unwrap_or(remote);
+    let remote =
+        broker.partitions.zones.erasure_obstacle(order.id).filter(|_| remote.is_done).unwrap_or(remote);
     Some(ReplicaReport { order_id: order.id, topic_id: id.topic_id, partition: id.partition, local, remote })
 }
 

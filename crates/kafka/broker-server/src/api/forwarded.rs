@@ -2,6 +2,7 @@
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::future::join_all;
@@ -10,12 +11,17 @@ use ottla_broker::request::{Connection, RequestContext};
 use ottla_broker::zones::Unpacked;
 use ottla_security::Principal;
 use ottla_wire::api::ApiKey;
-use ottla_zones::messages::{Answer, Answers, Bundle, Client, Forwarded};
+use ottla_zones::messages::{Answer, Answers, Bundle, Client, ClientAnswers, Forwarded};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout_at};
 
 use super::{Reply, ReplyFuture, Started, dispatch};
 
 const FORWARDED: [ApiKey; 4] =
     [ApiKey::Produce, ApiKey::ListOffsets, ApiKey::OffsetForLeaderEpoch, ApiKey::DeleteRecords];
+
+/// For so long a bundle waits for the produce requests of a client. Followers need a download meanwhile.
+const PATIENCE: Duration = Duration::from_millis(500);
 
 /// The caller has checked that a broker has sent the bundle.
 pub(super) async fn answer(broker: &Arc<Broker>, context: &RequestContext, bundle: Bundle) -> Answers {
@@ -23,14 +29,38 @@ pub(super) async fn answer(broker: &Arc<Broker>, context: &RequestContext, bundl
         bundle.clients.iter().flat_map(|client| &client.requests).map(|request| &request.body).collect();
     let mut bodies = match broker.partitions.zones.unpack(&bodies).await {
         Ok(bodies) => bodies.into_iter(),
-        Err(cause) => return Answers { store_failure: cause.into(), responses: Vec::new() },
+        Err(cause) => return Answers { store_failure: cause.into(), clients: Vec::new() },
     };
-    let clients: Vec<_> = bundle
-        .clients
-        .iter()
-        .map(|client| serve(broker, context, client, bodies.by_ref().take(client.requests.len()).collect()))
-        .collect();
-    Answers { responses: join_all(clients).await.into_iter().flatten().collect(), ..Answers::default() }
+    let begin = |client: Client| {
+        let (broker, context, bodies) =
+            (Arc::clone(broker), context.clone(), bodies.by_ref().take(client.requests.len()).collect());
+        let may_be_late = client.requests.iter().all(|request| request.api_key == ApiKey::Produce.number());
+        (tokio::spawn(async move { serve(&broker, &context, &client, bodies).await }), may_be_late)
+    };
+    let tasks: Vec<_> = bundle.clients.into_iter().map(begin).collect();
+    let (tickets, deadline, mut clients) =
+        (&broker.partitions.zones.tickets, Instant::now() + PATIENCE, Vec::new());
+    for (mut task, may_be_late) in tasks {
+        let ended = if may_be_late { timeout_at(deadline, &mut task).await } else { Ok((&mut task).await) };
+        clients.push(match ended {
+            Ok(responses) => ClientAnswers { ticket: 0, responses: responses.unwrap_or_default() },
+            Err(_) => {
+                ClientAnswers { ticket: tickets.lock().add(broker.now().0, task), responses: Vec::new() }
+            }
+        });
+    }
+    for ticket in bundle.tickets {
+        if tickets.lock().runs(ticket, JoinHandle::is_finished) {
+            clients.push(ClientAnswers { ticket, responses: Vec::new() });
+            continue;
+        }
+        let task = tickets.lock().take(ticket);
+        clients.push(ClientAnswers {
+            ticket: 0,
+            responses: join_all(task).await.into_iter().flatten().flatten().collect(),
+        });
+    }
+    Answers { clients, ..Answers::default() }
 }
 
 /// Starts the requests of a client in their order, as its own connection would.
@@ -78,4 +108,41 @@ fn start(
         account: None,
     };
     dispatch(broker, context, body).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_broker::testing::{Rig, TOPIC, batch};
+    use ottla_wire::Message;
+    use ottla_wire::api::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+    use ottla_zones::Packed;
+
+    use super::*;
+
+    fn producer(acks: i16) -> Client {
+        let partition_data = vec![PartitionProduceData { records: Some(batch(1)), ..Default::default() }];
+        let topic_data = vec![TopicProduceData { name: TOPIC.into(), partition_data, ..Default::default() }];
+        let body =
+            ProduceRequest { acks, timeout_ms: 5000, topic_data, ..Default::default() }.to_bytes(9).unwrap();
+        let request =
+            Forwarded { api_key: ApiKey::Produce.number(), version: 9, body: Packed::new(&body, &[]) };
+        Client { requests: vec![request], ..Client::default() }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn client_that_waits_for_a_follower_holds_up_no_other() {
+        let rig = Rig::new();
+        rig.create_replicated_topic();
+        let context = rig.context(ApiKey::OffsetForLeaderEpoch, 4);
+        let ask = async |clients, tickets| {
+            let answers = answer(&rig.broker, &context, Bundle { clients, tickets }).await;
+            answers.clients.iter().map(|client| (client.ticket, client.responses.len())).collect::<Vec<_>>()
+        };
+        let answers = ask(vec![producer(-1), producer(1)], vec![]).await;
+        let [(ticket @ 1.., 0), (0, 1)] = answers[..] else { panic!("{answers:?}") };
+        assert_eq!(ask(vec![producer(1)], vec![ticket]).await, [(0, 1), (ticket, 0)]);
+        // The clock is paused, so this only lets the request time out.
+        tokio::time::sleep(Duration::from_secs(6)).await;
+        assert_eq!(ask(vec![], vec![ticket, ticket]).await, [(0, 1), (0, 0)]);
+    }
 }

@@ -38,7 +38,6 @@ pub(super) enum TopicRef<'a> {
 }
 
 /// The leaders in one response.
-#[derive(Debug)]
 pub(super) struct Leaders<'a> {
     image: &'a MetadataImage,
     listener: &'a str,

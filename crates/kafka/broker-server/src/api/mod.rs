@@ -37,6 +37,7 @@ mod alter_share_group_offsets;
 mod alter_user_scram_credentials;
 mod api_versions;
 mod consumer_group_heartbeat;
+mod cost;
 mod create_acls;
 mod create_delegation_token;
 mod create_partitions;

@@ -230,6 +230,13 @@ impl Fetch<'_> {
                     bytes_left = bytes_left.saturating_sub(u32::try_from(records.len()).unwrap_or(u32::MAX));
                     records_left -= acquired.iter().map(|acquired| acquired.range.count()).sum::<i64>();
                     partition.partition().topic().metrics.bytes_out.add(records.len() as u64);
+                    super::cost::count_consumed(
+                        self.broker,
+                        self.context,
+                        partition.partition().topic(),
+                        records.len(),
+                        "",
+                    );
                     let acquired = acquired.iter().map(|acquired| AcquiredRecords {
                         first_offset: acquired.range.first.0,
                         last_offset: acquired.range.last.0,

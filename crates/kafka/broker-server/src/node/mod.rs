@@ -157,8 +157,11 @@ impl Node {
     /// the connections and then the logs. Blocks until all records are on disk. Must not be called in an async runtime.
     pub fn shutdown(self) {
         self.probes.enter(Phase::Stopping);
+        // First for the partitions that this node leads, and then for what has arrived while it was still an entry.
+        self.partitions.zones.drain(&self.partitions);
         if self.has_controlled_shutdown {
             self.controlled_shutdown();
+            self.partitions.zones.drain(&self.partitions);
         }
         // Coordinators stop while there are connections, so that waiting requests get NOT_COORDINATOR.
         self.shares.close();

@@ -116,7 +116,7 @@ impl Partitions {
         let former = self.topics().by_id(id).cloned();
         let state = match &former {
             Some(former) => Arc::clone(&former.state),
-            None => TopicState::new(name.detach(), id, settings.clone()),
+            None => TopicState::new(name.detach(), id, settings.clone(), self.clock.monotonic()),
         };
         let is_reconfigured = former.is_some() && state.settings().log != settings.log;
         state.set_settings(settings.clone());

@@ -158,6 +158,26 @@ impl Partitions {
         &self.directories
     }
 
+    /// Whether a log directory has a file with this name.
+    pub(crate) fn has_marker(&self, name: &str) -> bool {
+        self.directories
+            .iter()
+            .any(|directory| self.disk.exists(&directory.path().join(name)).unwrap_or(false))
+    }
+
+    /// Creates or removes an empty file in each log directory. Returns whether that has worked in any.
+    pub(crate) fn set_marker(&self, name: &str, is_set: bool) -> bool {
+        let paths = self
+            .directories
+            .iter()
+            .filter(|directory| directory.is_online())
+            .map(|directory| directory.path().join(name));
+        let set = |path: std::path::PathBuf| {
+            if is_set { self.disk.write_atomically(&path, &[]) } else { self.disk.remove_file(&path) }
+        };
+        paths.flat_map(set).count() > 0
+    }
+
     /// The current topics, and the counters of all deleted ones.
     pub(crate) fn topics_and_gone(&self) -> (Arc<Topics>, Vec<(&'static Metric, u64)>) {
         let gone = self.deleted_topics_metrics.lock();

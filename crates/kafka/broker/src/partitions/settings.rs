@@ -86,14 +86,17 @@ impl TopicSettings {
                 overrides.entry(key.to_owned()).or_insert_with(|| safe.to_owned());
             }
         }
+        // The node reads these topics itself, from its disk. Kafka does not tier them either.
+        let is_internal = INTERNAL_TOPICS.contains(&topic.as_str()) || topic.as_str() == METADATA_TOPIC;
+        if is_internal {
+            overrides.retain(|key, _| !["remote.storage.enable", CROSS_ZONE].contains(&key.as_str()));
+        }
+        if topic.starts_with('_') && node.topic_defaults.cross_zone == "store" {
+            overrides.entry(CROSS_ZONE.to_owned()).or_insert_with(|| "direct".to_owned());
+        }
         if overrides.is_empty() {
             return Self::new(&node.topic_defaults, node);
         }
-        // The node reads these topics itself, from its disk. Kafka does not tier them either.
-        let is_internal = INTERNAL_TOPICS.contains(&topic.as_str()) || topic.as_str() == METADATA_TOPIC;
-        let overrides = overrides.into_iter().filter(|(key, _)| {
-            !is_internal || !["remote.storage.enable", CROSS_ZONE].contains(&key.as_str())
-        });
         let (config, errors) = node.lenient_topic_config(&Written::from_metadata_log(overrides));
         for error in errors {
             tracing::warn!(%topic, %error, "a setting of a topic is invalid, the node's default applies");

@@ -4,6 +4,7 @@ use std::borrow::Borrow;
 use std::hash::{BuildHasher, Hash};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use arc_swap::{ArcSwap, Guard};
 use hashbrown::{DefaultHashBuilder, HashTable};
@@ -30,12 +31,14 @@ pub struct TopicState {
     pub breaches: Breaches,
     /// The clients that write to it on this node.
     pub producers: Mutex<RecentProducers>,
+    /// Its traffic on this node, for `ottla cost`.
+    pub meter: Mutex<ottla_cost::Meter>,
     /// Whether its prefix has reached its [limit of bytes](crate::byte_limits).
     pub is_over_limit: AtomicBool,
 }
 
 impl TopicState {
-    pub(super) fn new(name: KafkaString, id: Uuid, settings: TopicSettings) -> Arc<Self> {
+    pub(super) fn new(name: KafkaString, id: Uuid, settings: TopicSettings, now: Duration) -> Arc<Self> {
         let settings = ArcSwap::from_pointee(settings);
         Arc::new(Self {
             name,
@@ -44,6 +47,7 @@ impl TopicState {
             metrics: TopicMetrics::default(),
             breaches: Breaches::default(),
             producers: Mutex::default(),
+            meter: Mutex::new(ottla_cost::Meter::new(now.as_millis() as i64)),
             is_over_limit: AtomicBool::new(false),
         })
     }

@@ -1,8 +1,11 @@
-//! The bytes per second that clients write to a partition and read from it, by which `ottla balance` weighs it.
+//! The bytes per second that clients write to a partition and read from it, by which `ottla balance` weighs it. Their
+//! timer also serves the meters of `ottla cost`.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use ottla_balance::messages::{PartitionTraffic, TopicTraffic, TrafficReport};
+use ottla_cost::{Period, Requests};
 use parking_lot::Mutex;
 
 use super::Partitions;
@@ -61,9 +64,32 @@ impl Traffic {
 impl Partitions {
     pub(super) fn measure_traffic(&self) {
         let now_ms = self.replication.now().0;
+        let since_start = self.clock.monotonic().as_millis() as i64;
         for topic in self.topics().iter() {
             topic.partitions().for_each(|partition| partition.traffic.measure(now_ms, partition.is_leader()));
+            topic.state.meter.lock().tick(since_start);
         }
+        self.store_requests(Period::Day);
+    }
+
+    /// The seconds that are counted, and the requests to the store in each: of tiered storage, and between zones.
+    pub fn store_requests(&self, period: Period) -> (f64, [Requests; 2]) {
+        let billed = |counts: Option<BTreeMap<(&str, bool), u64>>| {
+            let count = |kind| {
+                counts
+                    .as_ref()
+                    .and_then(|counts| counts.get(&(kind, true)))
+                    .map_or(0.0, |count| *count as f64)
+            };
+            Requests { puts: count("put") + count("list"), gets: count("get") }
+        };
+        let (mut meter, now) = (self.zones.requests.lock(), self.clock.monotonic().as_millis() as i64);
+        let totals = [
+            self.remote().map(|remote| remote.request_counts()),
+            self.zones.counts().map(|counts| counts.requests),
+        ];
+        meter.tick(now, totals.map(billed));
+        meter.rates(period, now)
     }
 
     /// The traffic of the partitions that this node has led long enough.

@@ -1,8 +1,9 @@
 //! This broker as an entry: it uploads the batches of produce requests, and forwards requests to their leaders.
 //!
 //! Each leader has one bundle on its way at a time, which keeps the order. A leader that is this broker gets them in the same way.
+//! A client whose requests take long, as for a slow follower or coordinator, gets a ticket, and its later requests wait for that alone.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,24 +15,27 @@ use ottla_wire::api::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
 use ottla_wire::api::produce::ProduceResponse;
 use ottla_wire::api::{ApiKey, ResponseBody};
 use ottla_wire::{ErrorCode, Message};
-use ottla_zones::messages::{self, Answers, Bundle, Client, Forwarded};
+use ottla_zones::messages::{self, Answer, Answers, Bundle, Client, Forwarded};
 use ottla_zones::{
     Arrival, Direct, Limits, ObjectId, Packed, PartitionId, Queue, Reference, Routes, Way, deadline,
 };
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::{Running, Zones};
 use crate::internode::{DELETIONS_CHANNEL, FORWARDS_CHANNEL, LOOKUPS_CHANNEL, Peer};
 use crate::request::RequestContext;
 
-/// With so many bytes in the queue, each connection waits for its answers before it starts another request.
-const QUEUED_BYTES_MAX: usize = 256 << 20;
+/// With so many bytes in the queue, or with `queued.max.request.bytes`, each connection waits for its answers before it starts another request.
+pub(super) const QUEUED_BYTES_MAX: usize = 256 << 20;
 
 /// The most bytes of the requests in a bundle, which must be able to carry them without the store.
 const BUNDLE_BYTES_MAX: usize = 16 << 20;
+
+/// The pause before an idle link asks for its tickets.
+const TICKET_PAUSE: Duration = Duration::from_millis(50);
 
 /// Clients choose their ids, and each would be a series of the metric.
 const STALLED_CLIENTS_MAX: usize = 50;
@@ -123,12 +127,13 @@ impl Zones {
         has_sequences: bool,
         parts: Vec<Part>,
     ) -> bool {
-        let Some((running, connection)) = self.0.get().zip(context.connection.queued.get()) else {
+        let Some((running, connection)) = self.running.get().zip(context.connection.queued.get()) else {
             return true;
         };
         let size = parts.iter().map(|part| part.body.len()).sum();
         connection.bytes.fetch_add(size, Ordering::AcqRel);
-        let has_room = running.queued_bytes.fetch_add(size, Ordering::Relaxed) < QUEUED_BYTES_MAX;
+        let has_room =
+            running.queued_bytes.fetch_add(size, Ordering::Relaxed) + size < running.queued_bytes_max;
         let bytes = parts.iter().flat_map(|part| &part.batches).map(Range::len).sum();
         let arrival = Arrival { connection: Arc::as_ptr(connection).addr() as u64, bytes, has_sequences };
         let sender = Arc::new(Sender {
@@ -167,8 +172,8 @@ impl Zones {
     ) -> Option<Bytes> {
         let channel = if api_key == ApiKey::DeleteRecords { DELETIONS_CHANNEL } else { LOOKUPS_CHANNEL };
         let requests = vec![Forwarded { api_key: api_key.number(), version, body: Packed::new(&body, &[]) }];
-        let bundle = Bundle { clients: vec![Client { requests, ..client }] };
-        Some(send(self.0.get()?, leader, channel, &bundle).await?.responses.pop()?.body)
+        let bundle = Bundle { clients: vec![Client { requests, ..client }], tickets: Vec::new() };
+        Some(send(self.running.get()?, leader, channel, &bundle).await?.clients.pop()?.responses.pop()?.body)
     }
 }
 
@@ -214,7 +219,10 @@ pub(super) async fn run(
             }
             () = sleep(wait.unwrap_or_default()), if wait.is_some() => None,
         };
-        queue.set_store_works(running.objects.as_ref().is_some_and(|objects| objects.works()));
+        queue.set_store_works(
+            !running.is_stopping.load(Ordering::Relaxed)
+                && running.objects.as_ref().is_some_and(|objects| objects.works()),
+        );
         match request {
             Some(Request { arrival, parts }) => queue.add(running.now(), arrival, parts),
             None => queue.tick(running.now()),
@@ -274,21 +282,38 @@ async fn forward(
     bytes_max: usize,
     mut arriving: mpsc::UnboundedReceiver<Pending>,
 ) {
-    let mut waiting = VecDeque::new();
-    while !waiting.is_empty() || arriving.recv().await.map(|part| waiting.push_back(part)).is_some() {
+    let (mut waiting, mut late) = (Vec::new(), Vec::<(i64, Vec<Pending>)>::new());
+    loop {
+        late.retain(|(_, parts)| parts.iter().any(|part| running.now() <= part.sender.deadline));
+        let held: BTreeSet<_> = late.iter().map(|(_, parts)| parts[0].connection()).collect();
+        if waiting.iter().all(|part: &Pending| held.contains(&part.connection())) {
+            let arrived = if late.is_empty() {
+                Ok(arriving.recv().await)
+            } else {
+                timeout(TICKET_PAUSE, arriving.recv()).await
+            };
+            match arrived {
+                Ok(None) => return,
+                arrived => waiting.extend(arrived.ok().flatten()),
+            }
+        }
         waiting.extend(std::iter::from_fn(|| arriving.try_recv().ok()));
-        let (mut parts, mut bytes) = (Vec::new(), 0);
-        while let Some(part) = waiting.pop_front_if(|part| bytes == 0 || bytes + part.body.len() <= bytes_max)
-        {
+        let (mut by_client, mut bytes) = (BTreeMap::<_, Vec<_>>::new(), 0);
+        let is_next = |part: &mut Pending| {
+            let (is_free, is_first) = (!held.contains(&part.connection()), bytes == 0);
+            bytes += if is_free { part.body.len() } else { 0 };
+            is_free && (is_first || bytes <= bytes_max)
+        };
+        for part in waiting.extract_if(.., is_next) {
             let Sender { connection, deadline, has_acks, .. } = &*part.sender;
             let may_go =
                 connection.routes.lock().may_forward(&part.partitions, *has_acks, running.now() > *deadline);
-            bytes += part.body.len();
-            parts.extend(may_go.then_some(part));
+            if may_go {
+                by_client.entry(part.connection()).or_default().push(part);
+            }
         }
-        // The sort is stable, so each connection keeps its order.
-        parts.sort_by_key(|part| Arc::as_ptr(&part.sender.connection).addr());
-        let mut answers = send(&running, leader, FORWARDS_CHANNEL, &bundle(&parts)).await;
+        let mut clients: Vec<_> = by_client.into_values().collect();
+        let mut answers = send(&running, leader, FORWARDS_CHANNEL, &bundle(&clients, &late)).await;
         if let Some(cause) =
             answers.as_ref().map(|answers| &answers.store_failure).filter(|cause| !cause.is_empty())
         {
@@ -296,39 +321,54 @@ async fn forward(
                 .objects
                 .iter()
                 .for_each(|objects| objects.note_failure(&format!("on broker {leader}: {cause}")));
-            parts.iter_mut().for_each(|part| part.batches.clear());
-            answers = send(&running, leader, FORWARDS_CHANNEL, &bundle(&parts)).await;
+            clients.iter_mut().flatten().for_each(|part| part.batches.clear());
+            answers = send(&running, leader, FORWARDS_CHANNEL, &bundle(&clients, &late)).await;
         }
-        for (mut part, response) in
-            parts.into_iter().zip(answers.into_iter().flat_map(|answers| answers.responses))
+        clients.extend(late.drain(..).map(|(_, parts)| parts));
+        for (parts, answers) in
+            clients.into_iter().zip(answers.into_iter().flat_map(|answers| answers.clients))
         {
-            if let Some((answer, decoded)) =
-                part.answer.take().zip(ProduceResponse::decode(response.body, part.sender.version).ok())
-            {
-                // The leader answers in the order of the request.
-                let partitions = decoded.responses.iter().flat_map(|topic| &topic.partition_responses);
-                part.are_led = partitions
-                    .map(|partition| partition.error_code != ErrorCode::NotLeaderOrFollower.number())
-                    .collect();
-                // Before the client can react to the answer.
-                drop(part);
-                let _ = answer.send(decoded);
+            match answers.ticket {
+                0 => parts.into_iter().zip(answers.responses).for_each(|(part, response)| part.end(response)),
+                ticket => late.push((ticket, parts)),
             }
         }
     }
 }
 
-fn bundle(parts: &[Pending]) -> Bundle {
-    let is_same =
-        |one: &Pending, next: &Pending| Arc::ptr_eq(&one.sender.connection, &next.sender.connection);
+impl Pending {
+    fn connection(&self) -> usize {
+        Arc::as_ptr(&self.sender.connection).addr()
+    }
+
+    fn end(mut self, response: Answer) {
+        if let Some((answer, decoded)) =
+            self.answer.take().zip(ProduceResponse::decode(response.body, self.sender.version).ok())
+        {
+            // The leader answers in the order of the request.
+            let partitions = decoded.responses.iter().flat_map(|topic| &topic.partition_responses);
+            self.are_led = partitions
+                .map(|partition| partition.error_code != ErrorCode::NotLeaderOrFollower.number())
+                .collect();
+            // Before the client can react to the answer.
+            drop(self);
+            let _ = answer.send(decoded);
+        }
+    }
+}
+
+fn bundle(clients: &[Vec<Pending>], late: &[(i64, Vec<Pending>)]) -> Bundle {
     let forwarded = |part: &Pending| Forwarded {
         api_key: ApiKey::Produce.number(),
         version: part.sender.version,
         body: Packed::new(&part.body, &part.batches),
     };
-    let client = |parts: &[Pending]| Client {
+    let client = |parts: &Vec<Pending>| Client {
         requests: parts.iter().map(forwarded).collect(),
         ..parts[0].sender.client.clone()
     };
-    Bundle { clients: parts.chunk_by(is_same).map(client).collect() }
+    Bundle {
+        clients: clients.iter().map(client).collect(),
+        tickets: late.iter().map(|(ticket, _)| *ticket).collect(),
+    }
 }

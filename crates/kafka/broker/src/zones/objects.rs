@@ -12,9 +12,10 @@ use ottla_object_stores::{Store, StoreError};
 use ottla_zones::{ObjectId, Sweep};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{NO_STORE, Running};
+use super::{MARKER, NO_STORE, Running};
 use crate::broker::Broker;
 use crate::remote::RemoteSettings;
 
@@ -187,7 +188,18 @@ pub(super) async fn tend(running: &Running, broker: &Broker) {
 
 async fn sweep(running: &Running, objects: &Objects, broker: &Broker) {
     let (mut sweep, mut due) = (Sweep::new(broker.config.node_id), 0);
+    let (mut is_marked, mut is_empty) = (false, false);
     loop {
+        let is_needed = !is_empty
+            || broker.partitions.topics().iter().any(|topic| topic.state.settings().crosses_by_store);
+        let partitions = Arc::clone(&broker.partitions);
+        if is_needed != is_marked
+            && spawn_blocking(move || partitions.set_marker(MARKER, is_needed)).await.unwrap_or(false)
+        {
+            is_marked = is_needed;
+        }
+        // A topic that has the key may upload at any time.
+        is_empty &= !is_needed;
         sleep(TICK).await;
         let failed = objects.failure.lock().as_ref().map(|(failed, _)| *failed);
         if let Some(failed) = failed {
@@ -206,6 +218,7 @@ async fn sweep(running: &Running, objects: &Objects, broker: &Broker) {
         let pause = if follows_erasure { objects.timeout } else { Duration::ZERO };
         sleep(pause).await;
         let Ok(listed) = objects.list().await else { continue };
+        is_empty = listed.is_empty();
         sleep(pause).await;
         if objects.delete(sweep.due(running.now(), listed, follows_erasure)).await.is_ok() {
             *running.swept_orders.lock() = orders;

@@ -14,8 +14,10 @@ section! {
         remote_abandoned_copy_ms: i64 = Key::long("ottla.remote.abandoned.copy.ms", 3_600_000).at_least(1000).internal(),
         /// Milliseconds for which the objects of a deleted remote segment stay for running reads.
         remote_delete_delay_ms: i64 = Key::long("ottla.remote.delete.delay.ms", 60_000).at_least(0).internal(),
-        /// The racks of clients by their addresses, such as `10.0.0.0/20=eu-1a,10.0.16.0/20=eu-1b`, for topics with `ottla.cross.zone=store`.
+        /// The racks of clients by their addresses, such as `10.0.0.0/20=eu-1a,10.0.16.0/20=eu-1b`, for `ottla cost` and for topics with `ottla.cross.zone=store`.
         client_racks: String = Key::string("ottla.client.racks", "").internal(),
+        /// The `ottla.cross.zone` of topics that have none, unless their names begin with `_`.
+        cross_zone_default: String = Key::string("ottla.cross.zone.default", "direct").one_of(&["direct", "store"]).cluster_wide().internal(),
         /// Milliseconds for which a broker gathers the batches of such topics for one object.
         cross_zone_interval_ms: i32 = Key::int("ottla.cross.zone.interval.ms", 250).at_least(1).internal(),
         /// Bytes with which it uploads the object sooner.

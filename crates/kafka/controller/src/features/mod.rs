@@ -193,6 +193,18 @@ pub fn registered_features(unstable_versions: bool) -> BTreeMap<String, VersionR
     features
 }
 
+/// The same for a node with this configuration file.
+pub fn features_of_node(config: &ottla_config::ServerConfig) -> BTreeMap<String, VersionRange> {
+    let mut features = registered_features(config.keys.general.unstable_feature_versions_enable);
+    if config.topic_defaults.cross_zone == "store" {
+        features.insert(
+            ottla_zones::FEATURE.to_owned(),
+            VersionRange { min: 0, max: ottla_zones::LEVEL_OF_DEFAULT },
+        );
+    }
+    features
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -434,6 +434,7 @@ impl Fetch {
                     broker.fetch_sessions.replace_of_follower(of_connection, Some(session_id));
                 }
                 let mut partitions: Vec<_> = partitions.into_iter().map(|(_, partition)| partition).collect();
+                respond::count_cost(&broker, &context, &sender, &partitions);
                 respond::reply(&broker, &context, session_id, sender.is_follower(), &mut partitions)
             }
             Err((error, session_id)) => respond::error_reply(&broker, &context, error, session_id),

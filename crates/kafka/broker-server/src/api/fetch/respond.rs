@@ -14,11 +14,13 @@ use ottla_wire::api::ApiKey;
 use ottla_wire::api::fetch::{FetchResponse, NodeEndpoint};
 use ottla_wire::codec::{Layout, Writer, write_tagged};
 use ottla_wire::{ErrorCode, KafkaString, Message, Uuid};
-use ottla_zones::Packed;
 use ottla_zones::messages::gap_fields;
+use ottla_zones::{Gap, Packed};
 
+use super::Sender;
 use super::read::{PartitionResult, Target};
 use super::{OLD_STORAGE_ERROR_VERSION_MAX, TOPIC_ID_VERSION_MIN};
+use crate::api::cost;
 use crate::api::entries::Entries;
 use crate::api::leaders::{CurrentLeader, LeaderEndpoint, Leaders, TopicRef};
 use crate::api::{FilePiece, Piece, Reply};
@@ -142,6 +144,33 @@ impl PartitionResponse {
 
     fn has_topic_of(&self, other: &Self) -> bool {
         self.topic_id == other.topic_id && self.topic == other.topic
+    }
+}
+
+/// Counts the records for `ottla cost`.
+pub(super) fn count_cost(
+    broker: &Broker,
+    context: &RequestContext,
+    sender: &Sender,
+    partitions: &[PartitionResponse],
+) {
+    if matches!(sender, Sender::Follower(follower, _) if !cost::is_far(broker, *follower)) {
+        return;
+    }
+    let sent = |partition: &PartitionResponse| match &partition.packed {
+        Some(packed) => packed.bytes.len() + packed.gaps.len() * Gap::BYTES,
+        None => partition.slice.as_ref().map_or(0, |slice| slice.len as usize),
+    };
+    for of_topic in partitions.chunk_by(PartitionResponse::has_topic_of) {
+        let (Some(topic), bytes @ 1..) = (&of_topic[0].state, of_topic.iter().map(sent).sum::<usize>())
+        else {
+            continue;
+        };
+        match sender {
+            Sender::Follower(..) => topic.meter.lock().replicate(bytes),
+            Sender::Consumer(rack) => cost::count_consumed(broker, context, topic, bytes, rack),
+            Sender::Client => cost::count_consumed(broker, context, topic, bytes, ""),
+        }
     }
 }
 

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use ottla_broker::Broker;
 use ottla_broker::contracts::{Contracts, Finding, Freshness, Inspection, Verdict as ContractVerdict};
 use ottla_broker::coordinator::transaction::ClientSupport;
 use ottla_broker::partitions::{
@@ -27,6 +28,7 @@ use super::decode::Request;
 use super::find::{find_topic, header};
 use super::verify::{Verdict, Verification};
 use super::{ACKS_ALL, ACKS_LEADER, ACKS_NONE};
+use crate::api::cost;
 
 /// From this version on, batches may be compressed with zstd (KIP-110).
 const ZSTD_VERSION_MIN: i16 = 7;
@@ -41,6 +43,7 @@ thread_local! {
 
 /// What appending needs to know besides the request.
 pub(super) struct AppendContext<'a> {
+    pub(super) broker: &'a Broker,
     /// The node's partitions.
     pub(super) partitions: &'a Partitions,
     /// Version of the request.
@@ -495,6 +498,7 @@ fn append_to(
     match result {
         Ok((info, progress)) => {
             counters.bytes_in.add(size as u64);
+            cost::count_produced(context.broker, context.request, &topic.state, records, reference.ok());
             let count = info.last_offset - info.first_offset + 1;
             counters.messages_in.add(count.unsigned_abs());
             if !info.is_duplicate {

@@ -19,8 +19,8 @@ use super::append::{Appended, is_refused};
 use super::decode::Request;
 use super::find::{find_topic, header};
 use super::{ACKS_LEADER, ACKS_NONE, respond};
-use crate::api::Started;
 use crate::api::entries::Entries;
+use crate::api::{Started, cost};
 
 /// A partition of the request that a leader gets.
 struct Share<'a> {
@@ -177,14 +177,23 @@ fn part(
             region.is_anywhere()
                 || image.cluster().brokers.values().all(|broker| region.allows(broker.rack.as_deref()))
         };
+        // Otherwise no broker would download it.
+        let has_far_replica = image
+            .topics()
+            .partition(share.topic.state.id, share.index)
+            .is_some_and(|partition| partition.replicas.iter().any(|replica| cost::is_far(broker, *replica)));
         let settings = share.topic.state.settings();
-        settings.crosses_by_store && settings.region_with_store.as_ref().is_some_and(has_all_brokers)
+        settings.crosses_by_store
+            && has_far_replica
+            && settings.region_with_store.as_ref().is_some_and(has_all_brokers)
     };
     let batches = shares
         .iter()
         .zip(located)
         .filter(|(share, _)| may_upload(share))
-        .filter_map(|(_, at)| body_of(&bytes, at.records?))
+        .filter_map(|(_, at)| {
+            body_of(&bytes, at.records?, broker.config.keys.platform.cross_zone_direct_bytes as usize)
+        })
         .collect();
     let partitions = shares.iter().map(|share| (share.topic.state.id, share.index)).collect();
     Part { leader, partitions, body: bytes.freeze(), batches, answer }

@@ -112,6 +112,7 @@ fn append_context<'a>(
     freshness: &'a Freshness,
 ) -> AppendContext<'a> {
     AppendContext {
+        broker,
         partitions: &broker.partitions,
         version: context.api_version,
         may_write_internal_topics: context.client_id.as_deref() == Some(ADMIN_CLIENT_ID),

@@ -1,0 +1,188 @@
+// What the cluster or a topic costs in a cloud, and what would save money.
+
+import { folder, get } from "./api.js";
+import { commandLine, ottla } from "./command.js";
+import { concern, fact, field, fill, h, heading, Part, place, refresh, select } from "./dom.js";
+import { bytes, duration, rate } from "./format.js";
+import { Table } from "./table.js";
+
+/** @typedef {{amount: number, dollars: number}} Item */
+/** @typedef {"producers" | "replication" | "consumers" | "disks" | "store" | "requests"} ItemName */
+/** @typedef {{name: string, produced: number, consumed: number, dollars: number} & Record<ItemName, Item>} Topic */
+/** @typedef {{id: string | null, produced: number, consumed: number, crossing: number, dollars: number}} Client */
+/** @typedef {{name: string, advice: string, dollars: number, topics: string[]}} Saving */
+/**
+ * @typedef {object} Bill
+ * @property {number} seconds
+ * @property {Record<string, number>} prices
+ * @property {Topic} total
+ * @property {Saving[]} savings
+ * @property {Topic[]} topics
+ * @property {Client[]} clients
+ * @property {string[]} notes
+ */
+
+const REFRESH_MS = 15_000;
+const NAMED = 3;
+
+/** The prices stay in the browser, for each cluster. */
+const SETTING = `ottla.prices${folder}`;
+
+const PRICES = {
+  zones: "A GiB between zones",
+  disk: "A GiB on disk, a month",
+  store: "A GiB in the store, a month",
+  put: "1,000 uploads",
+  get: "1,000 downloads",
+};
+
+/** @type {[ItemName, string][]} */
+const ITEMS = [
+  ["producers", "Producers between zones"],
+  ["replication", "Replication between zones"],
+  ["consumers", "Consumers between zones"],
+  ["disks", "Disks"],
+  ["store", "Store"],
+  ["requests", "Requests to the store"],
+];
+
+/** @param {number} value */
+const dollars = (value) => value.toLocaleString("en", { style: "currency", currency: "USD", maximumFractionDigits: value < 100 ? 2 : 0 });
+
+/** @param {number} value */
+const flow = (value) => `${bytes(value)}/s`;
+
+export class CostPage extends Part {
+  /** @param {string | undefined} topic */
+  constructor(topic) {
+    super();
+    this.topic = topic;
+    const reload = () => this.attempt(() => this.load());
+    this.period = select([["day", "By the last day"], ["minute", "By the last minute"]], "day", { "aria-label": "Counted time", change: reload });
+    const saved = new Map(savedPrices().split(",").map((price) => /** @type {[string, string]} */ (price.split("="))));
+    this.inputs = Object.keys(PRICES).map((name) =>
+      h("input", { name, type: "number", min: 0, step: "any", value: saved.get(name) ?? "", change: reload }),
+    );
+    this.summary = h("div");
+    this.command = h("div");
+    this.savings = savingTable();
+    this.topics = topicTable();
+    this.clients = clientTable();
+    /** Counts the requests, so that the answer for earlier prices is dropped. */
+    this.asked = 0;
+  }
+
+  start() {
+    fill(
+      this,
+      heading(this.topic ? `Cost of ${this.topic}` : "Cost", this.period),
+      this.summary,
+      h("h2", null, "What would save money"),
+      this.savings.element,
+      h("p", { class: "hint" }, "Each line is for that change alone, so they do not add up."),
+      h("h2", null, "Topics"),
+      this.topics.element,
+      h("h2", null, "Clients"),
+      this.clients.element,
+      h("h2", null, "Prices"),
+      h("div", { class: "prices" }, Object.values(PRICES).map((name, index) => field(name, this.inputs[index]))),
+      h("p", { class: "hint" }, "An empty field has the list price of AWS in us-east-1."),
+      this.command,
+    );
+    this.every(REFRESH_MS, () => this.load());
+  }
+
+  async load() {
+    const prices = this.inputs.flatMap(({ name, value }) => (value ? [`${name}=${value}`] : [])).join(",");
+    const [last, asked] = [this.period.value, (this.asked += 1)];
+    /** @type {Bill} */
+    const bill = await get(["cost"], { prices, last, topic: this.topic }, this.leaving.signal);
+    if (asked !== this.asked) return;
+    savePrices(prices);
+    for (const input of this.inputs) input.placeholder = input.value ? "" : String(bill.prices[input.name]);
+    const counted = `a month. This is a calculation from the last ${duration(bill.seconds * 1000)}, without the machines.`;
+    refresh(this.summary, [
+      h("p", { class: "summary" }, h("b", null, dollars(bill.total.dollars)), ` ${counted}`),
+      h("div", null, bill.notes.map((text) => concern({ isUrgent: false, text, remedy: "" }))),
+      h("dl", { class: "numbers" }, ITEMS.map(([item, name]) => fact(name, dollars(bill.total[item].dollars)))),
+    ]);
+    this.savings.show(bill.savings);
+    this.topics.show(bill.topics);
+    this.clients.show(bill.clients);
+    const words = [this.topic ? [this.topic] : [], prices ? ["--prices", prices] : [], last === "day" ? [] : ["--last", last]];
+    fill(this.command, commandLine(ottla("cost", ...words.flat())));
+  }
+}
+customElements.define("cost-page", CostPage);
+
+/**
+ * @template T
+ * @param {string} title
+ * @param {(row: T) => number} value
+ * @param {(value: number) => string} text
+ * @returns {import("./table.js").Column<T>}
+ */
+function numeric(title, value, text) {
+  return { title, cell: (row) => text(value(row)), value, isNumber: true };
+}
+
+/** @returns {Table<Saving>} */
+function savingTable() {
+  const named = (/** @type {string[]} */ topics) =>
+    topics.slice(0, NAMED).join(", ") + (topics.length > NAMED ? ` and ${topics.length - NAMED} more` : "");
+  /** @type {import("./table.js").Column<Saving>[]} */
+  const columns = [
+    { title: "Change", cell: ({ name }) => name },
+    numeric("Saves", (saving) => saving.dollars, dollars),
+    { title: "Topics", cell: ({ topics }) => named(topics) || "–" },
+    { title: "How", cell: ({ topics, advice }) => (topics.length ? advice : "It would not pay.") },
+  ];
+  return new Table(columns, { label: "savings" });
+}
+
+/** @returns {Table<Topic>} */
+function topicTable() {
+  /** @type {import("./table.js").Column<Topic>[]} */
+  const columns = [
+    { title: "Topic", cell: ({ name }) => h("a", { href: place(["cost", name]) }, name), value: ({ name }) => name },
+    numeric("In", (topic) => topic.produced, flow),
+    numeric("Out", (topic) => topic.consumed, flow),
+    numeric("Between zones", (topic) => topic.producers.amount + topic.replication.amount + topic.consumers.amount, flow),
+    numeric("On disks", (topic) => topic.disks.amount, bytes),
+    numeric("In the store", (topic) => topic.store.amount, bytes),
+    numeric("Requests", (topic) => topic.requests.amount, (value) => `${rate(value)}/s`),
+    numeric("A month", (topic) => topic.dollars, dollars),
+  ];
+  return new Table(columns, { find: ({ name }) => name, label: "topics", empty: "There are no topics." });
+}
+
+/** @returns {Table<Client>} */
+function clientTable() {
+  const name = (/** @type {Client} */ { id }) => (id === null ? "(others)" : id || "(no id)");
+  /** @type {import("./table.js").Column<Client>[]} */
+  const columns = [
+    { title: "Client", cell: name, value: name },
+    numeric("Writes", (client) => client.produced, flow),
+    numeric("Reads", (client) => client.consumed, flow),
+    numeric("Between zones", (client) => client.crossing, flow),
+    numeric("A month", (client) => client.dollars, dollars),
+  ];
+  return new Table(columns, { find: name, label: "clients", empty: "No client has written or read in this time." });
+}
+
+function savedPrices() {
+  try {
+    return localStorage.getItem(SETTING) ?? "";
+  } catch {
+    return "";
+  }
+}
+
+/** @param {string} prices */
+function savePrices(prices) {
+  try {
+    localStorage.setItem(SETTING, prices);
+  } catch {
+    // Without storage, they last until the page is left.
+  }
+}
