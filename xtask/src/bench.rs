@@ -33,6 +33,7 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
         "mirror",
         "mqtt",
         "tiered",
+        "zones",
     ];
     let is_side_by_side = |first: &String| needs_node.contains(&first.as_str());
     let mut arguments = options.arguments.clone();

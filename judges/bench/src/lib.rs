@@ -43,6 +43,7 @@ pub mod sql;
 pub mod tiered;
 pub mod transactions;
 mod turns;
+pub mod zones;
 
 pub use benches::BENCHES;
 pub use session::{Comparison, Measured, Scale, Session};

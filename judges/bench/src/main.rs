@@ -26,6 +26,7 @@ use ottla_bench::restart::{self, RestartOptions};
 use ottla_bench::sql::{self, SqlOptions};
 use ottla_bench::tiered::{self, TieredOptions};
 use ottla_bench::transactions::{self, TransactionsOptions};
+use ottla_bench::zones::{self, ZonesOptions};
 use ottla_bench::{BENCHES, Scale, Session};
 
 #[global_allocator]
@@ -91,6 +92,8 @@ enum SideBySide {
     Mirror(MirrorOptions),
     /// Reads of remote segments, compared with local reads and with Aiven's plugin in Apache Kafka
     Tiered(TieredOptions),
+    /// Bytes between three zones and the delay, with and without ottla.cross.zone=store; it needs root
+    Zones(ZonesOptions),
 }
 
 fn main() -> anyhow::Result<()> {
@@ -124,6 +127,7 @@ fn main() -> anyhow::Result<()> {
             SideBySide::Connectors(options) => connectors::run(options),
             SideBySide::Mirror(options) => mirror::run(options),
             SideBySide::Tiered(options) => tiered::run(options),
+            SideBySide::Zones(options) => zones::run(options),
         };
     }
     let wanted =

@@ -37,10 +37,22 @@ impl<'a> Cluster<'a> {
         pair: &'a Pair,
         clock_library: &Path,
         dir: &Path,
+        has_zones: bool,
     ) -> anyhow::Result<Self> {
         let mut nodes = Vec::new();
         for id in NODES {
             nodes.push(Node::formatted(id, product, pair, clock_library, dir.join(format!("node-{id}")))?);
+        }
+        if has_zones && product == Product::Ottla {
+            let store = dir.join("store");
+            std::fs::create_dir(&store)?;
+            nodes.iter().try_for_each(|node| {
+                node.configure(&format!(
+                    "{}ottla.remote.storage={}",
+                    network::zone_settings(node.id),
+                    store.display()
+                ))
+            })?;
         }
         nodes.iter_mut().try_for_each(Node::start)?;
         let mut cluster = Self { product, nodes, crashes: Vec::new() };

@@ -32,13 +32,20 @@ const PRODUCE_VERSION: i16 = 9;
 #[derive(Debug)]
 pub(crate) struct Connection {
     pub(crate) node: i32,
+    client_id: &'static str,
     /// Opened by a request, and closed by its failure.
     stream: Option<TcpStream>,
 }
 
 impl Connection {
+    /// By its id it sees true leaders, also with `--cross-zone`.
     pub(crate) fn to(node: i32) -> Self {
-        Self { node, stream: None }
+        Self { node, client_id: "chaos-admin", stream: None }
+    }
+
+    /// With `--cross-zone` it sees entries, as applications do.
+    pub(crate) fn of_application(node: i32) -> Self {
+        Self { client_id: "chaos", ..Self::to(node) }
     }
 
     /// What the node knows of a topic, or of all.
@@ -97,7 +104,7 @@ impl Connection {
         let header = RequestHeader {
             request_api_key: key.number(),
             request_api_version: version,
-            client_id: Some("chaos".into()),
+            client_id: Some(self.client_id.into()),
             ..RequestHeader::default()
         };
         let mut request = BytesMut::new();

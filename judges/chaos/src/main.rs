@@ -62,6 +62,9 @@ struct Options {
     /// Play a few short rounds, as CI does
     #[arg(long, conflicts_with = "blows")]
     quick: bool,
+    /// Give Ottla's nodes a zone each, and all topics ottla.cross.zone=store. The clients are in the zone of node 3
+    #[arg(long)]
+    cross_zone: bool,
     #[command(flatten)]
     pairs: pairs::Options,
     /// The directory for downloads, logs and histories, which stay there

@@ -23,6 +23,11 @@ pub(crate) fn host(node: i32) -> String {
     format!("10.77.0.{node}")
 }
 
+/// The lines of a node for `--cross-zone`.
+pub(crate) fn zone_settings(node: i32) -> String {
+    format!("broker.rack=zone-{node}\n{}", ottla_rival::cross_zone_settings("zone-3"))
+}
+
 pub(crate) fn bootstrap() -> String {
     NODES.map(|node| format!("{}:{BROKER_PORT}", host(node))).join(",")
 }

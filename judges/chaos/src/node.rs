@@ -68,6 +68,11 @@ impl<'a> Node<'a> {
         Ok(node)
     }
 
+    /// Adds lines to its configuration.
+    pub(crate) fn configure(&self, lines: &str) -> anyhow::Result<()> {
+        Ok(fs::write(self.properties(), format!("{}\n{lines}\n", fs::read_to_string(self.properties())?))?)
+    }
+
     pub(crate) fn format(&self) -> anyhow::Result<()> {
         let mut storage = self.pair.tool(self.product, "storage")?;
         storage.args(["format", "--cluster-id", CLUSTER_ID, "-c"]).arg(self.properties());

@@ -118,7 +118,7 @@ impl Clients {
         let mut slot = self.producer.borrow_mut();
         let producer = match &mut *slot {
             Some(producer) => producer,
-            empty => empty.insert(Producer::from_properties(settings(self.site, &[]))?),
+            empty => empty.insert(Producer::from_properties(of_application(self.site, &[]))?),
         };
         block_on(async {
             let mut deliveries = Vec::new();
@@ -156,7 +156,7 @@ impl Clients {
         }
         let mut consumer = match self.consumer.take() {
             Some(consumer) => consumer,
-            None => Consumer::new(ConsumerConfig::new(settings(self.site, READER))?),
+            None => Consumer::new(ConsumerConfig::new(of_application(self.site, READER))?),
         };
         block_on(tokio::time::timeout(LOOK_TIMEOUT, read_to_end(&mut consumer, &partitions, &mut rows)))
             .with_context(|| format!("cannot read {:?} to the end", rows.keys()))??;
@@ -248,6 +248,11 @@ pub(crate) fn settings(site: Site, own: &[(&'static str, &str)]) -> BTreeMap<&'s
         ("sasl.jaas.config", &login),
     ];
     common.iter().chain(own).map(|(key, value)| (*key, (*value).to_owned())).collect()
+}
+
+/// With the default id a client has no zone, and so no entries.
+fn of_application(site: Site, own: &[(&'static str, &str)]) -> BTreeMap<&'static str, String> {
+    settings(site, &[own, &[("client.id", "firm")]].concat())
 }
 
 pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {

@@ -60,6 +60,8 @@ pub(crate) struct Site {
     pub(crate) creates_topics: bool,
     /// Also an audit trail and encrypted secrets. Earlier releases have none of these.
     pub(crate) has_teams: bool,
+    /// `--cross-zone`
+    pub(crate) has_zones: bool,
 }
 
 /// Its nodes are killed when it is dropped.
@@ -116,6 +118,9 @@ impl Site {
             ["min.insync.replicas", "transaction.state.log.min.isr", "share.coordinator.state.topic.min.isr"]
         {
             lines.push(format!("{key}={}", self.voters.min(2)));
+        }
+        if self.has_zones {
+            lines.push(ottla_rival::cross_zone_settings(&format!("{}-3", self.region)));
         }
         if self.has_teams {
             lines.push(format!("ottla.audit.enable=true\nottla.secrets.key.file={HOME}/ottla.keys"));

@@ -48,7 +48,14 @@ impl Firm {
         if has_teams {
             terminal.run("ottla secrets add-key ottla.keys")?;
         }
-        let site = Site { number: 1, voters: 3, region: REGION, creates_topics, has_teams };
+        let site = Site {
+            number: 1,
+            voters: 3,
+            region: REGION,
+            creates_topics,
+            has_teams,
+            has_zones: options.cross_zone,
+        };
         terminal.note(&format!("all nodes have auto.create.topics.enable={}", site.creates_topics));
         Ok(Self {
             main: Cluster::found(site, &terminal)?,

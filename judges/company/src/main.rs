@@ -71,6 +71,9 @@ struct Options {
     /// Let a seed pass that stops with a named cause
     #[arg(long)]
     allow_stops: bool,
+    /// Give all topics ottla.cross.zone=store. The clients are in the zone of node 3
+    #[arg(long)]
+    cross_zone: bool,
     /// The binary of Ottla
     #[arg(long, value_name = "FILE", default_value = "target/release/ottla")]
     ottla: PathBuf,
@@ -142,6 +145,7 @@ fn play_in_sandbox(options: &Options, plan: &Plan, dir: &Path) -> anyhow::Result
     let mut arguments: Vec<OsString> = line.split(' ').map(Into::into).collect();
     arguments.push(options.ottla.clone().into());
     arguments.extend(options.from.iter().flat_map(|from| ["--from".into(), from.into()]));
+    arguments.extend(options.cross_zone.then(|| "--cross-zone".into()));
     arguments.extend(options.without.iter().map(|name| format!("--without={name}").into()));
     anyhow::ensure!(sandbox::run_inside(dir, arguments, "")?, "the judge has failed in its sandbox");
     read_text(&dir.join(FINDINGS)).lines().map(Finding::from_row).collect()

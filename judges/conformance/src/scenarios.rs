@@ -116,7 +116,7 @@ pub(crate) const SCENARIOS: &[Entry] = &[
     entry(suites::KAFKA_PYTHON, Changed(&[Protocol, Kafka]), &[], 60),
     entry(flights::SCENARIO, Changed(&[Protocol]), &[Java, Python, Kcat], 40),
     entry(sharing::SCENARIO, Changed(&[Protocol, Kafka]), &[Java, Kcat], 60),
-    entry(zones::SCENARIO, Changed(&[Operations, Kafka]), &[Java, Python, Kcat, KafkaJs], 90),
+    entry(zones::SCENARIO, Changed(&[Operations, Kafka]), &[Java, Python, Kcat, KafkaJs], 150),
     entry(limits::SCENARIO, Changed(&[Kafka]), &[], 10),
     entry(failover::MIXED, Changed(&[Protocol, Kafka]), &[Java, Python], 60),
     entry(compaction::SCENARIO, Changed(&[Storage, Kafka]), &[Java], 30),

@@ -23,6 +23,14 @@ impl Settings {
     }
 }
 
+/// Lines for a node by which all topics have `ottla.cross.zone=store`, all clients are in this rack, and even the smallest batch takes the store.
+pub fn cross_zone_settings(rack_of_clients: &str) -> String {
+    format!(
+        "ottla.cross.zone.default=store\nottla.client.racks=0.0.0.0/0={rack_of_clients}\n\
+         ottla.cross.zone.interval.ms=20\nottla.cross.zone.direct.bytes=0\n"
+    )
+}
+
 /// A bucket of a store that speaks S3 on the loopback interface.
 #[derive(Debug, Clone, Copy)]
 pub struct Bucket {

@@ -12,6 +12,7 @@ pub mod advice;
 mod bucket;
 mod cluster;
 mod command;
+pub mod conda;
 mod connect_worker;
 mod connectors;
 mod database;
@@ -32,7 +33,7 @@ pub mod terminal;
 pub mod usage;
 mod wait;
 
-pub use bucket::{AivenPlugin, Bucket, Settings};
+pub use bucket::{AivenPlugin, Bucket, Settings, cross_zone_settings};
 pub use cluster::Cluster;
 pub use command::{allow_open_files, run};
 pub use connect_worker::{ConnectWorker, connect_tool, fetch_worker};

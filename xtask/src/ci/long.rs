@@ -22,6 +22,11 @@ pub(super) const STEPS: &[Step] = &[
     downloading("chaos", |options| judge(chaos::judge, options, ALL)),
     downloading("pairs", |options| judge(chaos::judge, options, &["--pairs"])),
     downloading("company", |options| judge(company::judge, options, &["--seeds=200"])),
+    downloading("zones", |options| {
+        judge(chaos::judge, options, &["--cross-zone"])?;
+        judge(chaos::judge, options, &["--cross-zone", "--pairs=50"])?;
+        judge(company::judge, options, &["--cross-zone", "--seeds=50"])
+    }),
     downloading("conformance-quick", |options| judge(conformance::judge, options, &["--quick", JOBS])),
     downloading("conformance", |options| judge(conformance::judge, options, &["--jobs=2"])),
     downloading("conformance-4.4", |options| {

@@ -50,7 +50,10 @@ pub(crate) fn stored(record: &ConsumerRecord<'_>) -> Stored {
 }
 
 async fn produce(shared: &Shared) -> anyhow::Result<()> {
-    let producer = Producer::from_properties([("bootstrap.servers", network::bootstrap())])?;
+    let producer = Producer::from_properties([
+        ("bootstrap.servers", &*network::bootstrap()),
+        ("client.id", IDEMPOTENT),
+    ])?;
     let mut answers = JoinSet::new();
     for number in (1..).take_while(|_| !shared.is_finishing()) {
         if let Err(error) = send(&producer, IDEMPOTENT, number, &shared.recorder, &mut answers).await {
@@ -71,6 +74,7 @@ async fn transact(shared: &Shared) -> anyhow::Result<()> {
     while !shared.is_over() {
         let producer = Producer::from_properties([
             ("bootstrap.servers", &*bootstrap),
+            ("client.id", TRANSACTIONAL),
             ("transactional.id", TRANSACTIONAL),
         ])?;
         let result = transact_with(&producer, &mut number, shared).await;

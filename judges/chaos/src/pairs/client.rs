@@ -50,7 +50,7 @@ pub(super) struct Client {
 
 impl Client {
     pub(super) fn new(ledger: Arc<Mutex<Ledger>>) -> Self {
-        Self { ledger, connections: NODES.map(Connection::to), leaders: BTreeMap::new() }
+        Self { ledger, connections: NODES.map(Connection::of_application), leaders: BTreeMap::new() }
     }
 
     /// Asks all nodes for the leaders, and returns the partitions of all topics but the internal ones.

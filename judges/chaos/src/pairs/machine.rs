@@ -84,9 +84,10 @@ impl Machine {
             true => (format!(",SSL://{host}:{TLS_PORT}"), certificate::node_settings()),
             false => Default::default(),
         };
+        let zones = if plan.has_zones { network::zone_settings(id) } else { String::new() };
         // The smallest cache is larger than the disk.
         let settings = format!(
-            "{SETTINGS}node.id={id}\ncontroller.quorum.{quorum}\nlog.dirs={}\nottla.remote.storage={store}\n\
+            "{SETTINGS}{zones}node.id={id}\ncontroller.quorum.{quorum}\nlog.dirs={}\nottla.remote.storage={store}\n\
              rsm.config.fetch.chunk.cache.path=/run/cache-{id}\n\
              listeners=PLAINTEXT://{host}:{BROKER_PORT},CONTROLLER://{}{listener}\n{tls}",
             self.data().display(),

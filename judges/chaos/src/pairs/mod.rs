@@ -65,7 +65,7 @@ pub(crate) fn play_all(options: &crate::Options) -> anyhow::Result<bool> {
     let count = options.pairs.pairs.map_or(1, NonZeroUsize::get);
     let (failed, begin) = (Mutex::new(Vec::new()), Instant::now());
     side_by_side((options.seed..=u64::MAX).take(count), options.pairs.jobs, |seed| {
-        let plan = Plan::new(seed, options.pairs.pair);
+        let plan = Plan { has_zones: options.cross_zone, ..Plan::new(seed, options.pairs.pair) };
         if let Some(findings) = play_in_sandbox(&plan, &options.ottla, &dir) {
             failed.lock().push((plan, findings));
         }
@@ -73,7 +73,8 @@ pub(crate) fn play_all(options: &crate::Options) -> anyhow::Result<bool> {
     let mut failed = failed.into_inner();
     failed.sort_by_key(|(plan, _)| plan.seed);
     for (plan, findings) in &failed {
-        println!("\ncargo xtask chaos --seed {} --pair {}\n{findings}", plan.seed, plan.pair);
+        let zones = if plan.has_zones { " --cross-zone" } else { "" };
+        println!("\ncargo xtask chaos --seed {} --pair {}{zones}\n{findings}", plan.seed, plan.pair);
     }
     let (seconds, dir) = (begin.elapsed().as_secs(), dir.display());
     println!("\n{count} pairs in {seconds} s, {} failed; transcripts and logs are in {dir}", failed.len());
@@ -84,7 +85,11 @@ pub(crate) fn play_all(options: &crate::Options) -> anyhow::Result<bool> {
 fn play_in_sandbox(plan: &Plan, ottla: &Path, run: &Path) -> Option<String> {
     let (dir, begin) = (run.join(format!("seed-{}", plan.seed)), Instant::now());
     let words = [format!("--seed={}", plan.seed), format!("--pair={}", plan.pair), "--ottla".to_owned()];
-    let arguments = words.into_iter().map(OsString::from).chain([ottla.into()]);
+    let arguments = words
+        .into_iter()
+        .map(OsString::from)
+        .chain([ottla.into()])
+        .chain(plan.has_zones.then(|| "--cross-zone".into()));
     let played = fs::create_dir(&dir).map_err(Into::into).and_then(|()| sandbox::run_inside(&dir, arguments));
     let seconds = begin.elapsed().as_secs();
     let findings = match played {
@@ -103,7 +108,7 @@ fn play_in_sandbox(plan: &Plan, ottla: &Path, run: &Path) -> Option<String> {
 /// Plays the pair of this sandbox, and returns whether it has passed.
 pub(crate) fn play_one(options: &crate::Options, dir: &Path) -> anyhow::Result<bool> {
     sandbox::furnish()?;
-    let plan = Plan::new(options.seed, options.pairs.pair);
+    let plan = Plan { has_zones: options.cross_zone, ..Plan::new(options.seed, options.pairs.pair) };
     let findings = match trial::play(&plan, &options.ottla.canonicalize()?, dir) {
         Ok(findings) => findings.iter().map(ToString::to_string).collect(),
         Err(error) => vec![format!("no verdict: {error:#}")],

@@ -124,6 +124,8 @@ pub(super) struct Plan {
     pub(super) backs_up_tiers: bool,
     /// Whether a cut also keeps clients from the node.
     pub(super) cuts_clients: bool,
+    /// `--cross-zone`
+    pub(super) has_zones: bool,
 }
 
 impl Plan {
@@ -148,6 +150,7 @@ impl Plan {
             has_share: (random.random_bool(0.5) && !needs_bucket) || pair.has(Fault::StoreUnmounted),
             backs_up_tiers: random.random_bool(0.5),
             cuts_clients: random.random_bool(0.5),
+            has_zones: false,
         }
     }
 }

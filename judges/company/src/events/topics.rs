@@ -116,7 +116,8 @@ pub(crate) fn overtake(firm: &mut Firm, department: &Department, topic: &str) ->
     (department.pause)(firm)?;
     let first = firm.model.records.len();
     firm.write(departments::topic(topic)?)?;
-    audit::of(firm, |name| name != department.name)?;
+    // PAUSE ALL pauses the views, too.
+    audit::of(firm, |name| name != department.name && (name, department.name) != ("views", "queries"))?;
     trim(firm, topic)?;
     for record in firm.model.records[first..].iter_mut().filter(|record| record.is_deleted) {
         record.excused = Some(department.name);

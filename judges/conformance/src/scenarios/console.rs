@@ -118,6 +118,16 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         report.check("a value is decoded by a schema that the user chooses", || {
             choose_schema(bed, &setup.node, registry, &browser)
         });
+        report.check("the bill follows the user's prices", || {
+            browser.open(&format!("{page}#/cost/orders"))?;
+            browser.see("Set broker.rack")?;
+            browser.see("$0.00 a month")?;
+            browser.write("A GiB on disk, a month", "100000000\t")?;
+            browser.see("ottla cost orders --prices disk=100000000")?;
+            let text = browser.run("return document.querySelector('.summary b').innerText")?;
+            ensure!(text != "$0.00", "the sum stays {text}");
+            Ok(())
+        });
         report.check("SQL keeps its settings, and long numbers", || ask_sql(&browser));
         users::check(bed, report, &browser)?;
         browser.open(page)?;

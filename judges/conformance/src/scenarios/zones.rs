@@ -18,7 +18,7 @@ use crate::test_bed::TestBed;
 
 pub(super) const SCENARIO: Scenario = Scenario {
     name: "zones",
-    about: "ottla.cross.zone=store: clients at their entries, transactions, kills, a store that fails, and erasure",
+    about: "ottla.cross.zone=store: clients at their entries, transactions, kills, a store that fails, erasure, and the bill",
     is_of_our_tools: true,
     run,
 };
@@ -77,8 +77,12 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     });
     report.check("kcat works with entries", || site.check("kcat", || site.use_kcat()));
     report.check("Java's tools work with entries", || site.check("java", || site.use_java()));
+    report.check("the bill has the counted traffic", || site.bill());
     report.check("nothing is lost, doubled or reordered by faults", || site.strike());
     report.check("an erasure leaves no object with the text", || site.erase());
+    report.check("a broker without the default is no entry", || site.roll_out_default());
+    report.check("an entry that stops sends on what it has", || site.stop_entry());
+    report.check("Apache Kafka has the same records", || site.hand_over());
     Ok(())
 }
 
@@ -98,7 +102,11 @@ impl Site<'_> {
     }
 
     fn create(&self, topic: &str) -> anyhow::Result<()> {
-        self.tool(&format!("topics --create --topic {topic} --replica-assignment {ASSIGNMENT} --config ottla.cross.zone=store"))?;
+        self.create_with(topic, "store")
+    }
+
+    fn create_with(&self, topic: &str, way: &str) -> anyhow::Result<()> {
+        self.tool(&format!("topics --create --topic {topic} --replica-assignment {ASSIGNMENT} --config ottla.cross.zone={way}"))?;
         until(|| Ok(self.cluster.nodes().iter().all(|node| node.data().join(format!("{topic}-2")).exists())))
     }
 
@@ -189,6 +197,111 @@ impl Site<'_> {
         Ok(())
     }
 
+    /// kcat is in the zone of node 3, and writes to a partition of node 1.
+    fn bill(&self) -> anyhow::Result<()> {
+        for (topic, way, crossings) in [("dear", "direct", 2.99..3.01), ("cheap", "store", 0.0..0.3)] {
+            self.create_with(topic, way)?;
+            self.send((topic, 0), "acks=all", &lines())?;
+            let bill: serde_json::Value =
+                serde_json::from_str(&self.own_tool(&format!("cost {topic} --json"))?)?;
+            let number = |path: &str| {
+                bill.pointer(path).and_then(serde_json::Value::as_f64).with_context(|| bill.to_string())
+            };
+            let share = number("/clients/0/crossing")? / number("/total/produced")?;
+            ensure!(
+                crossings.contains(&share) && bill["clients"][0]["id"] == "rdkafka",
+                "a byte crosses {share} times: {bill}"
+            );
+        }
+        Ok(())
+    }
+
+    fn send(&self, (topic, partition): (&str, i32), setting: &str, lines: &str) -> anyhow::Result<()> {
+        let mut kcat = self.bed.kcat.command();
+        kcat.args([
+            "-P",
+            "-b",
+            &self.cluster.bootstrap(),
+            "-t",
+            topic,
+            "-p",
+            &partition.to_string(),
+            "-X",
+            setting,
+        ]);
+        execute_ok(kcat, lines).map(drop)
+    }
+
+    fn own_tool(&self, line: &str) -> anyhow::Result<String> {
+        let mut tool = Command::new(&self.bed.pair.ottla);
+        tool.args(line.split(' ')).args(["--bootstrap-server", &self.cluster.bootstrap()]);
+        execute_ok(tool, "").map(|said| said.stdout)
+    }
+
+    fn records(&self, topic: &str) -> anyhow::Result<Vec<String>> {
+        let text = self.bed.committed_as("%p %o %T %s\\n", &self.cluster.bootstrap(), topic)?;
+        let mut records: Vec<_> = text.lines().map(str::to_owned).collect();
+        records.sort();
+        Ok(records)
+    }
+
+    /// Each node has the default in turn, until node 3 can be the entry.
+    fn roll_out_default(&mut self) -> anyhow::Result<()> {
+        self.tool(&format!("topics --create --topic inherits --replica-assignment {ASSIGNMENT}"))?;
+        for id in 1..=3 {
+            self.cluster.node(id).stop()?;
+            self.cluster.node(id).configure("ottla.cross.zone.default=store")?;
+            self.cluster.node(id).start()?;
+            self.cluster.until_in_sync()?;
+            self.tool("leader-election --election-type preferred --all-topic-partitions")?;
+            let wanted = format!("partition 1, leader {}", if id == 3 { 3 } else { 2 });
+            let listed = || {
+                let mut kcat = self.bed.kcat.command();
+                kcat.args(["-L", "-t", "inherits", "-b", &self.cluster.nodes()[0].bootstrap()]);
+                execute_ok(kcat, "").map(|said| said.stdout)
+            };
+            until(|| Ok(listed()?.contains(&wanted)))
+                .with_context(|| format!("after node {id}: {:?}", listed()))?;
+        }
+        Ok(())
+    }
+
+    fn stop_entry(&mut self) -> anyhow::Result<()> {
+        self.cluster.node(3).stop()?;
+        self.cluster.node(3).configure("ottla.cross.zone.interval.ms=3000")?;
+        self.cluster.node(3).start()?;
+        self.cluster.until_in_sync()?;
+        self.create("unanswered")?;
+        // Node 1 leads the first, and the entry itself the other.
+        [0, 2]
+            .into_iter()
+            .try_for_each(|partition| self.send(("unanswered", partition), "acks=0", &lines()))?;
+        self.cluster.node(3).stop()?;
+        self.cluster.node(3).start()?;
+        self.cluster.until_in_sync()?;
+        let count = self.records("unanswered")?.len();
+        ensure!(count == 2 * RECORDS, "the topic has {count} records");
+        Ok(())
+    }
+
+    /// Topics still have the key, which Kafka ignores.
+    fn hand_over(&mut self) -> anyhow::Result<()> {
+        let read = |site: &Self| {
+            ["load", "transactions", "java", "unanswered"]
+                .map(|topic| site.records(topic))
+                .into_iter()
+                .collect::<anyhow::Result<Vec<_>>>()
+        };
+        let before = read(self)?;
+        for id in 1..=3 {
+            self.cluster.node(id).kill()?;
+            self.cluster.node(id).switch_to(Product::Kafka);
+        }
+        self.cluster.start()?;
+        self.cluster.until_in_sync()?;
+        until(|| Ok(read(self).is_ok_and(|after| after == before))).context("its records differ")
+    }
+
     fn strike(&mut self) -> anyhow::Result<()> {
         const FAILS: &str = "ottla_cross_zone_store_fails";
         self.create("load")?;
@@ -222,12 +335,23 @@ impl Site<'_> {
         self.must_agree("load")
     }
 
-    fn erase(&self) -> anyhow::Result<()> {
+    fn erase(&mut self) -> anyhow::Result<()> {
         const NAME: &str = "secretname";
         self.create("people")?;
-        let mut kcat = self.bed.kcat.command();
-        kcat.args(["-P", "-b", &self.cluster.bootstrap(), "-t", "people", "-p", "0"]);
-        execute_ok(kcat, &format!(r#"{{"name":"{NAME}","note":"{}"}}"#, "x".repeat(300)))?;
+        self.send(
+            ("people", 0),
+            "acks=all",
+            &format!(r#"{{"name":"{NAME}","note":"{}"}}"#, "x".repeat(300)),
+        )?;
+        // Nothing in the metadata says any more that the store may have objects.
+        for topic in
+            self.tool("topics --list --exclude-internal")?.lines().filter(|topic| !topic.starts_with('_'))
+        {
+            self.tool(&format!("configs --alter --topic {topic} --delete-config ottla.cross.zone")).ok();
+        }
+        (1..=3).try_for_each(|id| self.cluster.node(id).kill())?;
+        self.cluster.start()?;
+        self.cluster.until_in_sync()?;
         let has_name = || {
             objects(&self.store)
                 .iter()
@@ -235,11 +359,7 @@ impl Site<'_> {
                 .any(|bytes| String::from_utf8_lossy(&bytes).contains(NAME))
         };
         ensure!(has_name(), "the record has not gone through the store");
-        let forget = |line: &str| {
-            let mut tool = Command::new(&self.bed.pair.ottla);
-            tool.arg("forget").args(line.split(' ')).args(["--bootstrap-server", &self.cluster.bootstrap()]);
-            execute_ok(tool, "").map(|said| said.stdout)
-        };
+        let forget = |line: &str| self.own_tool(&format!("forget {line}"));
         let said = forget(&format!("--topics people --where name={NAME} --yes"))?;
         let order = said
             .split_once("The order ")
