@@ -37,9 +37,9 @@ pub struct ReplicaLogEnd {
 pub struct LogEnd {
     /// The leader epoch of the last record; -1 if it is not known.
     pub epoch: i32,
-    /// The offset behind the last record.
+    /// The offset behind the last record, or the first offset of a gap.
     pub offset: i64,
-    /// Whether the broker did not find the log, and has created an empty one.
+    /// Whether the log lacks records that it once had: all of them, or those of some segments.
     pub is_lost: bool,
 }
 

@@ -130,6 +130,10 @@ impl Disk for WatchedDisk {
         self.slow().rename(from, to)
     }
 
+    fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.slow().link(from, to)
+    }
+
     fn remove_file(&self, path: &Path) -> io::Result<()> {
         self.slow().remove_file(path)
     }

@@ -11,6 +11,10 @@ pub const LEADER_EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
 pub const PARTITION_METADATA: &str = "partition.metadata";
 /// Exists if a sync of a partition's files has failed. Kafka ignores it.
 pub const FAILED_SYNC: &str = "failed-sync";
+/// Exists while a partition's log [lacks records](crate::log::Damage) that it once had. Kafka ignores it.
+pub const MISSING_RECORDS: &str = "missing-records";
+/// The segments of a log directory at its last clean shutdown. Kafka ignores it.
+pub const SEGMENT_INVENTORY: &str = "ottla-segments";
 /// The checkpoints from which the recovery of a partition resumes.
 ///
 /// They are named like deleted snapshots, at offsets that no log reaches. So Apache Kafka and releases that do not know them remove

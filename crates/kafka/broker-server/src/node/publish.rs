@@ -53,7 +53,8 @@ impl PartitionsPublisher {
             let before = self.log_ends.remove(&(topic_id, partition));
             if !current.has_leader() && current.replicas.contains(&self.partitions.node_id()) {
                 let replica = self.partitions.partition(&change.topic.name, partition).ok();
-                if current.replicas.len() > 1 || replica.as_ref().is_some_and(|replica| replica.has_new_log())
+                if current.replicas.len() > 1
+                    || replica.as_ref().is_some_and(|replica| replica.may_lack_records())
                 {
                     let end = replica.map_or(LogEnd::OFFLINE, |replica| replica.log_end());
                     let leader_epoch = current.leader_epoch.0;

@@ -506,7 +506,7 @@ fn open_partitions(
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The log directories for the registration. The previous broker epoch is known only if the clean shutdown files of all
-/// directories agree on it.
+/// directories agree on it. A broker that has lost records withholds it, so that the controller no longer counts its replicas as complete.
 fn loaded_directories(
     partitions: &Partitions,
     summaries: &[(PathBuf, ottla_log::manager::ManagerSummary)],
@@ -517,7 +517,7 @@ fn loaded_directories(
         .iter()
         .map(|(_, summary)| match summary.shutdown {
             Shutdown::Unclean => None,
-            Shutdown::Clean { broker_epoch } => broker_epoch,
+            Shutdown::Clean { broker_epoch } => broker_epoch.filter(|_| !summary.has_damage),
         })
         .collect();
     let agreed =

@@ -15,12 +15,16 @@
 //!
 //! With a `metadata.version` below 3.7, replicas have no directories in the metadata. The controller's choice then
 //! stands.
+//!
+//! A replica that has lost only [a part of its log](ottla_log::log::Damage) keeps its directory, so that an unclean election can
+//! still choose it. Its broker registers as after a crash, which removes it from the eligible leader replicas, and reports the
+//! loss with [`Partition::log_end`].
 
 use std::sync::Arc;
 
 use ottla_controller::image::PartitionRegistration;
 use ottla_controller::log_ends::LogEnd;
-use ottla_record::Offset;
+use ottla_record::{LeaderEpoch, Offset};
 use ottla_replica::{Brokers, Leader};
 use ottla_wire::Uuid;
 
@@ -133,18 +137,28 @@ impl Partition {
         self.set_candidates(candidates);
     }
 
-    /// The end of its log, for an election.
+    /// The end of the intact part of its log, for an election.
     pub fn log_end(&self) -> LogEnd {
-        let (epoch, end) = self.with_log(|log| {
-            let (epochs, end) = (log.leader_epochs(), log.log_end_offset());
-            (epochs.epoch_for_offset(Offset(end.0 - 1)), end)
-        });
-        let is_lost = end == Offset(0) && self.has_new_log();
-        LogEnd { epoch: epoch.map_or(-1, |epoch| epoch.0), offset: end.0, is_lost }
+        let has_new_log = self.has_new_log();
+        self.with_log(|log| {
+            let epochs = log.leader_epochs();
+            let end = log.gap().map_or_else(|| log.log_end_offset(), |gap| gap.start);
+            // Epoch 0 distinguishes a log without its head from an empty one, and ranks it behind every intact log.
+            let epoch =
+                epochs.epoch_for_offset(Offset(end.0 - 1)).or_else(|| log.gap().map(|_| LeaderEpoch(0)));
+
+            let is_lost = log.damage().is_some() || end == Offset(0) && has_new_log;
+            LogEnd { epoch: epoch.map_or(-1, |epoch| epoch.0), offset: end.0, is_lost }
+        })
+    }
+
+    /// Whether its log is new or damaged, and has not been in sync with a leader since.
+    pub fn may_lack_records(&self) -> bool {
+        self.has_new_log() || self.with_log(|log| log.damage().is_some())
     }
 
     /// Whether its log was missing, and the new one has not been in sync with a leader.
-    pub fn has_new_log(&self) -> bool {
+    fn has_new_log(&self) -> bool {
         self.eligibility.lock().has_new_log
     }
 

@@ -1,5 +1,6 @@
 //! Changes of a follower's log.
 
+use std::ops::Range;
 use std::sync::atomic::Ordering;
 
 use ottla_log::log::{AppendError, FollowerAppendOptions, Log, RemoteStart, StorageError};
@@ -30,6 +31,10 @@ impl FollowerLog for FollowedLog<'_> {
 
     fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
         self.0.end_offset_for_epoch(epoch).map(|end| (end.leader_epoch, end.offset))
+    }
+
+    fn gap(&self) -> Option<Range<Offset>> {
+        self.0.gap()
     }
 }
 
@@ -110,7 +115,9 @@ impl Partition {
                 return Ok(unflushed);
             }
             Step::Truncate(target) => {
-                self.save_given_up(epoch, target).map_err(FollowError::Unsaved)?;
+                if !self.save_given_up(epoch, target).map_err(FollowError::Unsaved)? {
+                    self.save_committed(target);
+                }
                 self.truncate(epoch, |name, manager| {
                     self.awaits_checkpoint.store(true, Ordering::Release);
                     manager.truncate_before_checkpoint(LogKind::Current, name, target, now)
@@ -204,6 +211,9 @@ impl Partition {
                 && let Err(error) = log.maybe_increment_log_start_offset(log_start)
             {
                 tracing::debug!(partition = %self.name(), %error, "cannot raise the log start offset");
+            }
+            if log.gap().is_some_and(|gap| gap.end <= log_start) {
+                log.close_gap();
             }
             self.high_watermark.store(log.high_watermark().0, Ordering::SeqCst);
             Ok::<_, FollowError>(())

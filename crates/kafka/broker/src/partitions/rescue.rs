@@ -1,4 +1,4 @@
-//! Changes of a replica's log after `ottla recover`.
+//! Changes of a replica's log after `ottla recover` or an unclean election.
 
 use std::ops::Range;
 
@@ -12,15 +12,17 @@ use super::tiered::skip_to;
 
 impl Partition {
     /// Saves what a follower is about to cut off, if a recovery of the quorum may have given it up: this may be the last copy.
-    pub(super) fn save_given_up(&self, epoch: LeaderEpoch, target: Offset) -> Result<(), StorageError> {
+    /// Returns whether it has saved records.
+    pub(super) fn save_given_up(&self, epoch: LeaderEpoch, target: Offset) -> Result<bool, StorageError> {
         if self.is_mirrored() {
-            return Ok(());
+            return Ok(false);
         }
         self.with_log(|log| {
             let last = Offset(log.log_end_offset().0 - 1);
             let own = log.leader_epochs().epoch_for_offset(last).unwrap_or(LeaderEpoch(0));
             let has_leapt = epoch.0 >= EPOCH_LEAP && epoch.0 - own.0 >= EPOCH_LEAP / 2;
-            if target <= last && (has_leapt || log.predates_rejoin(own)) {
+            let is_given_up = target <= last && (has_leapt || log.predates_rejoin(own));
+            if is_given_up {
                 let dir = log.save_tail(target)?;
                 tracing::error!(
                     partition = %log.partition(), first = %target, %last, dir = %dir.display(),
@@ -28,8 +30,38 @@ impl Partition {
                      `ottla dump-log --print-data-log` reads them"
                 );
             }
-            Ok(())
+            Ok(is_given_up)
         })
+    }
+
+    /// Saves what a follower is about to cut off below its high watermark, since the leader may lack it. If the volume has no
+    /// room for the copy, replication takes precedence.
+    pub(super) fn save_committed(&self, target: Offset) {
+        if self.is_mirrored() {
+            return;
+        }
+
+        let directory = self.directory();
+        self.with_log(|log| {
+            if target >= log.high_watermark() || log.size() == 0 {
+                return;
+            }
+
+            let saved = match directory.has_room_for(log.tail_bytes(target)) {
+                true => log.save_tail(target).map_err(|error| error.to_string()),
+                false => Err("the volume has no room for a copy".to_owned()),
+            };
+            match saved {
+                Ok(dir) => tracing::error!(
+                    partition = %log.partition(), first = %target, dir = %dir.display(),
+                    "this replica truncates committed records and has saved a copy; `ottla dump-log --print-data-log` reads it"
+                ),
+                Err(cause) => tracing::error!(
+                    partition = %log.partition(), first = %target, cause,
+                    "this replica truncates committed records and cannot save a copy"
+                ),
+            }
+        });
     }
 
     /// Continues the log of the leader of this epoch behind recovered segments, unless a producer has written meanwhile.

@@ -67,6 +67,10 @@ impl Partition {
         self.in_sync.store(count(&assignment.isr), Ordering::Release);
         self.known_epoch.store(assignment.leader_epoch.0, Ordering::Release);
         self.is_mirrored.store(self.mirror_phase().is_some(), Ordering::Release);
+        // It has caught up, or an election has accepted the loss.
+        if assignment.leader >= 0 && assignment.isr.contains(&self.replication.node_id) {
+            log.clear_damage();
+        }
         if assignment.leader == self.replication.node_id {
             self.lead(&mut role, assignment, log);
         } else {

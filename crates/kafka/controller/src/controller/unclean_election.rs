@@ -16,10 +16,14 @@ impl PartitionChange<'_> {
             let any = || self.candidates().min_by_key(|&replica| self.has_lost_log(replica));
             (self.election == Election::Unclean).then(any).flatten()
         })?;
+        // If all logs are damaged, their intact parts do not show which has the newest records. The last leader has.
+        let has_rivals = !trusted.is_some_and(|trusted| self.has_lost_log(trusted));
         let leader = self
             .candidates()
+            .filter(|_| has_rivals)
             .fold(first, |best, other| if self.is_ahead(other, best) { other } else { best });
-        let may_be_better = |replica: i32| self.log_end(replica).is_none() || self.is_ahead(replica, leader);
+        let may_be_better =
+            |replica: i32| self.log_end(replica).is_none() || has_rivals && self.is_ahead(replica, leader);
         let waits = self.may_wait
             && self.target_replicas.len() > 1
             && self.target_replicas.iter().any(|&replica| may_be_better(replica) && self.is_awaited(replica));
@@ -67,10 +71,15 @@ impl PartitionChange<'_> {
         })
     }
 
-    /// Whether the replica has lost its log, and others that stay may have records.
+    /// Whether the replica has lost records, and others that stay may have them. If each has lost a part, as when old segments were
+    /// removed on all brokers, no better leader can return.
     pub(super) fn would_erase_others(&self, replica: i32) -> bool {
         let stays = |other: &i32| *other != replica && !self.target_removing.contains(other);
-        self.has_lost_log(replica) && self.target_replicas.iter().any(stays)
+        let is_partial =
+            |&replica: &i32| self.log_end(replica).is_some_and(|end| end.is_lost && end.epoch >= 0);
+        self.has_lost_log(replica)
+            && self.target_replicas.iter().any(stays)
+            && !self.target_replicas.iter().all(is_partial)
     }
 
     fn has_lost_log(&self, replica: i32) -> bool {

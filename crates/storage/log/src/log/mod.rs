@@ -16,6 +16,7 @@ mod append;
 mod checkpoint;
 mod cleaning;
 mod close;
+mod damage;
 mod deletions;
 mod directory;
 mod error;
@@ -48,6 +49,7 @@ pub use append::{AppendError, AppendInfo, FollowerAppendOptions, LeaderAppendOpt
 pub(crate) use checkpoint::Backlog;
 pub use checkpoint::{CheckpointJob, CheckpointOutcome};
 pub(crate) use cleaning::SegmentBounds;
+pub use damage::Damage;
 pub use deletions::DeletionJob;
 pub(crate) use deletions::stay_from;
 pub use error::{
@@ -128,6 +130,7 @@ pub struct Log {
     segments_version: u64,
     /// Base offset of the last segment for which a timestamp in the future was logged.
     future_timestamp_segment: Option<Offset>,
+    damage: Option<Damage>,
     poison: Option<PoisonedError>,
 }
 

@@ -40,6 +40,12 @@ impl Log {
         }
     }
 
+    /// An upper bound for the bytes that [`Log::save_tail`] keeps.
+    pub fn tail_bytes(&self, start: Offset) -> u64 {
+        let tail = &self.segments.as_slice()[self.segments.floor(start).unwrap_or(0)..];
+        tail.iter().map(|segment| u64::from(segment.size())).sum()
+    }
+
     /// Copies the batches from `start` on to a stray directory beside the log, and returns it. The log stays usable if that fails.
     pub fn save_tail(&mut self, start: Offset) -> Result<PathBuf, StorageError> {
         self.check_usable()?;
@@ -57,6 +63,18 @@ impl Log {
             })?;
             let Some(first) = first else { continue };
             let path = FileName::live(first.base_offset, FileKind::Log).in_dir(&dir);
+
+            // An earlier attempt may have left a link, through which a copy would overwrite the segment.
+            if self.disk.exists(&path).map_err(failed)? {
+                self.disk.remove_file(&path).map_err(failed)?;
+            }
+            // A truncation deletes later segments without changing them, so a log of any size is saved by copying one segment.
+            let segment = &self.segments.as_slice()[index];
+            if segment.base_offset() > start && self.disk.link(&segment.log_place().path(), &path).is_ok() {
+                from.sync().map_err(failed)?;
+                continue;
+            }
+
             let (to, mut piece) = (self.disk.open(&path, OpenMode::Create).map_err(failed)?, Vec::new());
             for position in (first.position..size).step_by(PIECE_BYTES as usize) {
                 piece.resize(PIECE_BYTES.min(size - position) as usize, 0);

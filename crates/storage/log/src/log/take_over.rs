@@ -9,7 +9,7 @@ use crate::offsets::LogOffsetMetadata;
 impl Log {
     /// Takes over from `former`, of which this is a complete copy, the state that does not follow from the records:
     /// producers whose records are deleted, pending verifications of transactions, leader epochs without records, the
-    /// high watermark and the recovery point.
+    /// high watermark, the recovery point and the mark of missing records.
     ///
     /// # Panics
     ///
@@ -20,6 +20,9 @@ impl Log {
         if self.recovery_point < former.durable_point() || former.reached_flush_messages() {
             // Records that were on stable storage must stay so. A log that has left the journal no longer knows how many these are.
             self.flush(now)?;
+        }
+        if let Some(damage) = former.damage() {
+            self.add_damage(damage.clone());
         }
         self.leader_epochs.replace(former.leader_epochs.entries());
         self.producers.take_over_from(&mut former.producers);

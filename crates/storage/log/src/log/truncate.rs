@@ -26,6 +26,7 @@ impl Log {
         self.check_usable()?;
         if target >= self.log_end_offset {
             self.leader_epochs.truncate_from_end(self.log_end_offset);
+            self.close_gap_from(self.log_end_offset);
             return Ok(false);
         }
         if target < self.high_watermark.offset {
@@ -41,6 +42,7 @@ impl Log {
             self.cut_to(target, now)
         };
         self.poison_on_failure(cut)?;
+        self.close_gap_from(target);
         Ok(true)
     }
 
@@ -64,6 +66,12 @@ impl Log {
         self.check_usable()?;
         let started = self.restart_at(new_offset, log_start_offset, None, now);
         self.poison_on_failure(started)
+    }
+
+    fn close_gap_from(&mut self, end: Offset) {
+        if self.gap().is_some_and(|gap| end <= gap.start) {
+            self.close_gap();
+        }
     }
 
     fn cut_to(&mut self, target: Offset, now: Timestamp) -> Result<(), StorageError> {
@@ -153,6 +161,7 @@ impl Log {
         self.decided_point = self.decided_point.min(new_offset);
         self.producers.take_snapshot()?;
         self.set_high_watermark(self.log_end_offset_metadata());
+        self.close_gap();
         Ok(())
     }
 

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use ottla_record::Timestamp;
 
+use super::inventory::Inventory;
 use super::threads::run_on;
 use super::{LogHandle, LogManager, ManagerError, flush_log, lock};
 use crate::clean_shutdown::CleanShutdownFile;
@@ -34,6 +35,7 @@ impl LogManager {
             .and_then(|()| self.journal.close(&|log| flush_log(log, options.now)));
         self.offline_on_storage_failure(closed)?;
         self.checkpoint_all()?;
+        Inventory::write(&*self.disk, &self.dir, options.broker_epoch, &handles);
         let file = CleanShutdownFile::new(Arc::clone(&self.disk), &self.dir);
         Ok(file.write(options.broker_epoch)?)
     }

@@ -11,6 +11,7 @@ use ottla_record::{Offset, Timestamp};
 
 use super::checkpoints::Checkpoints;
 use super::cleaning::Cleaning;
+use super::inventory::Inventory;
 use super::removal::DirectoryDeletions;
 use super::threads::run_on;
 use super::{LockedError, LogHandle, LogManager, ManagerError, lock};
@@ -18,7 +19,7 @@ use crate::clean_shutdown::{CleanShutdownFile, Shutdown};
 use crate::config::LogConfig;
 use crate::error::DiskError;
 use crate::journal::{self, Journal};
-use crate::log::{LoadSummary, Log, OpenError, OpenOptions, stay_from};
+use crate::log::{Damage, LoadSummary, Log, OpenError, OpenOptions, stay_from};
 use crate::offsets::LogOffsetMetadata;
 use crate::paths::{LOCK, PartitionDir, PartitionDirState, TopicPartition};
 
@@ -83,6 +84,8 @@ pub struct ManagerSummary {
     pub mended: Vec<LoadedLog>,
     /// Directories of deleted partitions, which are due to be removed.
     pub deleted_dirs: usize,
+    /// Whether a log [lacks records](Damage), or has vanished since a clean shutdown.
+    pub has_damage: bool,
 }
 
 /// A partition's directory to load.
@@ -133,6 +136,8 @@ impl LogManager {
             recovery_points: recovery_points.clone(),
             log_starts: log_starts.clone(),
             clean_to: clean_to.as_ref(),
+            high_watermarks: &high_watermarks,
+            inventory: Inventory::take(&*disk, dir, shutdown),
             tasks: &tasks,
             next: AtomicUsize::new(0),
             done: Mutex::default(),
@@ -144,6 +149,7 @@ impl LogManager {
             logs: loaded.len(),
             mended: Vec::new(),
             deleted_dirs: others.deleted.len(),
+            has_damage: loaded.iter().any(|(_, log, _)| log.damage().is_some()),
         };
         let due = Timestamp(options.now.0.saturating_add(options.default_config.file_delete_delay_ms));
         let mut deletions = DirectoryDeletions::default();
@@ -176,6 +182,8 @@ impl LogManager {
                 summary.mended.push(loaded);
             }
         }
+        summary.has_damage |= shutdown != Shutdown::Unclean
+            && recovery_points.iter().any(|(partition, end)| *end > Offset(0) && manager.lacks(partition));
         manager.correct_checkpoints(&recovery_points, &log_starts)?;
         manager.load_clean_to(clean_to)?;
         Ok((manager, summary))
@@ -192,9 +200,7 @@ impl LogManager {
         let is_behind = |(partition, handle): (&TopicPartition, &LogHandle)| {
             recovery_points.get(partition).is_some_and(|offset| lock(handle).recovery_point() < *offset)
         };
-        let is_gone = |partition: &TopicPartition| {
-            !self.logs.contains_key(partition) && !self.future_logs.contains_key(partition)
-        };
+        let is_gone = |partition: &TopicPartition| self.lacks(partition);
         let are_outdated = (
             self.all_logs().any(is_behind) || recovery_points.keys().any(is_gone),
             log_starts.keys().any(is_gone),
@@ -206,6 +212,10 @@ impl LogManager {
             self.checkpoint_log_starts()?;
         }
         Ok(())
+    }
+
+    fn lacks(&self, partition: &TopicPartition) -> bool {
+        !self.logs.contains_key(partition) && !self.future_logs.contains_key(partition)
     }
 
     fn add(&mut self, task: &Task, log: Log) -> Result<(), ManagerError> {
@@ -306,6 +316,8 @@ struct Loading<'a> {
     recovery_points: BTreeMap<TopicPartition, Offset>,
     log_starts: BTreeMap<TopicPartition, Offset>,
     clean_to: Option<&'a BTreeMap<TopicPartition, Offset>>,
+    high_watermarks: &'a BTreeMap<TopicPartition, Offset>,
+    inventory: Inventory,
     tasks: &'a [Task],
     next: AtomicUsize,
     done: Mutex<Vec<Loaded>>,
@@ -325,15 +337,45 @@ impl Loading<'_> {
             let index = self.next.fetch_add(1, Ordering::Relaxed);
             let Some(task) = self.tasks.get(index) else { return Ok(()) };
             let result = Log::open(Arc::clone(self.disk), &task.dir, &self.open_options(&task.partition));
-            let (log, summary) = result.map_err(|source| {
+            let (mut log, summary) = result.map_err(|source| {
                 self.next.store(self.tasks.len(), Ordering::Relaxed);
                 ManagerError::Open { dir: task.dir.clone(), source }
             })?;
+            if task.state == PartitionDirState::Live {
+                self.mark_damage(&mut log, &summary);
+            }
             let loaded = LoadedLog { dir: task.dir.clone(), summary };
             let mut done = self.done.lock().unwrap_or_else(PoisonError::into_inner);
             let progress = LoadProgress { loaded: done.len() + 1, total: self.tasks.len(), log: &loaded };
             (self.options.progress)(&progress);
             done.push((index, log, loaded));
+        }
+    }
+
+    /// Marks a log that lacks records which it had before this start.
+    fn mark_damage(&self, log: &mut Log, summary: &LoadSummary) {
+        let offset = |offsets: &BTreeMap<_, _>| offsets.get(log.partition()).copied().unwrap_or(Offset(0));
+        let start = offset(&self.log_starts);
+        let high_watermark = offset(self.high_watermarks);
+
+        // A crash after a truncation also leaves the recovery point too high, but such records were not committed.
+        if summary.lost_flushed.is_some_and(|lost| self.clean_shutdown || lost.end_offset < high_watermark) {
+            log.add_damage(Damage::Tail);
+        }
+
+        let mut incomplete = self.inventory.incomplete_segments(log);
+        incomplete.extend(&summary.incomplete_segments);
+        let gap_at = |base_offset: Offset| {
+            let (next, _) = log.segment_sizes().find(|(other, _)| *other > base_offset)?;
+            (next > start).then_some(base_offset.max(start)..next)
+        };
+        let gaps = incomplete.into_iter().filter_map(gap_at);
+        if let Some(gap) = gaps.reduce(|one, other| one.start.min(other.start)..one.end.max(other.end)) {
+            tracing::error!(
+                dir = %log.dir().display(), first = %gap.start, end = %gap.end,
+                "segments between these offsets are missing or incomplete; only another replica can restore them"
+            );
+            log.add_damage(Damage::Gap(gap));
         }
     }
 

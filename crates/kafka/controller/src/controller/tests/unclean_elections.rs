@@ -219,3 +219,22 @@ fn only_replica_leads_after_its_elr_was_cleared() {
     cluster.unfence(3);
     assert_eq!(cluster.partition("t", 0).leader, 3);
 }
+
+#[test]
+fn damaged_replica_leads_only_if_all_are_damaged() {
+    let damaged = |offset| LogEnd { is_lost: true, ..at_offset(offset) };
+    for last in [at_offset(100), damaged(30)] {
+        for registrations in ORDERS {
+            let mut cluster = Cluster::reporting("min.insync.replicas=2", 1, &[1, 2, 3]);
+            cluster.fail_power();
+            registrations.iter().for_each(|&broker| cluster.register_after_crash(broker));
+            let last_leader = cluster.partition("t", 0).last_known_elr[0];
+
+            assert_eq!(cluster.report(1, damaged(10)), NO_LEADER);
+            assert_eq!(cluster.report(2, damaged(20)), NO_LEADER);
+            let expected =
+                if last.is_lost { (last_leader, vec![i64::from(last_leader) * 10]) } else { (3, vec![]) };
+            assert_eq!((cluster.report(3, last), cluster.lost_from()), expected, "{registrations:?}");
+        }
+    }
+}

@@ -58,6 +58,20 @@ impl<'a> PartitionFiles<'a> {
         has(FileKind::OffsetIndex) && has(FileKind::TimeIndex)
     }
 
+    /// Base offsets of the segments that have only indexes left. Call this before [`PartitionFiles::settle`]: an interrupted
+    /// deletion or compaction also leaves such indexes, and only its renamed files show that.
+    pub(super) fn segments_without_log(&self) -> Vec<Offset> {
+        if self.in_state(FileState::Swap).next().is_some() {
+            return Vec::new();
+        }
+
+        let renamed = self.files.keys().filter(|name| name.state != FileState::Live);
+        let renamed: BTreeSet<Offset> = renamed.map(|name| name.offset).collect();
+        let orphans = self.in_state(FileState::Live).filter(|name| self.is_orphan(name));
+        let orphans: BTreeSet<Offset> = orphans.map(|name| name.offset).collect();
+        orphans.difference(&renamed).copied().collect()
+    }
+
     /// Names of all remaining files.
     pub(super) fn into_names(self) -> BTreeSet<FileName> {
         self.files.into_keys().collect()

@@ -24,6 +24,7 @@ pub use summary::{LoadSummary, LostFlushedRecords, OpenError, TopicIdMismatchErr
 use super::Log;
 use super::anchor::Unanchored;
 use super::checkpoint::CheckpointFiles;
+use super::damage::Damage;
 use super::deletions::Deletions;
 use super::directory::{LogDirectory, sync_dir};
 use super::error::StorageError;
@@ -38,7 +39,7 @@ use crate::leader_epoch::LeaderEpochCache;
 use crate::offsets::LogOffsetMetadata;
 use crate::partition_metadata::read_topic_id;
 use crate::paths::{
-    FAILED_SYNC, FileName, FileState, PARTITION_METADATA, PartitionDir, RECOVERY_CHECKPOINTS,
+    FAILED_SYNC, FileName, FileState, MISSING_RECORDS, PARTITION_METADATA, PartitionDir, RECOVERY_CHECKPOINTS,
 };
 use crate::producer_state::ProducerStateManager;
 use crate::segment::{CreateSegment, Segment};
@@ -66,6 +67,8 @@ impl Log {
         let listing = list_or_create(&*disk, &dir)?;
         let topic_id = read_topic_id(&*disk, &dir)?;
         check_topic_id(&dir, topic_id, options.topic_id)?;
+        let is_marked = listing.iter().any(|entry| entry.name == MISSING_RECORDS);
+        let damage = is_marked.then(|| Damage::read(&*disk, &dir));
         let loader = load(&disk, &dir, options, listing)?;
         let Loader {
             disk,
@@ -122,6 +125,7 @@ impl Log {
             deletions: Deletions::default(),
             segments_version: 0,
             future_timestamp_segment: None,
+            damage,
             poison: None,
         };
         if let Some(topic_id) = options.topic_id {
@@ -234,6 +238,7 @@ impl<'a> Loader<'a> {
         listing.iter().filter_map(mark).try_for_each(|mark| remove_mark(&*disk, &dir, mark))?;
         listing.retain(|entry| mark(entry).is_none());
         let mut files = PartitionFiles::new(&disk, &dir, &listing);
+        let incomplete_segments = files.segments_without_log();
         files.settle(config, options.now)?;
         let mut segments = Vec::new();
         let mut lacking_indexes = Vec::new();
@@ -284,7 +289,12 @@ impl<'a> Loader<'a> {
             producers,
             log_end_offset: options.log_start_offset,
             deletions: Vec::new(),
-            summary: LoadSummary { removed_files, swapped_files, ..LoadSummary::default() },
+            summary: LoadSummary {
+                removed_files,
+                swapped_files,
+                incomplete_segments,
+                ..LoadSummary::default()
+            },
         })
     }
 

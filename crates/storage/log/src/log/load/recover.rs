@@ -230,6 +230,9 @@ impl Loader<'_> {
         // Otherwise a crash could lose the new files, and the segment would be read again.
         sync_dir(&*self.disk, &self.dir)?;
         self.summary.rebuilt_indexes += 1;
+        if recovered.stopped.is_some() {
+            self.summary.incomplete_segments.push(base_offset);
+        }
         Ok(recovered.next_offset)
     }
 
