@@ -71,6 +71,11 @@ impl SinkPositions {
         }
     }
 
+    /// The next flush commits offset 0 for this partition, even if no record has been read.
+    pub fn start_at_zero(&mut self, partition: &Partition) {
+        self.entry(partition);
+    }
+
     /// What the last flush has achieved.
     pub fn progress(&self) -> SinkProgress {
         match self.partitions.values().any(|position| position.pending.is_some()) {
@@ -133,6 +138,17 @@ mod tests {
 
     fn a() -> Partition {
         (ByteString::from_static("a"), 0)
+    }
+
+    #[test]
+    fn offset_zero_is_committed_only_on_request() {
+        let partition: Partition = ("orders".into(), 0);
+        let mut positions = SinkPositions::default();
+        positions.read_up_to(&partition, 0);
+        assert_eq!(positions.flushed(Vec::new()), []);
+
+        positions.start_at_zero(&partition);
+        assert_eq!(positions.flushed(Vec::new()), [(partition, 0)]);
     }
 
     #[test]

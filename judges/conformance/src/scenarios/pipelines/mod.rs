@@ -51,6 +51,12 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
             report.check(&name, || Pipeline::start(bed, source, target)?.live());
         }
     }
+    for source in [Product::Postgres, Product::MariaDb] {
+        let name = format!("empty tables of {source:?}");
+        if is_wanted(&name) {
+            report.check(&name, || Pipeline::start(bed, source, JDBC)?.start_without_rows());
+        }
+    }
     if is_wanted("a large table") {
         report.check("a large table", || large::run(Pipeline::start(bed, Product::Postgres, JDBC)?));
     }
@@ -124,6 +130,16 @@ impl<'a> Pipeline<'a> {
         };
         let waited = until_within(PATIENCE, || Ok(self.status()?.lines().all(is_calm)));
         waited.with_context(|| self.status().unwrap_or_default())
+    }
+
+    /// The first record of every topic then begins a snapshot, so the sink has no earlier offset to commit.
+    fn start_without_rows(&self) -> anyhow::Result<()> {
+        self.source.run(&["create table orders (id int primary key)"])?;
+        self.create()?;
+        until_within(PATIENCE, || Ok(self.status()?.contains("orders")))?;
+
+        self.source.run(&["insert into orders values (1), (2)"])?;
+        self.await_equal(&["orders"])
     }
 
     fn live(&self) -> anyhow::Result<()> {

@@ -308,6 +308,13 @@ impl Writing {
             self.copies.topics.iter().filter(is_due).map(|(topic, _)| (topic.clone(), 0)).collect();
         if !due.is_empty() {
             self.pass_markers(consumer);
+            // A barrier at the first record of a topic needs an offset to commit, too.
+            for partition in &due {
+                if consumer.known_position(&place(partition)) == Some(Offset(0)) {
+                    self.positions.start_at_zero(partition);
+                }
+            }
+
             // Another task may have the partitions by now, and fill the same tables.
             if !task.watched(self.flush(Some(task), consumer, Sealing::Last)).await? {
                 return Ok(());
