@@ -107,3 +107,27 @@ fn deleted_result_is_left_to_the_user_and_filled_again() {
     let totals = node.totals_until("RESULT", "y");
     assert_eq!([totals["a"], totals["z"]], [1, 1]);
 }
+
+#[test]
+fn record_dated_in_the_future_is_skipped_until_the_result_accepts_it() {
+    let node = Node::start(&[]);
+    node.run("topics --create --topic payments");
+    node.sql(
+        "CREATE STREAM payments (shop VARCHAR, paid_at BIGINT) WITH (KAFKA_TOPIC='payments', VALUE_FORMAT='JSON', TIMESTAMP='paid_at');
+         CREATE TABLE result AS SELECT shop, COUNT(*) AS total FROM payments GROUP BY shop;",
+    );
+    let pay = |shop: &str, time: i64| {
+        node.produce("payments", &format!("k={{\"shop\":\"{shop}\",\"paid_at\":{time}}}\n"))
+    };
+    let future = 40_000_000_000_000;
+
+    pay("a", future);
+    pay("b", 1000);
+    assert_eq!(shops(&node, 1), "b");
+    let shown = node.sql("SHOW QUERIES;");
+    assert!(shown.contains("payments at offset 0 is skipped: its time 3237-"), "{shown}");
+
+    node.run(&format!("configs --alter --topic RESULT --add-config message.timestamp.after.max.ms={future}"));
+    pay("c", future);
+    assert_eq!(shops(&node, 2), "bc");
+}

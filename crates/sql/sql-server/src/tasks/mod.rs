@@ -41,6 +41,7 @@ mod task;
 pub mod testing;
 #[cfg(test)]
 mod tests;
+mod time_limits;
 mod topic_pull;
 mod upstream;
 mod view_job;

@@ -21,6 +21,7 @@ use ottla_wire::api::metadata::{
 use ottla_wire::{ErrorCode, Versions};
 
 use super::runner::{Job, RunError};
+use super::time_limits::TimeLimits;
 
 /// The controller refuses more partitions for the topics that a positions topic names in this key.
 pub(crate) const PARTITIONED_LIKE: &str = "ottla.partitioned.like";
@@ -39,6 +40,7 @@ pub(super) struct QueryTopics {
     pub(super) home: u32,
     /// See [`generation`].
     generation: i32,
+    pub(super) time_limits: TimeLimits,
 }
 
 impl QueryTopics {
@@ -77,8 +79,14 @@ impl QueryTopics {
         let mut ids = format!("{}/{generation}", before.cluster_id.unwrap_or_default()).into_bytes();
         let own = job.outputs.iter().map(String::as_str).chain([job.positions.name.as_str()]);
         ids.extend(own.flat_map(|topic| identities[topic].id.0));
-        let topics =
-            Self { admin: admin.clone(), identities, generation, home: ottla_record::crc32c(&ids) | 1 };
+        let time_limits = Box::pin(TimeLimits::describe(job, admin)).await?;
+        let topics = Self {
+            admin: admin.clone(),
+            identities,
+            generation,
+            time_limits,
+            home: ottla_record::crc32c(&ids) | 1,
+        };
         let tasks = job.changelogs.iter().map(|topic| topics.of(topic).partitions).min();
         for topic in &job.keyed_topics {
             topics.check_partitions(
@@ -127,6 +135,12 @@ impl QueryTopics {
             }
         }
         Ok(())
+    }
+
+    /// Fails with [`RunError::Changed`] if the topics accept other timestamps by now.
+    pub(super) async fn check_time_limits(&self, job: &Job) -> Result<(), RunError> {
+        let current = Box::pin(TimeLimits::describe(job, &self.admin)).await?;
+        if current == self.time_limits { Ok(()) } else { Err(RunError::Changed) }
     }
 
     /// Ends when the brokers have other topics.

@@ -34,7 +34,7 @@ use super::query_topics::QueryTopics;
 use super::runner_tasks::RunnerTasks;
 use super::schemas::{SchemaError, SchemaStore};
 use super::status::{Status, Stores};
-use super::task::PlanOutput;
+use super::task::{Destination, PlanOutput};
 use super::upstream::Upstream;
 use super::view_job::ViewJob;
 use crate::rights::{Forbidden, Needs, Rights};
@@ -175,6 +175,19 @@ impl Job {
 
     pub(super) fn input_of(&self, topic: &str) -> Option<usize> {
         self.topics.iter().position(|other| other == topic)
+    }
+
+    /// The index of a destination in `outputs`, which lack the dead-letter topic.
+    pub(super) fn output_of(&self, destination: Destination) -> Option<usize> {
+        match destination {
+            Destination::Sink => Some(self.outputs.len() - 1),
+            Destination::DeadLetters => None,
+            Destination::Repartition(number) => Some(self.changelogs.len() + number),
+        }
+    }
+
+    pub(super) fn topic_of(&self, destination: Destination) -> &str {
+        self.output_of(destination).map_or(&self.dead_letters, |number| &self.outputs[number])
     }
 
     /// Whether the topic is read from its latest offset. Tables and repartition topics are always read from the start.

@@ -122,6 +122,10 @@ pub(super) struct RunnerTasks {
     arrived: i64,
     /// The time of the rows at the last look at the partitions of the sources.
     checked_at: i64,
+    /// The clock when a task last began to process its records.
+    now_ms: i64,
+    /// The value of `now_ms` when the limits of timestamps were last compared with those of the brokers.
+    time_limits_checked_ms: i64,
     purge: Purge,
     quiet_checks: QuietChecks,
     /// Whether records wait for other partitions that have earlier ones.
@@ -164,6 +168,8 @@ impl RunnerTasks {
             steps: 0,
             arrived: i64::MIN,
             checked_at: i64::MIN,
+            now_ms: ottla_io::now_ms(),
+            time_limits_checked_ms: i64::MIN,
             purge: Purge::new(Instant::now()),
             quiet_checks: QuietChecks::default(),
             is_waiting: false,
@@ -278,6 +284,7 @@ impl RunnerTasks {
             let (sender, mut rows) = tokio::sync::mpsc::channel(OUTPUTS_AT_ONCE);
             let scan = move || each_row(&plan, &entries, &mut |row| sender.blocking_send(row).is_ok());
             let scan = tokio::task::spawn_blocking(scan);
+            self.update_accepted_times(number);
             while let Some((row, task)) = rows.recv().await.zip(self.tasks.get_mut(&number)) {
                 task.write(row);
                 self.send_outputs(number).await?;
@@ -573,6 +580,7 @@ impl RunnerTasks {
         let mut is_full = false;
         let mut last_yield = Instant::now();
         let mut last_steps = last_yield;
+        self.update_accepted_times(number);
         loop {
             let now = Instant::now();
             let is_due = self.is_commit_due(now);
@@ -614,6 +622,13 @@ impl RunnerTasks {
         Ok(!is_full)
     }
 
+    fn update_accepted_times(&mut self, number: i32) {
+        self.now_ms = ottla_io::now_ms();
+        if let Some(task) = self.tasks.get_mut(&number) {
+            task.accepted_times = self.topics.time_limits.accepted(Destination::Sink, self.now_ms);
+        }
+    }
+
     /// Requests the answers of models, and adds the output records. Rows without an answer become dead letters.
     async fn write_with_answers(&mut self, number: i32, rows: Vec<Row>) -> Result<(), RunError> {
         let job = Arc::clone(&self.job);
@@ -647,7 +662,15 @@ impl RunnerTasks {
 
     async fn send_outputs(&mut self, number: i32) -> Result<(), RunError> {
         let Some(task) = self.tasks.get_mut(&number) else { return Ok(()) };
-        let (outputs, problems) = (std::mem::take(&mut task.outputs), std::mem::take(&mut task.problems));
+        let outputs = std::mem::take(&mut task.outputs);
+        let problems = std::mem::take(&mut task.problems);
+
+        // No row is skipped for a limit that the user has raised. One check covers all records that were fetched before it.
+        if std::mem::take(&mut task.has_refused_time) && self.time_limits_checked_ms != self.now_ms {
+            self.topics.check_time_limits(&self.job).await?;
+            self.time_limits_checked_ms = self.now_ms;
+        }
+
         for output in outputs {
             self.send(&output).await?;
         }
@@ -691,12 +714,8 @@ impl RunnerTasks {
 
     async fn send(&mut self, output: &OutputRecord) -> Result<(), RunError> {
         let job = Arc::clone(&self.job);
-        let number = match output.to {
-            Destination::Sink => Some(job.outputs.len() - 1),
-            Destination::DeadLetters => None,
-            Destination::Repartition(number) => Some(job.changelogs.len() + number),
-        };
-        let topic = number.map_or(&job.dead_letters, |number| &job.outputs[number]).as_str();
+        let number = job.output_of(output.to);
+        let topic = job.topic_of(output.to);
         if let Some((recovery, number)) = self.recovery.as_mut().zip(number) {
             let is_there =
                 recovery.take(number, output.key.as_deref(), output.value.as_deref(), output.time.max(0));
@@ -722,7 +741,7 @@ impl RunnerTasks {
         let record = ProducerRecord {
             topic,
             partition: partition_by.map(|key| partition_of_key(key, partitions)),
-            timestamp: Some(Timestamp(output.time.max(0))),
+            timestamp: Some(self.timestamp_of(output)),
             key,
             value: output.value.as_deref(),
             headers: &headers,
@@ -734,6 +753,12 @@ impl RunnerTasks {
         };
         self.deliveries.extend(number.map(|number| (number, delivery)));
         Ok(())
+    }
+
+    /// A record gets the current time if its topic would refuse that of its row. A repartition topic has the row's time in the value, too.
+    fn timestamp_of(&self, output: &OutputRecord) -> Timestamp {
+        let is_accepted = self.topics.time_limits.accepted(output.to, self.now_ms).contains(output.time);
+        Timestamp(if is_accepted { output.time.max(0) } else { self.now_ms })
     }
 
     /// Notes where the rows of the transaction have arrived. A row that the result's contract refuses is skipped, as other bad rows are.

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use ottla_client::consumer::ConsumerRecord;
 use ottla_sql::formats::{Format, FormatError, Layout, WriterSchema};
 use ottla_sql::operators::{Context, Failure, FlatMap, Key, Operator, Problem, Progress, Row};
+use ottla_sql::parser::ast::SourceKind;
 use ottla_sql::plan::{Input, Plan, Port, Record, Source, Step, decode, encode_key};
 use ottla_sql::size::{EXPLODED_BYTES_MAX, TOO_LARGE, bytes_of};
 use ottla_sql::state::codec::{read_record, record};
@@ -15,6 +16,7 @@ use ottla_sql::types::Value;
 use serde_json::json;
 
 use super::pace::grace_periods;
+use super::time_limits::AcceptedTimes;
 use super::watermarks::{Origin, Watermarks};
 
 /// A record that has not been processed yet.
@@ -180,6 +182,10 @@ pub(crate) struct Task {
     /// Rows at the end of the plan, for [`PlanOutput::Rows`] or if a model must still answer.
     pub(crate) rows: Vec<Row>,
     pub(crate) problems: Vec<Problem>,
+    /// The timestamps that the result's topic accepts now.
+    pub(super) accepted_times: AcceptedTimes,
+    /// Whether the time of a row was outside them since the caller has reset this.
+    pub(super) has_refused_time: bool,
     /// A buffer for keys of stores.
     key: Vec<u8>,
     /// Empty vectors for the rows of operators, which are used again.
@@ -239,6 +245,8 @@ impl Task {
             output_bytes: 0,
             rows: Vec::new(),
             problems: Vec::new(),
+            accepted_times: AcceptedTimes::ALL,
+            has_refused_time: false,
             key: Vec::new(),
             spare_rows: Vec::new(),
             plan,
@@ -407,7 +415,7 @@ impl Task {
         self.state.take_failure().map_or(Ok(()), |error| Err(Failure(error.to_string())))
     }
 
-    /// Runs the plan on a record of one input. A record that cannot be decoded is skipped.
+    /// Runs the plan on a record of one input. A record that cannot be decoded, or whose time the result cannot have, is skipped.
     fn process(&mut self, input: usize, queued: &QueuedRecord) -> Result<(), Failure> {
         match self.row(input, queued) {
             Ok((row, origin)) => {
@@ -452,9 +460,22 @@ impl Task {
         ready.min().map(|(_, input)| input)
     }
 
-    fn row(&self, input: usize, queued: &QueuedRecord) -> Result<(Row, Option<Origin>), FormatError> {
+    /// Fails for an event that is dated later than the result's topic accepts. The row of a table closes no window, and later rows
+    /// may need it.
+    fn check_time(&mut self, source: SourceKind, time: i64) -> Result<(), FormatError> {
+        let PlanOutput::Records(sink) = &self.plan_output else { return Ok(()) };
+        if time <= *self.accepted_times.0.end() || source == SourceKind::Table || sink.row_time.is_some() {
+            return Ok(());
+        }
+
+        self.has_refused_time = true;
+        Err(FormatError(self.accepted_times.refusal(time, &sink.topic)))
+    }
+
+    fn row(&mut self, input: usize, queued: &QueuedRecord) -> Result<(Row, Option<Origin>), FormatError> {
         if let Some(source) = self.plan.inputs.get(input) {
             let row = queued.decode(&source.source)?;
+            self.check_time(source.source.kind, row.time)?;
             let origin = Origin { partition: 0, time: row.time };
             return Ok((row, Some(origin)));
         }
@@ -610,6 +631,13 @@ impl Task {
                 (Some(row_time), Some(values)) => row_time.of(&row.key.values, values)?,
                 _ => row.time,
             };
+            if !self.accepted_times.contains(time) {
+                self.has_refused_time = true;
+                // A table's topic must have each change of its state, so the runner writes that with the current time.
+                if sink.kind == SourceKind::Stream {
+                    return Err(FormatError(self.accepted_times.refusal(time, &sink.topic)));
+                }
+            }
             Ok(OutputRecord { to: Destination::Sink, key, value, time, partition_by, headers: Vec::new() })
         });
         match encoded {
