@@ -1,9 +1,10 @@
 //! How tools reach the schema registry, the SQL server and Connect: with the login and the stores in the file of a Kafka client.
 
+mod discovery;
+
 use std::convert::Infallible;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::ensure;
 use base64::Engine as _;
@@ -16,10 +17,14 @@ use ottla_tls::{TlsSettings, rustls};
 
 use super::admin::put_servers;
 use super::arguments::Arguments;
-use super::connection::COMMAND_CONFIG;
+use super::connection::{BOOTSTRAP_SERVER, COMMAND_CONFIG};
 use super::option_spec::OptionSpec;
 use super::properties::ClientProperties;
 use super::tool::Stop;
+
+const SERVERS: &str = "bootstrap.servers";
+
+const LOOPBACK: &str = "127.0.0.1";
 
 /// The prefix of Confluent's keys for the stores of a registry.
 const REGISTRY_PREFIX: &str = "schema.registry.";
@@ -28,23 +33,42 @@ const REGISTRY_PREFIX: &str = "schema.registry.";
 const USER_INFO: [&str; 2] = ["basic.auth.user.info", "schema.registry.basic.auth.user.info"];
 const BEARER_TOKEN: &str = "bearer.auth.token";
 
-/// How long a port of this machine may take to show whether it has TLS.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
-
 /// A service beside Kafka that tools call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Service {
+    /// Its name in `ottla.NAME.listener`.
+    name: &'static str,
     title: &'static str,
     /// The key of its address in a file of client properties.
     key: &'static str,
     /// Its usual port.
     pub(crate) port: u16,
+    /// The path at which it reports the id of its Kafka cluster, and the JSON pointer to that id.
+    identity: (&'static str, &'static str),
 }
 
 impl Service {
-    pub const REGISTRY: Self = Self { title: "schema registry", key: "schema.registry.url", port: 8081 };
-    pub const SQL: Self = Self { title: "SQL server", key: "ottla.sql.url", port: 8088 };
-    pub const CONNECT: Self = Self { title: "Connect worker", key: "ottla.connect.url", port: 8083 };
+    pub const REGISTRY: Self = Self {
+        name: "registry",
+        title: "schema registry",
+        key: "schema.registry.url",
+        port: 8081,
+        identity: ("/v1/metadata/id", "/scope/clusters/kafka-cluster"),
+    };
+    pub const SQL: Self = Self {
+        name: "sql",
+        title: "SQL server",
+        key: "ottla.sql.url",
+        port: 8088,
+        identity: ("/info", "/KsqlServerInfo/kafkaClusterId"),
+    };
+    pub const CONNECT: Self = Self {
+        name: "connect",
+        title: "Connect worker",
+        key: "ottla.connect.url",
+        port: 8083,
+        identity: ("/", "/kafka_cluster_id"),
+    };
 
     /// The address that the properties name.
     pub fn named_in(self, properties: &ClientProperties) -> Option<&str> {
@@ -52,15 +76,22 @@ impl Service {
     }
 
     /// A client with the login and the stores of these properties. Its address is the given one, else that of the properties, else
-    /// the usual port of their first server, with TLS if they have it, else that port of this machine.
+    /// that of the [service of their cluster](discovery). If they name no cluster, it is the usual port of this machine.
     pub fn client(self, given: Option<&str>, properties: &ClientProperties) -> anyhow::Result<ServiceClient> {
+        if let Some(address) = given.or_else(|| self.named_in(properties)) {
+            return self.client_at(address, properties);
+        }
+
         let config = config_of(properties)?;
-        let beside =
-            config.bootstrap.addresses().first().filter(|_| properties.contains_key("bootstrap.servers"));
-        let scheme = if config.security.has_tls() { "https" } else { "http" };
-        let host = beside.map_or("127.0.0.1", |server| &server.host);
-        let usual = format!("{scheme}://{}", Address::new(host, self.port));
-        let mut client = ServiceClient::new(given.or_else(|| self.named_in(properties)).unwrap_or(&usual));
+        let beside = config.bootstrap.addresses().first().filter(|_| properties.contains_key(SERVERS));
+        let host = beside.map_or(LOOPBACK, |server| &server.host);
+        let usual = self.client_at(&url_of(config.security.has_tls(), host, self.port), properties)?;
+        Ok(if beside.is_some() { self.with_discovery(usual, properties, config) } else { usual })
+    }
+
+    fn client_at(self, address: &str, properties: &ClientProperties) -> anyhow::Result<ServiceClient> {
+        let config = config_of(properties)?;
+        let mut client = ServiceClient::new(address);
         // The error leaves the address out, since it may have a password.
         ensure!(
             client.url().split(',').all(|url| matches!(url.parse(), Ok(ResourceUrl::Http { .. }))),
@@ -139,30 +170,40 @@ impl Service {
 }
 
 impl Arguments {
-    /// The properties for [`Service::client`]: none without `--command-config`, since `--bootstrap-server` alone moves no service.
+    /// The properties for [`Service::client`]. Without `--bootstrap-server` and `--command-config` they name no cluster.
     pub fn service_properties(&self) -> Result<ClientProperties, Stop> {
-        if self.has(&COMMAND_CONFIG) { self.client_properties() } else { Ok(ClientProperties::new()) }
+        match self.has(&COMMAND_CONFIG) || self.has(&BOOTSTRAP_SERVER) {
+            true => self.client_properties(),
+            false => Ok(ClientProperties::new()),
+        }
     }
 
-    /// A client of the service that this option or the file of `--command-config` names.
-    pub async fn service(&self, service: Service, option: &OptionSpec) -> Result<ServiceClient, Stop> {
-        let (given, properties) = (self.value(option)?, self.service_properties()?);
-        let team = self.value(&crate::TEAM)?;
-        let client = service.client(given, &properties)?.with_team(team);
-        let is_guessed = given.is_none() && service.named_in(&properties).is_none();
-        // A service for this machine alone often has no TLS, although Kafka has.
-        if is_guessed
-            && client.is_encrypted()
-            && client.is_loopback()
-            && client
-                .send("GET", "/", &[], &[], PROBE_TIMEOUT)
-                .await
-                .is_err_and(|error| speaks_no_tls(&error))
-        {
-            return Ok(service.client(Some(client.host()), &properties)?.with_team(team));
-        }
-        Ok(client)
+    /// A client of the service that this option or the file of `--command-config` names, or else of that of the cluster.
+    pub fn service(&self, service: Service, option: &OptionSpec) -> Result<ServiceClient, Stop> {
+        self.service_with(service, option, &self.service_properties()?)
     }
+
+    /// The same for a tool that has connected to the cluster of these properties.
+    pub fn service_with(
+        &self,
+        service: Service,
+        option: &OptionSpec,
+        properties: &ClientProperties,
+    ) -> Result<ServiceClient, Stop> {
+        let given = self.value(option)?;
+        let mut client = service.client(given, properties)?;
+
+        // The file may be that of another cluster than `--bootstrap-server` names. Only a registry can serve several clusters.
+        let is_of_file = given.is_none() && service.named_in(properties).is_some();
+        if is_of_file && self.has(&BOOTSTRAP_SERVER) && service != Service::REGISTRY {
+            client = service.with_discovery(client, properties, config_of(properties)?);
+        }
+        Ok(client.with_team(self.value(&crate::TEAM)?))
+    }
+}
+
+fn url_of(is_encrypted: bool, host: &str, port: u16) -> String {
+    format!("{}://{}", if is_encrypted { "https" } else { "http" }, Address::new(host, port))
 }
 
 /// The trust store and key store of a client's properties, also if its protocol has no TLS.
@@ -177,8 +218,11 @@ pub fn inherit_login(mut settings: ClientProperties, client: &ClientProperties) 
         filled(client, "security.protocol").is_some_and(|name| !name.eq_ignore_ascii_case("PLAINTEXT"));
     let has_schema =
         settings.keys().any(|key| key.starts_with("key.schema") || key.starts_with("value.schema"));
+    let has_registry_login = registry_login(&settings).or_else(|| registry_login(client)).is_some();
     let is_inherited = |key: &str| match key {
         _ if key == Service::REGISTRY.key => has_schema,
+        // A login for the registry of this machine must not go to the host of a broker.
+        SERVERS => is_secured || !has_registry_login,
         BEARER_TOKEN | ALLOWED_URLS => true,
         _ if key.starts_with(REGISTRY_PREFIX)
             || key.starts_with("config.providers")

@@ -1,7 +1,7 @@
 //! The state that all connections of a node share.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use ottla_config::ServerConfig;
 use ottla_io::Clock;
@@ -12,6 +12,7 @@ use ottla_quorum::metadata::config::DynamicConfig;
 use ottla_quorum::metadata::producer_ids::ProducerIds;
 use ottla_record::Timestamp;
 use ottla_wire::KafkaString;
+use ottla_wire::service_ports::ServicePorts;
 
 use crate::client_log_limiter::ClientLogLimiter;
 use crate::contracts::Contracts;
@@ -68,6 +69,8 @@ pub struct Broker {
     pub telemetry: Telemetry,
     /// Metrics of connectors and other services that run in the process.
     pub services: ServiceMetrics,
+    /// The ports of these services, once they are open.
+    pub service_ports: OnceLock<ServicePorts>,
     /// The certificates at all ports.
     pub certificates: Certificates,
     /// The schemas for the contracts of topics.

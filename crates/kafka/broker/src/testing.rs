@@ -190,6 +190,7 @@ impl Rig {
             loggers: Arc::default(),
             suspects: None,
             health: Arc::default(),
+            service_ports: Default::default(),
         };
         Self { disk, clock, broker: Arc::new(broker), losses: opened.losses }
     }

@@ -33,6 +33,7 @@ pub mod metadata;
 pub mod protocol;
 pub mod remote;
 pub mod schema;
+pub mod service_ports;
 pub mod share;
 pub mod transaction;
 

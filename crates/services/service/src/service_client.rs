@@ -5,11 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
+use futures_util::future::BoxFuture;
 use ottla_client::schema_registry::{RegistryError, SchemaRegistry};
 use ottla_http::{HttpRequest, HttpResponse, HttpStream, ResourceUrl};
 use ottla_link::Security;
 use ottla_security::Caller;
 use ottla_tls::rustls::ClientConfig;
+use tokio::sync::OnceCell;
 
 use crate::Peer;
 
@@ -26,7 +28,14 @@ pub struct ServiceClient {
     login: Login,
     /// The team as which its requests act.
     team: Option<String>,
+    /// Set if the address is only a guess.
+    locator: Option<Arc<Locator>>,
+    /// The client that the locator has returned. It has a login, so clients with other logins do not share it.
+    located: Arc<OnceCell<Self>>,
 }
+
+/// See [`ServiceClient::with_locator`].
+type Locator = dyn Fn(ServiceClient, Duration) -> BoxFuture<'static, io::Result<ServiceClient>> + Send + Sync;
 
 #[derive(Clone)]
 enum Login {
@@ -60,13 +69,20 @@ impl ServiceClient {
             if address.contains("://") { address.to_owned() } else { format!("http://{address}") }
         };
         let urls: Vec<String> = addresses.split(',').map(url).collect();
-        Self { urls: urls.join(","), tls: None, login: Login::None, team: None }
+        Self {
+            urls: urls.join(","),
+            tls: None,
+            login: Login::None,
+            team: None,
+            locator: None,
+            located: Arc::default(),
+        }
     }
 
     /// A client of another service of the node, with the rights of a caller.
     pub fn of_peer(peer: &Peer, caller: &Caller) -> Self {
         let login = peer.authorization(caller).map_or(Login::None, Login::Header);
-        Self { urls: peer.url.clone(), tls: peer.tls.clone(), login, team: None }
+        Self { tls: peer.tls.clone(), login, ..Self::new(&peer.url) }
     }
 
     /// With a trust store and a key store, which an address with `https` needs.
@@ -80,13 +96,17 @@ impl ServiceClient {
     pub fn with_login(self, security: &Security) -> Self {
         let is_withheld = security.has_tls() && !self.urls.split(',').all(is_private);
         let login = if is_withheld { Login::Withheld } else { Login::Kafka(Box::new(security.clone())) };
-        Self { login, ..self }
+        Self { login, located: Arc::default(), ..self }
     }
 
     /// With this header `Authorization` in place of a login that is not [withheld](Self::withholds_login).
     #[must_use]
     pub fn with_authorization(self, header: String) -> Self {
-        if self.withholds_login() { self } else { Self { login: Login::Header(header), ..self } }
+        if self.withholds_login() {
+            self
+        } else {
+            Self { login: Login::Header(header), located: Arc::default(), ..self }
+        }
     }
 
     /// With requests that act as this team, whose member the user is.
@@ -95,19 +115,39 @@ impl ServiceClient {
         Self { team: team.map(str::to_owned), ..self }
     }
 
+    /// With a function that confirms or replaces the address before the first request. It gets this client and the request's time
+    /// limit. A tool that never calls the service thus neither waits for it nor starts it.
+    #[must_use]
+    pub fn with_locator<F>(self, locate: impl Fn(Self, Duration) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = io::Result<Self>> + Send + 'static,
+    {
+        let locator: Arc<Locator> = Arc::new(move |guess, limit| Box::pin(locate(guess, limit)));
+        Self { locator: Some(locator), located: Arc::default(), ..self }
+    }
+
+    /// The client whose address and login requests use. After a failure, the next request searches again.
+    async fn locate(&self, limit: Duration) -> io::Result<&Self> {
+        let Some(locator) = &self.locator else { return Ok(self) };
+
+        let guess = || Self { team: None, locator: None, located: Arc::default(), ..self.clone() };
+        self.located.get_or_try_init(|| locator(guess(), limit)).await
+    }
+
     /// The addresses as URLs, separated by commas.
     pub fn url(&self) -> &str {
-        &self.urls
+        &self.located.get().unwrap_or(self).urls
     }
 
     /// The addresses without the first one's scheme.
     pub fn host(&self) -> &str {
-        self.urls.split_once("://").map_or(&self.urls, |(_, host)| host)
+        let urls = self.url();
+        urls.split_once("://").map_or(urls, |(_, host)| host)
     }
 
     /// Whether an address has `https`.
     pub fn is_encrypted(&self) -> bool {
-        self.urls
+        self.url()
             .split(',')
             .any(|url| matches!(url.parse(), Ok(ResourceUrl::Http { is_encrypted: true, .. })))
     }
@@ -127,8 +167,8 @@ impl ServiceClient {
     }
 
     /// Whether requests have no login because the address has no TLS.
-    pub const fn withholds_login(&self) -> bool {
-        matches!(self.login, Login::Withheld)
+    pub fn withholds_login(&self) -> bool {
+        matches!(self.located.get().unwrap_or(self).login, Login::Withheld)
     }
 
     /// The header `Authorization` of a request now.
@@ -159,7 +199,10 @@ impl ServiceClient {
         body: &[u8],
         limit: Duration,
     ) -> io::Result<HttpResponse> {
-        let (Place { host, target, tls }, authorization) = (self.place(target)?, self.authorization().await?);
+        let service = self.locate(limit).await?;
+        let Place { host, target, tls } = service.place(target)?;
+        let authorization = service.authorization().await?;
+
         let mut headers = headers.to_vec();
         headers.extend(authorization.as_deref().map(|value| ("Authorization", value)));
         headers.extend(self.team.as_deref().map(|team| (crate::TEAM_HEADER, team)));
@@ -173,7 +216,10 @@ impl ServiceClient {
     ///
     /// There is no answer, or no token.
     pub async fn post(&self, target: &str, body: &str) -> io::Result<HttpStream> {
-        let (Place { host, target, tls }, authorization) = (self.place(target)?, self.authorization().await?);
+        let service = self.locate(Duration::MAX).await?;
+        let Place { host, target, tls } = service.place(target)?;
+        let authorization = service.authorization().await?;
+
         let headers = [("Authorization", &authorization), (crate::TEAM_HEADER, &self.team)];
         let headers: Vec<_> =
             headers.into_iter().filter_map(|(name, value)| Some((name, value.as_deref()?))).collect();
@@ -187,8 +233,9 @@ impl ServiceClient {
     /// An address is wrong, or there is no token.
     pub async fn registry(&self) -> Result<SchemaRegistry, RegistryError> {
         let unreachable = |error| RegistryError::Unreachable { url: self.urls.clone(), error };
-        let authorization = self.authorization().await.map_err(unreachable)?;
-        SchemaRegistry::with_tls(&self.urls, authorization.map(Into::into), self.tls.clone())
+        let service = self.locate(Duration::MAX).await.map_err(unreachable)?;
+        let authorization = service.authorization().await.map_err(unreachable)?;
+        SchemaRegistry::with_tls(&service.urls, authorization.map(Into::into), service.tls.clone())
     }
 
     fn place(&self, target: &str) -> io::Result<Place> {
@@ -220,6 +267,20 @@ fn is_loopback(url: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn located_client_is_not_shared_between_logins() {
+        let shared = ServiceClient::new("guess:1").with_locator(|guess, _| async {
+            Ok(ServiceClient { urls: "http://found:2".to_owned(), ..guess })
+        });
+
+        for login in ["Basic one", "Basic other"] {
+            let client = shared.clone().with_authorization(login.to_owned());
+            let located = client.locate(Duration::MAX).await.unwrap();
+            assert_eq!(located.authorization().await.unwrap().as_deref(), Some(login));
+            assert_eq!(client.url(), "http://found:2");
+        }
+    }
 
     #[test]
     fn addresses_become_urls() {

@@ -71,7 +71,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
                 console.note_failure();
                 writeln!(console.err()?, "Groups may be missing here: {gap}")?;
             }
-            match worker(arguments).await? {
+            match worker(arguments)? {
                 Some(worker) => of_databases(&admin, &worker, console).await,
                 None => Ok(()),
             }
@@ -91,13 +91,13 @@ async fn missing_coordinators(admin: &Admin) -> Option<String> {
 }
 
 /// The Connect worker to ask. Unless the user names one, only the local node has one that belongs to it.
-async fn worker(arguments: &Arguments) -> Result<Option<Rest>, Stop> {
+fn worker(arguments: &Arguments) -> Result<Option<Rest>, Stop> {
     let is_named =
         arguments.has(&WORKER) || Service::CONNECT.named_in(&arguments.service_properties()?).is_some();
     if !is_named && (arguments.has(&BOOTSTRAP_SERVER) || arguments.has(&COMMAND_CONFIG)) {
         return Ok(None);
     }
-    Ok(Some(Rest::of(arguments.service(Service::CONNECT, &WORKER).await?)))
+    Ok(Some(Rest::of(arguments.service(Service::CONNECT, &WORKER)?)))
 }
 
 /// Shows the log that databases keep for connectors: what their sources have not read yet.

@@ -45,27 +45,29 @@ const ALLOW_CHANGES: OptionSpec = OptionSpec::flag(
 const REGISTRY: OptionSpec = OptionSpec::value(
     "registry",
     "URL",
-    "The schema registry; by default schema.registry.url of --command-config, or port 8081 of the first server.",
+    "The schema registry; by default schema.registry.url of --command-config, or that of the cluster.",
 );
 const SQL: OptionSpec = OptionSpec::value(
     "sql",
     "URL",
-    "The server for streaming SQL; by default ottla.sql.url of --command-config, or port 8088 of the first server.",
+    "The server for streaming SQL; by default ottla.sql.url of --command-config, or that of the cluster.",
 );
 const WORKER: OptionSpec = OptionSpec::value(
     "worker",
     "URL",
-    "The Connect worker; by default ottla.connect.url of --command-config, or port 8083 of the first server.",
+    "The Connect worker; by default ottla.connect.url of --command-config, or that of the cluster.",
 );
 
 fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     LogOptions::new(arguments, console)?.with_default_level("warn").install_on_stderr(console)?;
     let mut settings = arguments.client_properties()?;
-    let port = |service: Service, given| service.client(given, &settings).map(ServicePort::Direct).map(Some);
+    let port = |service, option| {
+        arguments.service_with(service, option, &settings).map(ServicePort::Direct).map(Some)
+    };
     let ports = ServicePorts {
-        registry: port(Service::REGISTRY, arguments.value(&REGISTRY)?)?,
-        sql: port(Service::SQL, arguments.value(&SQL)?)?,
-        connect: port(Service::CONNECT, arguments.value(&WORKER)?)?,
+        registry: port(Service::REGISTRY, &REGISTRY)?,
+        sql: port(Service::SQL, &SQL)?,
+        connect: port(Service::CONNECT, &WORKER)?,
     };
     let bootstrap_servers = settings.remove("bootstrap.servers").unwrap_or_default();
     let config = ServerConfig {

@@ -10,6 +10,7 @@ use ottla_wire::api::Listener;
 use ottla_wire::api::describe_cluster::{
     DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
 };
+use ottla_wire::service_ports::ServicePorts;
 use ottla_wire::{ErrorCode, KafkaString};
 
 use super::authorized_operations;
@@ -59,6 +60,11 @@ pub(super) async fn handle(
         },
         unknown_tagged_fields: UnawareNodes::within(&request.unknown_tagged_fields)
             .map(|_| image.nodes_without_residency().to_fields())
+            .or_else(|| {
+                ServicePorts::within(&request.unknown_tagged_fields)
+                    .and_then(|_| broker.service_ports.get())
+                    .map(ServicePorts::to_fields)
+            })
             .unwrap_or_default(),
         ..DescribeClusterResponse::default()
     }

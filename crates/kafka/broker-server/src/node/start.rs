@@ -335,6 +335,7 @@ fn broker(
         loggers,
         suspects,
         health: Arc::clone(&parts.health),
+        service_ports: Default::default(),
         quotas: Arc::new(Quotas::new(config, &parts.clock).with_groups(access.clone())),
         gates: Gates::new(&parts.dynamic_config.current(), &parts.clock),
         access,

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use crate::core::{Record, State};
 use crate::error::ApiError;
 
+pub(crate) use self::read::identity;
 pub use request::{Method, Request};
 pub use rights::Rights;
 

@@ -127,10 +127,7 @@ pub(super) fn answer(state: &State, request: &Request, rights: Rights<'_>) -> An
             let is_shown = |context: &str| rights.sees_context(state, context);
             Ok(Reply::json(&state.contexts(prefix, request.page()?, &is_shown)))
         }
-        ["v1", "metadata", "id"] => {
-            let clusters = json!({"schema-registry-cluster": "schema-registry"});
-            Ok(Reply::json(&json!({"scope": {"path": [], "clusters": clusters}, "id": ""})))
-        }
+        ["v1", "metadata", "id"] => Ok(identity(None)),
         ["v1", "metadata", "version"] => {
             Ok(Reply::json(&json!({"version": env!("CARGO_PKG_VERSION"), "commitId": "ottla"})))
         }
@@ -250,4 +247,13 @@ fn filter(request: &Request, prefix: &str, context: &str) -> SubjectFilter {
     filter.with_deleted = request.flag("deleted");
     filter.deleted_only = request.flag("deletedOnly");
     filter
+}
+
+/// The answer at `/v1/metadata/id`, with the id of the Kafka cluster that stores the schemas.
+pub(crate) fn identity(cluster_id: Option<&str>) -> Reply {
+    let mut clusters = json!({"schema-registry-cluster": "schema-registry"});
+    if let Some(id) = cluster_id {
+        clusters["kafka-cluster"] = id.into();
+    }
+    Reply::json(&json!({"scope": {"path": [], "clusters": clusters}, "id": ""}))
 }

@@ -61,6 +61,9 @@ async fn answer(
         "DELETE" => Method::Delete,
         other => return Err(ApiError::new(405, format!("the method {other} is not supported"))),
     };
+    if matches!(method, Method::Get) && head.uri.path() == "/v1/metadata/id" {
+        return Ok(api::identity(store.cluster_id().await?.as_deref()));
+    }
     if matches!(method, Method::Post | Method::Put) {
         check_media_type(&head.headers)?;
     }

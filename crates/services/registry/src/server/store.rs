@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::ConfigError;
+use ottla_client::admin::DescribeClusterOptions;
 use ottla_service::Sample;
 use parking_lot::RwLock;
 use tokio::sync::{Mutex, watch};
@@ -127,6 +128,17 @@ impl Store {
         if let Log::Topic { topic, .. } = &self.log {
             let _ = tokio::time::timeout(limit, topic.followed.catch_up()).await;
         }
+    }
+
+    /// The id of the Kafka cluster that has the topic; `None` if the schemas are only in memory.
+    pub(super) async fn cluster_id(&self) -> Result<Option<String>, ApiError> {
+        let Log::Topic { topic, .. } = &self.log else { return Ok(None) };
+
+        let unknown =
+            |cause: String| ApiError::new(503, format!("the Kafka cluster does not answer: {cause}"));
+        let admin = topic.followed.admin().map_err(|error| unknown(error.to_string()))?;
+        let cluster = Box::pin(admin.describe_cluster(DescribeClusterOptions::default())).await;
+        Ok(cluster.map_err(|error| unknown(error.to_string()))?.cluster_id)
     }
 
     /// The registry's metrics. The counts are missing until the topic is read.

@@ -113,7 +113,7 @@ const ISOLATION_LEVEL: OptionSpec = OptionSpec::value(
 const REGISTRY: OptionSpec = OptionSpec::value(
     "registry",
     "URL",
-    "The URL of the schema registry; by default schema.registry.url of --command-config, or port 8081 of the connected node.",
+    "The URL of the schema registry; by default schema.registry.url of --command-config, or that of the cluster.",
 );
 const RAW: OptionSpec =
     OptionSpec::flag("raw", "Print raw keys and values, without decoding them by schemas.");

@@ -35,7 +35,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 const SQL_SERVER: OptionSpec = OptionSpec::value(
     "sql-server",
     "URL",
-    "The server that knows the results of queries; by default ottla.sql.url of --command-config, or port 8088 of the first server.",
+    "The server that knows the results of queries; by default ottla.sql.url of --command-config, or that of the cluster.",
 );
 
 pub(crate) const RESIDENCY: Tool = Tool {
@@ -113,7 +113,7 @@ async fn queries(admin: &Admin) -> anyhow::Result<Queries> {
 
 /// Empty if the SQL server does not answer.
 async fn results(arguments: &Arguments) -> Result<Results, Stop> {
-    let client = Service::SQL.client(arguments.value(&SQL_SERVER)?, &arguments.client_properties()?)?;
+    let client = arguments.service_with(Service::SQL, &SQL_SERVER, &arguments.client_properties()?)?;
     let (headers, body) =
         ([("Content-Type", "application/json")], json!({"ksql": "SHOW QUERIES;"}).to_string());
     let response = client.send("POST", "/ksql", &headers, body.as_bytes(), READ_TIMEOUT).await.ok();

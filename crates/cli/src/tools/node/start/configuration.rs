@@ -24,6 +24,9 @@ pub(super) struct UsualPort {
     pub(super) port: u16,
 }
 
+/// Stands for the file name in the origin of the settings that a node without a file gets.
+pub(crate) const DEFAULTS_ORIGIN: &str = "ottla start";
+
 /// The services, in the order of the start page. Each has the port that its clients expect.
 pub(super) const SERVICES: [UsualPort; 8] = [
     UsualPort { name: "console", title: "Console", port: 8080 },
@@ -85,7 +88,7 @@ impl Configuration {
         let values = values.map(|(key, value)| (key.to_owned(), value));
         let services = SERVICES.map(|service| (service.key(), service.address(&self.host)));
         for (index, (key, value)) in values.into_iter().chain(services).enumerate() {
-            let origin = Origin::File { name: "ottla start".to_owned(), line: index + 1 };
+            let origin = Origin::File { name: DEFAULTS_ORIGIN.to_owned(), line: index + 1 };
             written.set(&key, value, origin);
         }
         written
@@ -96,7 +99,7 @@ impl Configuration {
 pub(super) fn with_local_pages(mut written: Written) -> Written {
     const ORIGINS: &str = "ottla.rest.allow.origins";
     if !written.contains(ORIGINS) && !written.contains(ALLOW_HOSTS) {
-        written.set(ORIGINS, LOCAL_PAGES, Origin::File { name: "ottla start".to_owned(), line: 0 });
+        written.set(ORIGINS, LOCAL_PAGES, Origin::File { name: DEFAULTS_ORIGIN.to_owned(), line: 0 });
     }
     written
 }

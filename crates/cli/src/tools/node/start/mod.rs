@@ -16,7 +16,7 @@ use ottla_io::{Clock, RealDisk, SystemClock};
 use ottla_quorum::storage::{Formatter, InitialControllers, LogDirectories};
 use ottla_record::Timestamp;
 
-pub(crate) use self::configuration::sql_state_of;
+pub(crate) use self::configuration::{DEFAULTS_ORIGIN, sql_state_of};
 use ottla_cli_frame::random::{random_bytes, random_uuid};
 use ottla_cli_frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, Tool};
 

@@ -50,7 +50,7 @@ pub(crate) const TOOL: Tool = Tool {
 const WORKER: OptionSpec = OptionSpec::value(
     "worker",
     "url",
-    "The REST API of a Connect worker. By default ottla.connect.url of --command-config, or port 8083 of its first server, or of this machine.",
+    "The REST API of a Connect worker. By default ottla.connect.url of --command-config, or that of the cluster.",
 );
 const WITH_SCHEMAS: OptionSpec = OptionSpec::flag(
     "with-schemas",
@@ -71,8 +71,8 @@ struct Worker {
 }
 
 impl Worker {
-    async fn of(arguments: &Arguments) -> Result<Self, Stop> {
-        let rest = Rest::of(arguments.service(Service::CONNECT, &WORKER).await?);
+    fn of(arguments: &Arguments) -> Result<Self, Stop> {
+        let rest = Rest::of(arguments.service(Service::CONNECT, &WORKER)?);
         let wait = arguments.value(&TIMEOUT)?.and_then(parse_duration);
         let wrong = || Stop::Usage("--timeout is no length of time: 30s would be right.".to_owned());
         Ok(Self { rest, wait: wait.ok_or_else(wrong)? })
@@ -84,7 +84,7 @@ impl Worker {
 }
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
-    let worker = Worker::of(arguments).await?;
+    let worker = Worker::of(arguments)?;
     let words: Vec<&str> = arguments.words().iter().map(String::as_str).collect();
     match words[..] {
         ["create", ref words @ ..] if !words.is_empty() => {

@@ -55,7 +55,7 @@ const SOURCE_SETTINGS: [&str; 2] =
     ["topic.creation.default.partitions=1", "producer.override.compression.type=zstd"];
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
-    let worker = Worker::of(arguments).await?;
+    let worker = Worker::of(arguments)?;
     let words: Vec<&str> = arguments.words().iter().map(String::as_str).collect();
     match words[..] {
         ["create", name, ref settings @ ..] => create(&worker, arguments, console, name, settings).await,

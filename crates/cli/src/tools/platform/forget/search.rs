@@ -27,7 +27,7 @@ use super::services::allows;
 pub(super) const REGISTRY: OptionSpec = OptionSpec::value(
     "registry",
     "URL",
-    "The URL of the schema registry; by default schema.registry.url of --command-config, or port 8081 of the first server.",
+    "The URL of the schema registry; by default schema.registry.url of --command-config, or that of the cluster.",
 );
 
 /// How many records of a topic are shown.

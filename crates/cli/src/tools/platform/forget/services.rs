@@ -14,12 +14,12 @@ use serde_json::Value;
 pub(super) const SQL_SERVER: OptionSpec = OptionSpec::value(
     "sql-server",
     "URL",
-    "The server that runs the queries; by default ottla.sql.url of --command-config, or port 8088 of the first server.",
+    "The server that runs the queries; by default ottla.sql.url of --command-config, or that of the cluster.",
 );
 pub(super) const WORKER: OptionSpec = OptionSpec::value(
     "worker",
     "URL",
-    "The Connect worker; by default ottla.connect.url of --command-config, or port 8083 of the first server.",
+    "The Connect worker; by default ottla.connect.url of --command-config, or that of the cluster.",
 );
 
 /// A service that has just started waits up to 30 s for its topics.

@@ -100,7 +100,7 @@ async fn session(arguments: &Arguments) -> Result<Session, Stop> {
         user: std::env::var("USER").unwrap_or_default(),
         login,
         registry: Some(Service::REGISTRY.client(arguments.value(&REGISTRY)?, &properties)?),
-        sql: Some(Service::SQL.client(arguments.value(&SQL_SERVER)?, &properties)?),
+        sql: Some(arguments.service_with(Service::SQL, &SQL_SERVER, &properties)?),
         own_login: None,
         masks: Default::default(),
     };

@@ -62,10 +62,10 @@ const MEMORY: OptionSpec = OptionSpec::value(
 const REGISTRY: OptionSpec = OptionSpec::value(
     "registry",
     "URL",
-    "The URL of the schema registry; by default schema.registry.url of --command-config, or port 8081 of the connected node.",
+    "The URL of the schema registry; by default schema.registry.url of --command-config, or that of the cluster.",
 );
 const SQL_SERVER: OptionSpec = OptionSpec::value(
     "sql-server",
     "URL",
-    "The server that knows streams and tables; by default ottla.sql.url of --command-config, or port 8088 of the connected node.",
+    "The server that knows streams and tables; by default ottla.sql.url of --command-config, or that of the cluster.",
 );

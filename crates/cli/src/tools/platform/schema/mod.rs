@@ -33,7 +33,7 @@ pub(crate) const TOOL: Tool = Tool {
 const REGISTRY: OptionSpec = OptionSpec::value(
     "registry",
     "url",
-    "The URL of the schema registry. By default schema.registry.url of --command-config, or port 8081 of its first server, or of this machine.",
+    "The URL of the schema registry. By default schema.registry.url of --command-config, or that of the cluster.",
 );
 const TYPE: OptionSpec = OptionSpec::value(
     "type",
@@ -60,7 +60,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     {
         return Box::pin(infer::run(topic, arguments, console)).await;
     }
-    let client = arguments.service(Service::REGISTRY, &REGISTRY).await?;
+    let client = arguments.service(Service::REGISTRY, &REGISTRY)?;
     let registry = client.registry().await.map_err(failed)?;
     run_command(&registry, arguments, console).await.map_err(|stop| match stop {
         Stop::Failed(error) => Stop::Failed(explained(&client, error)),

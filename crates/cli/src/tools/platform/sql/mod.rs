@@ -7,7 +7,8 @@ mod script;
 
 use anyhow::Context;
 use ottla_cli_frame::{
-    Arguments, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Service, Stop, Syntax, Tool, read_text,
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Service, Stop, Syntax,
+    Tool, read_text,
 };
 use ottla_service::ServiceClient;
 use ottla_sql_server::server::SqlServer;
@@ -26,7 +27,16 @@ pub(crate) const SHELL: Tool = Tool {
     description: "Runs ksqlDB statements. Without STATEMENTS, -e and -f they come from standard input. Semicolons separate them.",
     syntax: Syntax::Operands {
         operands: &[Operand::optional("STATEMENTS")],
-        options: &[EXECUTE, FILE, OUTPUT, FORMAT, SERVER, ottla_cli_frame::TEAM, COMMAND_CONFIG],
+        options: &[
+            EXECUTE,
+            FILE,
+            OUTPUT,
+            FORMAT,
+            SERVER,
+            ottla_cli_frame::TEAM,
+            BOOTSTRAP_SERVER,
+            COMMAND_CONFIG,
+        ],
         examples: &[
             ("ottla sql", "A shell."),
             ("ottla sql 'SHOW TOPICS'", "The topics of the cluster."),
@@ -48,7 +58,7 @@ pub(crate) const SERVE: Tool = Tool {
 const SERVER: OptionSpec = OptionSpec::value(
     "server",
     "url",
-    "The REST API of an SQL server. By default ottla.sql.url of --command-config, or port 8088 of its first server, or of this machine.",
+    "The REST API of an SQL server. By default ottla.sql.url of --command-config, or that of the cluster.",
 );
 const EXECUTE: OptionSpec =
     OptionSpec::value("execute", "statement", "Run these statements and exit.").short('e');
@@ -61,7 +71,7 @@ const WIDTH: usize = 120;
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let default = if console.terminals().out { WIDTH } else { usize::MAX };
     let width = console.variable("COLUMNS").and_then(|columns| columns.parse().ok()).unwrap_or(default);
-    let mut session = Session::new(arguments.service(Service::SQL, &SERVER).await?, width);
+    let mut session = Session::new(arguments.service(Service::SQL, &SERVER)?, width);
     let output = TableOutput::of(arguments, console)?;
     let (operand, executed, file) =
         (arguments.words().first(), arguments.value(&EXECUTE)?, arguments.value(&FILE)?);

@@ -18,7 +18,7 @@ use crate::tools::platform::connector::access_problem;
 pub(in super::super) const WORKER: OptionSpec = OptionSpec::value(
     "worker",
     "URL",
-    "The REST API of the Connect worker that sends webhooks. By default ottla.connect.url of --command-config, or port 8083 of its first server, or of this machine.",
+    "The REST API of the Connect worker that sends webhooks. By default ottla.connect.url of --command-config, or that of the cluster.",
 );
 
 /// How long a worker that the user has not named may take to answer. A firewall may hide its port.
@@ -53,7 +53,7 @@ impl Worker {
         let wait = arguments.value(&TIMEOUT)?.and_then(parse_duration);
         let wrong = || Stop::Usage("--timeout is no length of time: 30s would be right.".to_owned());
         let wait = wait.ok_or_else(wrong)?;
-        let worker = Self { rest: Rest::of(arguments.service(Service::CONNECT, &WORKER).await?), wait };
+        let worker = Self { rest: Rest::of(arguments.service(Service::CONNECT, &WORKER)?), wait };
         if !is_of_cluster(&worker.ask("GET", "/", None).await?, admin).await? {
             let host = worker.rest.host();
             return Err(Stop::Message(format!(
@@ -68,7 +68,7 @@ impl Worker {
         if arguments.has(&WORKER) {
             return Self::open(arguments, admin).await.map(Some);
         }
-        let rest = Rest::of(arguments.service(Service::CONNECT, &WORKER).await?);
+        let rest = Rest::of(arguments.service(Service::CONNECT, &WORKER)?);
         match rest.exchange("GET", "/", None, SEARCH_TIMEOUT).await {
             Ok(root) => Ok(is_of_cluster(&root, admin).await?.then_some(Self { rest, wait: Duration::ZERO })),
             Err(error) => {
@@ -86,10 +86,8 @@ impl Worker {
         arguments: &Arguments,
         admin: &Admin,
     ) -> Result<Option<(Self, bool)>, Stop> {
-        let worker = Self {
-            rest: Rest::of(arguments.service(Service::CONNECT, &WORKER).await?),
-            wait: Duration::ZERO,
-        };
+        let worker =
+            Self { rest: Rest::of(arguments.service(Service::CONNECT, &WORKER)?), wait: Duration::ZERO };
         let has_team = arguments.has(&ottla_cli_frame::TEAM);
         let found = async {
             let root = worker.rest.exchange("GET", "/", None, SEARCH_TIMEOUT).await?;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ottla_broker::{LocalLogs, Monitor};
 use ottla_cli_frame::{ClientProperties, Service};
 use ottla_client::TopicPartition;
-use ottla_config::{Endpoint, Legacy, SecurityProtocol, ServerConfig};
+use ottla_config::{Endpoint, Legacy, Origin, SecurityProtocol, ServerConfig};
 use ottla_console::server::{
     AclDefaults, ClusterConfig, HostNode, Listener, MapTiles, Masks, NodeService, OidcConfig, OtherCluster,
     Roles, ServerConfig as ConsoleConfig, ServicePort, ServicePorts, SignIn, Standby,
@@ -15,6 +15,7 @@ use ottla_service::{LoginRules, ServiceClient, ServiceContext};
 
 use super::host_node::address_of;
 use super::{Need, Site};
+use crate::tools::node::start::DEFAULTS_ORIGIN;
 use crate::tools::platform::connect::{IS_BUILT_IN, WAS_BUILT_IN};
 use crate::tools::platform::console_clusters::{port, read_clusters};
 
@@ -161,9 +162,19 @@ fn worker(site: &Site<'_>) -> Result<Option<ServicePort>, String> {
     let (keys, own) = (&site.config.keys.platform, site.peer("connect"));
     let Some(address) = keys.console_connect.as_deref() else { return Ok(own.map(ServicePort::Own)) };
     let listener = keys.connect_listener.as_deref().unwrap_or_default();
-    if let Some(own) = own.filter(|own| names_worker(address, listener, own.host())) {
+
+    // Without a file, the setting names the usual port, which may belong to another cluster on this host.
+    let origin = site.written.get("ottla.console.connect").map(|value| &value.origin);
+    let is_guess = matches!(origin, Some(Origin::File { name, .. }) if name == DEFAULTS_ORIGIN);
+    if let Some(own) = own.filter(|own| is_guess || names_worker(address, listener, own.host())) {
         return Ok(Some(ServicePort::Own(own)));
     }
+    if let Some(broker) = site.node.monitor().broker().filter(|_| is_guess) {
+        let client =
+            Service::CONNECT.restricted_to(broker.cluster_id.to_string(), ServiceClient::new(address));
+        return Ok(Some(ServicePort::Other(client)));
+    }
+
     let trust: ClientProperties = trust_keys(site).collect();
     port(Service::CONNECT, Some(address).filter(|address| !address.is_empty()), &trust)
         .map_err(|error| format!("ottla.console.connect: {error:#}"))

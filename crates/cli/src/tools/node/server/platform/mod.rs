@@ -33,6 +33,7 @@ use ottla_connect::runtime::{ConnectMetrics, ProtectedFiles, SqlPeer};
 use ottla_console::Questions;
 use ottla_http::server::{Listener, Standby};
 use ottla_service::{Cluster, Keys, Peer, ServiceContext};
+use ottla_wire::service_ports::{ServicePort, ServicePorts};
 
 use self::admission::Admission;
 use self::audit::AuditWriter;
@@ -282,6 +283,11 @@ impl Platform {
             }
         }
         platform.services.reverse();
+
+        if let Some(broker) = node.monitor().broker() {
+            let services = platform.services.iter().map(OpenService::port).collect();
+            broker.service_ports.get_or_init(|| ServicePorts { services });
+        }
         Ok(platform)
     }
 
@@ -313,6 +319,18 @@ impl Platform {
 }
 
 impl OpenService {
+    /// The port as the node reports it to tools.
+    fn port(&self) -> ServicePort {
+        let address = self.server.address();
+        let loopback = if address.ip().is_loopback() { address.ip().to_string() } else { String::new() };
+        ServicePort {
+            name: self.service.name.into(),
+            loopback: loopback.into(),
+            port: address.port(),
+            is_encrypted: self.server.url().starts_with(HTTP[0]),
+        }
+    }
+
     async fn start_when_needed(&mut self, node: &Node) {
         let title = self.service.title;
         tracing::info!(listener = title, address = %self.server.address(), "listening");
