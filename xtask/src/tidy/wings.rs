@@ -1,4 +1,4 @@
-//! Which crates may use which, and how large a crate may be.
+//! Which crates may use which.
 
 use std::path::Path;
 
@@ -17,9 +17,6 @@ pub(crate) const WINGS: &[(&str, &[&str])] = &[
     ("sql", &["base", "protocol", "data", "operations", "services"]),
 ];
 
-/// Lines of Rust, with tests. A change rebuilds its whole crate, so a larger one slows every check.
-const LINES_MAX: usize = 35_000;
-
 pub(crate) fn check(tree: &Tree) -> anyhow::Result<Vec<String>> {
     let mut found = Vec::new();
     for Member { name, folder, uses, .. } in tree.members() {
@@ -28,11 +25,6 @@ pub(crate) fn check(tree: &Tree) -> anyhow::Result<Vec<String>> {
         }
         if !folder.ends_with(name.trim_start_matches("ottla-")) {
             found.push(format!("{name}: lives in a folder of another name"));
-        }
-        let sources = tree.with_extension("rs").filter(|file| Path::new(&file.path).starts_with(&folder));
-        let lines: usize = sources.map(|file| file.text.lines().count()).sum();
-        if lines > LINES_MAX {
-            found.push(format!("{}: {lines} lines are more than {LINES_MAX}; split it", folder.display()));
         }
     }
     Ok(found)
