@@ -193,6 +193,8 @@ fn share_offsets(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
     }
     play.ask(DescribeShareGroupOffsets, describe("g@", &named))?;
     play.ask(DeleteShareGroupOffsets, delete("g@"))?;
+    // The group has no offsets of this topic any more.
+    play.ask(DeleteShareGroupOffsets, delete("g@"))?;
     play.ask(DeleteShareGroupOffsets, delete("none@"))?;
     play.ask(DescribeShareGroupOffsets, describe("g@", &named))?;
     // A new group, with a partition that does not exist.

@@ -48,7 +48,8 @@ pub(super) async fn handle(
         };
         DeleteShareGroupOffsetsResponseTopic {
             topic_name: topic.topic_name,
-            topic_id: id.unwrap_or(Uuid::ZERO),
+            // Kafka reports the id only of a topic whose state it has tried to delete.
+            topic_id: result.and(id).unwrap_or(Uuid::ZERO),
             error_code: error.number(),
             error_message: message.map(KafkaString::from_static),
             ..Default::default()
