@@ -9,6 +9,7 @@ use ottla_wire::api::ApiKey;
 use ottla_wire::api::add_partitions_to_txn::AddPartitionsToTxnRequest;
 use ottla_wire::api::add_raft_voter::AddRaftVoterRequest;
 use ottla_wire::api::create_partitions::CreatePartitionsRequest;
+use ottla_wire::api::describe_topic_partitions::DescribeTopicPartitionsRequest;
 use ottla_wire::api::join_group::JoinGroupRequest;
 use ottla_wire::protocol::consumer_subscription::ConsumerProtocolSubscription;
 use ottla_wire::schema::{Field, StructSchema, Type};
@@ -70,6 +71,7 @@ fn altered_request(
         ApiKey::JoinGroup => breaks_group(&body, sample.version),
         ApiKey::CreatePartitions => creates_too_many_partitions(&body, sample.version),
         ApiKey::AddRaftVoter => has_unnamed_listener(&body, sample.version),
+        ApiKey::DescribeTopicPartitions => overflows_cursor(&body, sample.version),
         _ => false,
     };
     if is_left_out {
@@ -80,7 +82,10 @@ fn altered_request(
     let answers = play.ask_bytes(api, sample.version, &body)?;
     // A changed timeout may be so short that it expires on only one of the nodes.
     let is_late = answers.iter().any(|answer| has_error(answer.field(""), ErrorCode::RequestTimedOut));
-    Ok(if is_late { Vec::new() } else { play.findings })
+    if is_late || has_resigned(api, answers[0].field("")) {
+        return Ok(Vec::new());
+    }
+    Ok(findings_of(play, api, body.escape_ascii()))
 }
 
 /// Whether a broker's request names a transaction twice. Apache Kafka then uses the partitions of the last one for
@@ -120,6 +125,30 @@ fn has_unnamed_listener(body: &[u8], version: i16) -> bool {
     request.is_ok_and(|request| {
         request.listeners.iter().any(|listener| listener.name.chars().all(|letter| letter <= ' '))
     })
+}
+
+/// Whether the sum of a cursor's partition and the page size can overflow. Apache Kafka then returns a negative cursor.
+fn overflows_cursor(body: &[u8], version: i16) -> bool {
+    let request = DescribeTopicPartitionsRequest::decode_prefix(&mut Bytes::copy_from_slice(body), version);
+    request.is_ok_and(|request| {
+        let page = request.response_partition_limit.clamp(1, 2000);
+        request.cursor.is_some_and(|cursor| cursor.partition_index.checked_add(page).is_none())
+    })
+}
+
+/// Whether Apache Kafka's quorum has no leader at the moment. Its controller resigns after an earlier request has caused an exception,
+/// such as an unknown operation in IncrementalAlterConfigs.
+fn has_resigned(api: ApiKey, of_kafka: &Value) -> bool {
+    [ApiKey::AddRaftVoter, ApiKey::RemoveRaftVoter, ApiKey::DescribeQuorum].contains(&api)
+        && has_error(of_kafka, ErrorCode::NotLeaderOrFollower)
+}
+
+/// The findings of a request. It is printed with them, since a repetition of the run takes minutes.
+fn findings_of(play: Play<'_, '_>, api: ApiKey, request: impl std::fmt::Display) -> Vec<Finding> {
+    if !play.findings.is_empty() {
+        eprintln!("the answers differ for {api} {request}");
+    }
+    play.findings
 }
 
 /// Subscriptions of a future version are read as the latest known one.
@@ -177,8 +206,8 @@ fn random_request(
     }
     let mut play = Play::new(stage, RANDOM, (api, version), number);
     play.timeout = ANSWER_TIMEOUT;
-    play.ask(api, body)?;
-    Ok(play.findings)
+    let answers = play.ask(api, body.clone())?;
+    Ok(if has_resigned(api, answers[0].field("")) { Vec::new() } else { findings_of(play, api, body) })
 }
 
 fn fields(random: &mut ChaCha8Rng, schema: &StructSchema, version: i16) -> Value {
