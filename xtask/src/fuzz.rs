@@ -51,9 +51,9 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
     }
 }
 
-pub(crate) fn smoke() -> anyhow::Result<()> {
+pub(crate) fn smoke(seed: u32) -> anyhow::Result<()> {
     let fuzzer = Fuzzer::build(For::Ci)?;
-    fuzzer.targets()?.iter().try_for_each(|name| fuzzer.fuzz(name, 3, Search::Anew))
+    fuzzer.targets()?.iter().try_for_each(|name| fuzzer.fuzz(name, 3, Search::Seeded(seed)))
 }
 
 /// Where a search starts.
@@ -61,8 +61,8 @@ pub(crate) fn smoke() -> anyhow::Result<()> {
 enum Search {
     /// With everything that was found before, and at random.
     Onwards,
-    /// With the seeds, the same random numbers each time and generous time limits, so that no change fails by chance.
-    Anew,
+    /// With the initial corpus, the random numbers of this seed, and time limits that suit a busy machine.
+    Seeded(u32),
 }
 
 impl Search {
@@ -70,16 +70,17 @@ impl Search {
     fn corpora(self) -> &'static str {
         match self {
             Self::Onwards => "corpus",
-            Self::Anew => "smoke",
+            Self::Seeded(_) => "smoke",
         }
     }
 
     /// libFuzzer's seed, where 0 is random, and the seconds after which a single input counts as a finding.
-    fn flags(self) -> [&'static str; 2] {
-        match self {
-            Self::Onwards => ["-seed=0", "-timeout=5"],
-            Self::Anew => ["-seed=1", "-timeout=60"],
-        }
+    fn flags(self) -> [String; 2] {
+        let (seed, timeout) = match self {
+            Self::Onwards => (0, 5),
+            Self::Seeded(seed) => (seed, 60),
+        };
+        [format!("-seed={seed}"), format!("-timeout={timeout}")]
     }
 }
 
@@ -118,7 +119,7 @@ impl Fuzzer {
     /// Fuzzes a target. A finding goes to the fixtures, where the smoke run replays it.
     fn fuzz(&self, target: &str, seconds: u64, search: Search) -> anyhow::Result<()> {
         let corpus = self.target_dir.join(search.corpora()).join(target);
-        if matches!(search, Search::Anew) && corpus.exists() {
+        if matches!(search, Search::Seeded(_)) && corpus.exists() {
             fs::remove_dir_all(&corpus).with_context(|| format!("cannot remove {}", corpus.display()))?;
         }
         fs::create_dir_all(&corpus).with_context(|| format!("cannot create {}", corpus.display()))?;

@@ -5,6 +5,7 @@
 
 mod bench;
 mod chaos;
+mod check;
 mod ci;
 mod company;
 mod conformance;
@@ -36,6 +37,9 @@ struct Cli {
 enum Command {
     /// Run all checks that a change must pass, and print how long each took
     Ci(ci::Options),
+    /// Run one of the checks of the long run that belong to no test suite
+    #[command(hide = true)]
+    Check(check::Options),
     /// Check the rules that no compiler checks: dependencies, words, links, licences
     Tidy,
     /// Check licences, bans and advisories with cargo-deny, which is installed if it is missing
@@ -71,6 +75,7 @@ enum Command {
 fn main() -> anyhow::Result<()> {
     match Cli::parse().command {
         Command::Ci(options) => ci::run(&options),
+        Command::Check(options) => check::run(&options),
         Command::Tidy => tidy::run(),
         Command::Deny => deny::run(),
         Command::Bench(options) => bench::run(&options),

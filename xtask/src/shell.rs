@@ -7,6 +7,9 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, bail};
 
+/// The exit status of a check that cannot run on this machine, as in Automake.
+pub(crate) const NOT_RUN: i32 = 77;
+
 /// The root of the workspace.
 pub(crate) fn root() -> PathBuf {
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR"));

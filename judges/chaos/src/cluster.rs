@@ -37,13 +37,16 @@ impl<'a> Cluster<'a> {
         pair: &'a Pair,
         clock_library: &Path,
         dir: &Path,
-        has_zones: bool,
+        options: &crate::Options,
     ) -> anyhow::Result<Self> {
         let mut nodes = Vec::new();
         for id in NODES {
             nodes.push(Node::formatted(id, product, pair, clock_library, dir.join(format!("node-{id}")))?);
         }
-        if has_zones && product == Product::Ottla {
+        if options.flush {
+            nodes.iter().try_for_each(|node| node.configure("log.flush.interval.messages=1\n"))?;
+        }
+        if options.cross_zone && product == Product::Ottla {
             let store = dir.join("store");
             std::fs::create_dir(&store)?;
             nodes.iter().try_for_each(|node| {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Context;
-use ottla_rival::{Kafka, build_commit, install_packages, run, virtual_environment};
+use ottla_rival::{Kafka, build_commit, former_binary, install_packages, run, virtual_environment};
 
 /// The folder of this crate.
 pub(crate) const SOURCES: &str = env!("CARGO_MANIFEST_DIR");
@@ -67,7 +67,7 @@ impl Installed {
     }
 
     pub(crate) fn former(&self) -> PathBuf {
-        self.work.join(format!("ottla-{FORMER}"))
+        former_binary(&self.work, FORMER)
     }
 
     pub(crate) fn jars(&self) -> PathBuf {

@@ -59,12 +59,15 @@ struct Options {
     /// Let each blow last at least this long; 40 shows how long default clients wait for a hung node
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     hold: u64,
-    /// Play a few short rounds, as CI does
+    /// Play a few short rounds
     #[arg(long, conflicts_with = "blows")]
     quick: bool,
     /// Give Ottla's nodes a zone each, and all topics ottla.cross.zone=store. The clients are in the zone of node 3
     #[arg(long)]
     cross_zone: bool,
+    /// Give all topics flush.messages=1, which Ottla serves through its journal
+    #[arg(long)]
+    flush: bool,
     #[command(flatten)]
     pairs: pairs::Options,
     /// The directory for downloads, logs and histories, which stay there

@@ -41,7 +41,7 @@ pub(crate) fn play(
     let first = if plan::has_upgrade(rounds) { &former } else { &current };
 
     let recorder = Recorder::create(&dir.join("history.txt"))?;
-    let mut cluster = Cluster::start(product, first, &installed.clock_library(), dir, options.cross_zone)?;
+    let mut cluster = Cluster::start(product, first, &installed.clock_library(), dir, options)?;
     let load = Load::start(&mut cluster, &current.kafka, &first.ottla, &installed, &recorder, dir)?;
     let hold = Duration::from_secs(options.hold);
     let mut stage = Stage { load, cluster, recorder, former: &former, current: &current, hold };

@@ -62,6 +62,8 @@ pub(crate) struct Site {
     pub(crate) has_teams: bool,
     /// `--cross-zone`
     pub(crate) has_zones: bool,
+    /// `--flush`
+    pub(crate) flushes: bool,
 }
 
 /// Its nodes are killed when it is dropped.
@@ -121,6 +123,9 @@ impl Site {
         }
         if self.has_zones {
             lines.push(ottla_rival::cross_zone_settings(&format!("{}-3", self.region)));
+        }
+        if self.flushes {
+            lines.push("log.flush.interval.messages=1".to_owned());
         }
         if self.has_teams {
             lines.push(format!("ottla.audit.enable=true\nottla.secrets.key.file={HOME}/ottla.keys"));

@@ -55,6 +55,7 @@ impl Firm {
             creates_topics,
             has_teams,
             has_zones: options.cross_zone,
+            flushes: options.flush,
         };
         terminal.note(&format!("all nodes have auto.create.topics.enable={}", site.creates_topics));
         Ok(Self {

@@ -74,6 +74,9 @@ struct Options {
     /// Give all topics ottla.cross.zone=store. The clients are in the zone of node 3
     #[arg(long)]
     cross_zone: bool,
+    /// Give all topics flush.messages=1, which the nodes serve through their journals
+    #[arg(long)]
+    flush: bool,
     /// The binary of Ottla
     #[arg(long, value_name = "FILE", default_value = "target/release/ottla")]
     ottla: PathBuf,
@@ -146,6 +149,7 @@ fn play_in_sandbox(options: &Options, plan: &Plan, dir: &Path) -> anyhow::Result
     arguments.push(options.ottla.clone().into());
     arguments.extend(options.from.iter().flat_map(|from| ["--from".into(), from.into()]));
     arguments.extend(options.cross_zone.then(|| "--cross-zone".into()));
+    arguments.extend(options.flush.then(|| "--flush".into()));
     arguments.extend(options.without.iter().map(|name| format!("--without={name}").into()));
     anyhow::ensure!(sandbox::run_inside(dir, arguments, "")?, "the judge has failed in its sandbox");
     read_text(&dir.join(FINDINGS)).lines().map(Finding::from_row).collect()

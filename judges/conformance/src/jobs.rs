@@ -71,6 +71,9 @@ fn run_one(options: &Options, program: &Path, entry: &Entry) -> Row {
 
 fn supervise(options: &Options, program: &Path, entry: &Entry, dir: &Path) -> anyhow::Result<Summary> {
     fs::create_dir_all(dir)?;
+    let lock = File::create(dir.join("run.lock"))?;
+    lock.try_lock().with_context(|| format!("another run is using {}", dir.display()))?;
+
     // The results of an earlier run must not count.
     File::create(dir.join(SUMMARY))?;
     let output = File::create(dir.join(OUTPUT))?;

@@ -24,6 +24,7 @@ mod registry;
 mod report;
 mod scenarios;
 mod schedule;
+mod slice;
 mod sql_server;
 mod suites;
 mod summary;
@@ -41,6 +42,9 @@ use anyhow::ensure;
 use clap::Parser;
 use ottla_rival::{Product, Release, process, usage};
 use schedule::{Entry, Selection};
+
+/// The exit status of a run in which nothing has failed, but a selected scenario could not run. The long run records it as "not run".
+const NOT_RUN: u8 = 77;
 
 /// Runs real clients against a real node.
 #[derive(Debug, Parser)]
@@ -66,25 +70,28 @@ struct Options {
     /// The release of Apache Kafka's tools, clients, tests and nodes
     #[arg(long, value_name = "4.3.1|4.4.0", default_value_t)]
     kafka: Release,
-    /// Run only the quick parts, as CI does
+    /// Run only the quick parts
     #[arg(long)]
     quick: bool,
     /// Run only the tests of suites, or the parts of a scenario, whose names contain this
     #[arg(long, value_name = "PART OF A NAME")]
     test: Option<String>,
-    /// The seed of the scenarios `copy`, `warehouses`, `platform` and `questions`, or the first of several
+    /// Run only this share of the parts or tests, such as 2/5 for the second of five
+    #[arg(long, value_name = "NUMBER/COUNT", default_value = "1/1")]
+    slice: slice::Slice,
+    /// The seed of random scenarios, or the first of several
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
     /// How many seeds the scenarios `copy`, `warehouses` and `platform` run
     #[arg(long, value_name = "COUNT")]
     seeds: Option<u64>,
-    /// How many rounds of kills the scenario `tiered-faults` has
+    /// How many rounds of kills the scenarios `tiered-faults`, `failover`, `mixed`, `crash`, `compaction` and `transactions` have
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
     rounds: Option<u64>,
     /// Run the tests of suites as well that are listed as absent or untried, to find those that pass
     #[arg(long)]
     absent: bool,
-    /// A checkout of Karapace, for its tests of REST proxies
+    /// A checkout of Karapace, for its tests of REST proxies; by default the variable KARAPACE
     #[arg(long, value_name = "DIR")]
     karapace: Option<PathBuf>,
     /// Only list the scenarios, and when each runs
@@ -107,6 +114,7 @@ struct Options {
 fn main() -> anyhow::Result<ExitCode> {
     let mut options = Options::parse();
     options.work = path::absolute(&options.work)?;
+    options.karapace = options.karapace.or_else(|| std::env::var_os("KARAPACE").map(PathBuf::from));
     if let Some(name) = &options.child {
         jobs::run_as_child(&options, schedule::find(name)?)?;
         return Ok(ExitCode::SUCCESS);
@@ -118,14 +126,13 @@ fn main() -> anyhow::Result<ExitCode> {
         }
     } else if options.prepare {
         test_bed::install(&options, &entries)?;
-    } else if !run(&options, &entries)? {
-        return Ok(ExitCode::FAILURE);
+    } else {
+        return run(&options, &entries);
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns whether the scenarios have passed.
-fn run(options: &Options, entries: &[&Entry]) -> anyhow::Result<bool> {
+fn run(options: &Options, entries: &[&Entry]) -> anyhow::Result<ExitCode> {
     let is_ottla = options.against == Product::Ottla;
     ensure!(!(options.record && is_ottla), "only Apache Kafka's own words are written down");
     ensure!(!is_ottla || options.ottla.exists(), "there is no binary {}", options.ottla.display());
@@ -136,7 +143,7 @@ fn run(options: &Options, entries: &[&Entry]) -> anyhow::Result<bool> {
 
     let start = Instant::now();
     let cpu_seconds = || usage::cpu_seconds_with_children(std::process::id());
-    let _lock = test_bed::install(options, entries)?;
+    test_bed::install(options, entries)?;
     let (install_wall, install_cpu) = (start.elapsed().as_secs(), cpu_seconds()?);
     let mut rows = jobs::run_all(options, entries)?;
     summary::print(&mut rows);
@@ -147,5 +154,13 @@ fn run(options: &Options, entries: &[&Entry]) -> anyhow::Result<bool> {
     let must_all_run = !options.selection.is_all() && is_ottla && options.test.is_none();
     let ran = rows.iter().filter(|row| row.summary.has_run()).count();
     let ran_min = if must_all_run { rows.len() } else { 1 };
-    Ok(ran >= ran_min && rows.iter().all(|row| row.summary.failed == 0))
+    let passed: usize = rows.iter().map(|row| row.summary.passed).sum();
+    let failed: usize = rows.iter().map(|row| row.summary.failed).sum();
+    println!("{passed} passed, {failed} failed");
+
+    Ok(match (failed, ran >= ran_min) {
+        (0, true) => ExitCode::SUCCESS,
+        (0, false) => ExitCode::from(NOT_RUN),
+        _ => ExitCode::FAILURE,
+    })
 }

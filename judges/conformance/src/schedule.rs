@@ -138,6 +138,25 @@ mod tests {
     }
 
     #[test]
+    fn each_form_of_each_scenario_is_in_the_gate_or_has_a_shard() {
+        let shards = include_str!("../../../judges/shards.tsv");
+        let has_shard = |name: &str, is_quick: bool| {
+            shards.lines().any(|line| {
+                format!("{line} ").contains(&format!("conformance {name} "))
+                    && line.contains("--quick") == is_quick
+            })
+        };
+
+        for Entry { scenario: Scenario { name, .. }, when, .. } in SCENARIOS {
+            assert!(has_shard(name, false), "judges/shards.tsv lacks the full form of {name}");
+            assert!(
+                has_shard(name, true) || matches!(when, When::Gate | When::Full),
+                "judges/shards.tsv lacks the quick form of {name}"
+            );
+        }
+    }
+
+    #[test]
     fn no_two_scenarios_share_the_ports_of_the_machine() {
         assert!(SCENARIOS.iter().filter(|entry| entry.needs.contains(&Need::Network)).count() <= 1);
     }

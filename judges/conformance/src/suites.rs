@@ -9,7 +9,6 @@ mod franz_go;
 mod java;
 mod kafka_python;
 mod karapace;
-mod last_run;
 mod list;
 mod outcome;
 mod rdkafka;
@@ -40,19 +39,17 @@ const SUITES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/suites");
 fn judge(
     bed: &TestBed,
     report: &mut Report,
-    suite: &str,
     list: &str,
     run: impl FnOnce(&[&Test<'_>]) -> anyhow::Result<Vec<Outcome>>,
 ) -> anyhow::Result<()> {
     let list = List::parse(list)?;
     let wanted: Vec<&Test<'_>> = list.tests.iter().filter(|test| is_wanted(bed, test)).collect();
+    let wanted = bed.slice.of(&wanted);
     if wanted.is_empty() {
         return Ok(());
     }
-    let is_full = !bed.quick && bed.only.is_none() && bed.subject == Product::Ottla;
-    let stamp = is_full.then(last_run::stamp).transpose()?;
-    let outcomes = run(&wanted)?;
-    let mut passed = 0;
+
+    let outcomes = run(wanted)?;
     for test in wanted {
         let absent = match test.expected {
             Expected::Holds { .. } => None,
@@ -60,10 +57,9 @@ fn judge(
             Expected::Absent(missing) | Expected::Uncounted(missing) => Some(missing),
         };
         let outcome = outcome::of(test.name, &outcomes);
-        passed += usize::from(report.test(test.name, outcome.took, absent, outcome.into_result()));
+        report.test(test.name, outcome.took, absent, outcome.into_result());
     }
-    let file = bed.release().own(&ours(suite).join("last-run")).with_added_extension("tsv");
-    stamp.map_or(Ok(()), |stamp| last_run::write(&file, &stamp, &list, passed))
+    Ok(())
 }
 
 /// By default the tests that are expected to pass, or with `--quick` those marked as quick. Absent and untried ones run

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::{Context, ensure};
 use ottla_rival::{Kafka, Machine, Node, Pair, Product, Release};
@@ -11,6 +12,7 @@ use crate::Options;
 use crate::clients::{self, Kcat};
 use crate::process::{TIMEOUT, execute};
 use crate::schedule::{Entry, Need};
+use crate::slice::Slice;
 
 /// The folder of our Java sources.
 const JAVA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/java");
@@ -45,22 +47,26 @@ pub(crate) struct TestBed {
     pub(crate) seed: Option<u64>,
     /// How many seeds they run.
     pub(crate) seeds: Option<u64>,
-    /// How many rounds of kills `tiered-faults` has.
-    pub(crate) rounds: Option<u64>,
+    /// How many rounds of kills a scenario has.
+    rounds: Option<u64>,
+    pub(crate) slice: Slice,
+    /// How many parts [`TestBed::selects`] has assigned to slices.
+    parts: AtomicUsize,
     /// The directory with the clients that scenarios share.
     shared: PathBuf,
 }
 
-/// Installs the clients that these scenarios share. The result holds the lock of the work directory.
-pub(crate) fn install(options: &Options, entries: &[&Entry]) -> anyhow::Result<Kafka> {
+/// Installs the clients that these scenarios share. Runs of other scenarios may use the work directory at the same time.
+pub(crate) fn install(options: &Options, entries: &[&Entry]) -> anyhow::Result<()> {
     let needs = |need| entries.iter().any(|entry| entry.needs.contains(&need));
     let work = options.work.as_path();
-    let kafka = if needs(Need::Java) || options.against == Product::Kafka {
-        Kafka::prepare_release(options.kafka, work, options.libs.as_deref(), Some(Path::new(JAVA)))?
-    } else {
-        // The work directory stands in for that of the jars.
-        Kafka::prepare(work, Some(work), None)?
-    };
+    fs::create_dir_all(work)?;
+    let lock = fs::File::create(work.join("install.lock"))?;
+    lock.lock()?;
+
+    if needs(Need::Java) || options.against == Product::Kafka {
+        Kafka::prepare_release(options.kafka, work, options.libs.as_deref(), Some(Path::new(JAVA)))?;
+    }
     if needs(Need::Python) {
         clients::python(work)?;
     }
@@ -70,7 +76,7 @@ pub(crate) fn install(options: &Options, entries: &[&Entry]) -> anyhow::Result<K
     if needs(Need::KafkaJs) {
         clients::kafkajs(work)?;
     }
-    Ok(kafka)
+    Ok(())
 }
 
 impl TestBed {
@@ -86,15 +92,45 @@ impl TestBed {
                 .canonicalize()
                 .with_context(|| format!("there is no binary {}", options.ottla.display()))?,
         };
-        let Options { quick, record, absent, seed, seeds, rounds, against: subject, .. } = *options;
+        let Options { quick, record, absent, seed, seeds, rounds, slice, against: subject, .. } = *options;
         let (only, karapace) = (options.test.clone(), options.karapace.clone());
         let pair = Pair { kafka, ottla, machine: Machine::Quick };
-        Ok(Self { pair, subject, record, kcat, quick, absent, only, karapace, seed, seeds, rounds, shared })
+        Ok(Self {
+            pair,
+            subject,
+            record,
+            kcat,
+            quick,
+            absent,
+            only,
+            karapace,
+            seed,
+            seeds,
+            rounds,
+            slice,
+            parts: AtomicUsize::new(0),
+            shared,
+        })
     }
 
     /// `full`, or `quick` with `--quick`.
     pub(crate) fn pick<T>(&self, full: T, quick: T) -> T {
         if self.quick { quick } else { full }
+    }
+
+    /// The value of `--rounds`, or else the usual number for this form.
+    pub(crate) fn rounds<T: TryFrom<u64>>(&self, full: T, quick: T) -> T {
+        self.rounds.and_then(|rounds| rounds.try_into().ok()).unwrap_or_else(|| self.pick(full, quick))
+    }
+
+    /// Whether `--test` and `--slice` select a part. A scenario asks once for each of its parts, always in the same order.
+    pub(crate) fn selects(&self, part: &str) -> bool {
+        self.only.as_ref().is_none_or(|only| part.contains(only)) && self.is_next_in_slice()
+    }
+
+    /// The same for a part that `--test` has selected already.
+    pub(crate) fn is_next_in_slice(&self) -> bool {
+        self.slice.has(self.parts.fetch_add(1, Ordering::Relaxed))
     }
 
     /// The release of Apache Kafka's jars.
@@ -126,7 +162,7 @@ impl TestBed {
 
     /// The binary of an earlier commit, which is built once.
     pub(crate) fn former(&self, commit: &str) -> anyhow::Result<PathBuf> {
-        let binary = self.shared.join(format!("ottla-{commit}"));
+        let binary = ottla_rival::former_binary(&self.shared, commit);
         ottla_rival::build_commit(commit, &binary)?;
         Ok(binary)
     }

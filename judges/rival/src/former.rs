@@ -1,24 +1,29 @@
 //! Binaries of Ottla's earlier commits.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Context;
 
-use crate::files::renew;
-use crate::install::online;
+use crate::install::{lock, online};
 use crate::run;
 
-/// Builds the binary of a commit of this repository, unless it is there. The path must be absolute.
+/// Where the binary of a commit is kept: beside the work directory of a test suite, so that all suites share it.
+pub fn former_binary(work: &Path, commit: &str) -> PathBuf {
+    work.with_file_name("releases").join(format!("ottla-{commit}"))
+}
+
+/// Builds the binary of a commit of this repository, unless it is there. The path must be absolute. An interrupted build continues.
 pub fn build_commit(commit: &str, binary: &Path) -> anyhow::Result<()> {
+    let _lock = lock(commit)?;
     if binary.exists() {
         return Ok(());
     }
     eprintln!("building commit {commit}, once");
     let source = binary.with_added_extension("source");
     let archive = source.join("source.tar");
-    renew(&source)?;
+    fs::create_dir_all(&source)?;
     let mut git = Command::new("git");
     git.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))
         .args(["archive", commit, "-o"])
@@ -29,7 +34,7 @@ pub fn build_commit(commit: &str, binary: &Path) -> anyhow::Result<()> {
     run(Command::new("tar").arg("-xf").arg(&archive).current_dir(&source))?;
     let mut cargo = online("cargo");
     cargo.args(["build", "--locked", "--package", "ottla-cli", "--target-dir", "target"]);
-    run(cargo.env("CARGO_INCREMENTAL", "0").current_dir(&source))?;
+    run(cargo.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false").current_dir(&source))?;
     fs::rename(source.join("target/debug/ottla"), binary)?;
     Ok(fs::remove_dir_all(source)?)
 }

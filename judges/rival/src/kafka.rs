@@ -115,17 +115,24 @@ impl Kafka {
         libs_in(Release::default(), work)
     }
 
+    /// Leaves current classes alone, since the JVMs of another run may be loading them.
     fn compile(&self, sources: &Path) -> anyhow::Result<()> {
+        let listing = fs::read_dir(sources).with_context(|| format!("cannot list {}", sources.display()))?;
+        let mut files = listing.map(|entry| Ok(entry?.path())).collect::<anyhow::Result<Vec<_>>>()?;
+        files.retain(|path| path.extension().is_some_and(|extension| extension == "java"));
+        files.sort();
+
+        let input = self.jars() + &files.iter().map(fs::read_to_string).collect::<Result<String, _>>()?;
+        let compiled = self.classes.join("sources");
+        if fs::read_to_string(&compiled).is_ok_and(|compiled| compiled == input) {
+            return Ok(());
+        }
+
+        renew(&self.classes)?;
         let mut javac = javac();
         javac.args(["-nowarn", "-Xlint:none", "-proc:none", "-XDsuppressNotes", "-d"]).arg(&self.classes);
-        javac.arg("-cp").arg(self.jars());
-        for entry in fs::read_dir(sources).with_context(|| format!("cannot list {}", sources.display()))? {
-            let path = entry?.path();
-            if path.extension().is_some_and(|extension| extension == "java") {
-                javac.arg(path);
-            }
-        }
-        run(&mut javac)
+        run(javac.arg("-cp").arg(self.jars()).args(files))?;
+        Ok(fs::write(compiled, input)?)
     }
 
     /// A JVM with the jars and our classes, with options for a quick start rather than for speed.

@@ -39,7 +39,7 @@ pub use command::{allow_open_files, run};
 pub use connect_worker::{ConnectWorker, connect_tool, fetch_worker};
 pub use connectors::Connectors;
 pub use database::{Database, DatabaseClient, Kind};
-pub use former::build_commit;
+pub use former::{build_commit, former_binary};
 pub use install::install_packages;
 pub use kafka::{Kafka, LOGGING, QUICK_JVM, TOOLS, class_of, fetch_jars, javac};
 pub use node::Node;

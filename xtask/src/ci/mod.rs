@@ -9,31 +9,47 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use clap::Args;
+use clap::{ArgGroup, Args};
 
 use crate::programs::{self, For};
 use crate::{chaos, company, conformance, differential, oracle, package, shell, sim, site, tidy};
 use changes::Changes;
 
 #[derive(Debug, Args)]
+#[command(group(ArgGroup::new("shards").conflicts_with_all(["changed", "without_kafka", "gate"])))]
 pub(crate) struct Options {
+    /// Run the gate, which is the default. `.ci/run` then runs no shards after it
+    #[arg(long, conflicts_with = "changed")]
+    gate: bool,
     /// Only lint and test the crates that have changed, and the crates that use them
-    #[arg(long, conflicts_with_all = ["long", "only"])]
+    #[arg(long, conflicts_with = "only")]
     changed: bool,
-    /// What changes are counted from [default for --changed: HEAD]; the gate then adds the scenarios of changed wings
-    #[arg(long, value_name = "COMMIT", conflicts_with = "long")]
+    /// What changes are counted from [default for --changed and --long: HEAD]; the gate then adds the scenarios of changed wings
+    #[arg(long, value_name = "COMMIT", conflicts_with_all = ["due", "status"])]
     since: Option<String>,
-    /// Run the checks that are too long for the gate, and write their results to judges/long-run.tsv
-    #[arg(long)]
+    /// Run the shards of judges/shards.tsv that have not passed since the commit of --since, with an optimised binary
+    #[arg(long, group = "shards")]
     long: bool,
-    /// The binary that the judges of the long run test, such as that of a release; by default one is built
-    #[arg(long, value_name = "FILE", requires = "long")]
+    /// Run shards with the gate's binary: failed ones, then quick forms that are due, then the oldest
+    #[arg(long, group = "shards")]
+    due: bool,
+    /// Only merge the results in the cache into judges/long-run.tsv, and list the shards that have not passed
+    #[arg(long, group = "shards")]
+    status: bool,
+    /// End the run of shards after this time
+    #[arg(long, value_name = "N", requires = "shards")]
+    minutes: Option<u32>,
+    /// With --long, use the gate's binary, and leave out the shards that need an optimised one
+    #[arg(long, requires = "shards", conflicts_with = "ottla")]
+    dev: bool,
+    /// The optimised binary that the shards test, such as that of a release
+    #[arg(long, value_name = "FILE", requires = "shards")]
     ottla: Option<PathBuf>,
-    /// Leave out the steps that need Java and the network
+    /// Leave out the steps that need Java, the network or root
     #[arg(long, alias = "without-oracle")]
     without_kafka: bool,
-    /// Run only these steps
-    #[arg(long, value_name = "STEP", value_delimiter = ',')]
+    /// Run only these steps of the gate, or the shards with these parts in their names
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
     only: Vec<String>,
     /// Remove the programs of the tests once they have passed, which frees several GB
     #[arg(long)]
@@ -42,7 +58,7 @@ pub(crate) struct Options {
 
 struct Step {
     name: &'static str,
-    /// Whether it needs Java or the network.
+    /// Whether it needs Java, the network or root.
     downloads: bool,
     run: fn(&Options) -> anyhow::Result<()>,
 }
@@ -73,7 +89,7 @@ const GATE: &[Step] = &[
     downloading("clients", |_| conformance::judge(For::Ci, &["--quick", "--gate", "--prepare"])),
     downloading("differential", |_| differential::compare(For::Ci, &["--quick"])),
     downloading("conformance", |_| conformance::judge(For::Ci, &["--quick", "--gate", JOBS])),
-    local("company", |_| company::judge(For::Ci, &["--quick"])),
+    downloading("company", |_| company::judge(For::Ci, &["--quick"])),
     downloading("wings", changed_wings),
 ];
 
@@ -84,8 +100,8 @@ const IN_BACKGROUND: [&str; 2] = ["sim", "differential"];
 const JOBS: &str = "--jobs=4";
 
 pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
-    if options.long {
-        return long::run(&selected(long::STEPS, options)?, options);
+    if options.long || options.due || options.status {
+        return long::run(options);
     }
     let steps = selected(if options.changed { BEFORE_COMMIT } else { GATE }, options)?;
     let start = Instant::now();
@@ -113,7 +129,7 @@ fn selected(steps: &'static [Step], options: &Options) -> anyhow::Result<Vec<&'s
     for name in &options.only {
         ensure!(
             names.contains(&name.as_str()),
-            "this run has no step {name}, but {}; the gate and --long have different steps",
+            "this run has no step {name}, but {}; shards need --long or --due",
             names.join(", ")
         );
     }
@@ -161,7 +177,7 @@ fn test_changed(options: &Options) -> anyhow::Result<()> {
 /// The quick forms of the checks that the gate leaves to the long run, as far as they concern changed wings.
 fn changed_wings(options: &Options) -> anyhow::Result<()> {
     let Some(commit) = &options.since else {
-        eprintln!("not run without --since COMMIT; the long run has these checks");
+        eprintln!("not run without --since COMMIT; the shards have these checks");
         return Ok(());
     };
     let wings = Changes::since(commit)?.wings();

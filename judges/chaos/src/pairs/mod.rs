@@ -39,7 +39,7 @@ use crate::sandbox;
 const FINDINGS: &str = "findings.txt";
 
 #[derive(Debug, clap::Args)]
-#[group(id = "pairs-of-faults", conflicts_with_all = ["rounds", "blows", "against", "hold", "quick"])]
+#[group(id = "pairs-of-faults", conflicts_with_all = ["rounds", "blows", "against", "hold", "quick", "flush"])]
 pub(crate) struct Options {
     /// Play so many pairs of faults, 200 by default, and judge the advice for their repair
     #[arg(long, value_name = "COUNT", num_args = 0..=1, default_missing_value = "200")]

@@ -41,7 +41,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     let (acknowledged, stop) = (node.dir().join("acknowledged"), node.dir().join("stop"));
     let mut load = bed.java("Compaction");
     load.arg("load").arg(node.bootstrap()).arg(TOPIC).arg(&acknowledged).arg(&stop);
-    let rounds = bed.pick(100, 4);
+    let rounds = bed.rounds(100, 4);
     report.check(&format!("{rounds} rounds under load"), || {
         let mut load = Load::start(&load, TIMEOUT, &stop, &node.dir().join("load.log"))?;
         for round in 0..rounds {

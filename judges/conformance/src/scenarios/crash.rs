@@ -43,7 +43,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         .arg(&acknowledged)
         .arg(&stop)
         .arg(PAUSE_MS);
-    let rounds = bed.pick(200, 4);
+    let rounds = bed.rounds(200, 4);
     report.check(&format!("{rounds} rounds under load"), || {
         let mut load = Load::start(&load, TIMEOUT, &stop, &node.dir().join("load.log"))?;
         for round in 0..rounds {

@@ -19,7 +19,7 @@ pub(super) const SCENARIO: Scenario = Scenario {
     is_of_our_tools: false,
     run: |bed, report| {
         let cluster = Cluster::formatted(&bed.pair, [bed.subject; 3], "failover")?;
-        kill_nodes(bed, report, cluster, "failover", bed.pick(100, 4))
+        kill_nodes(bed, report, cluster, "failover", bed.rounds(100, 4))
     },
 };
 
@@ -29,12 +29,13 @@ pub(super) const MIXED: Scenario = Scenario {
     is_of_our_tools: false,
     run: |bed, report| {
         use Product::{Kafka, Ottla};
+        let rounds = bed.rounds(30, 3);
         if !bed.quick {
             let cluster = Cluster::formatted(&bed.pair, [Kafka, Kafka, Ottla], "mixed-one")?;
-            kill_nodes(bed, report, cluster, "mixed-one", 30)?;
+            kill_nodes(bed, report, cluster, "mixed-one", rounds)?;
         }
         let cluster = Cluster::formatted(&bed.pair, [Ottla, Ottla, Kafka], "mixed-two")?;
-        kill_nodes(bed, report, cluster, "mixed-two", bed.pick(30, 3))
+        kill_nodes(bed, report, cluster, "mixed-two", rounds)
     },
 };
 

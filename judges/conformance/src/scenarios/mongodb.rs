@@ -30,7 +30,7 @@ const STORIES: [(&str, &[&str]); 6] = [
 
 fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     for (story, connectors) in &STORIES[..bed.pick(STORIES.len(), 1)] {
-        if bed.only.as_deref().is_none_or(|only| story.contains(only))
+        if bed.selects(story)
             && let Err(error) = tell(bed, report, "mongodb", || arguments(bed, story, connectors))
         {
             report.check(&format!("{story}: to its end"), || Err(error));

@@ -32,7 +32,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     for (number, commit) in (1..).zip(COMMITS) {
         for signal in ["SIGTERM", "SIGKILL"] {
             let name = format!("{commit}-{signal}");
-            if bed.only.as_ref().is_some_and(|only| !name.contains(only)) {
+            if !bed.selects(&name) {
                 continue;
             }
             let (old, dir) = (bed.former(commit)?, bed.work().join(&name));

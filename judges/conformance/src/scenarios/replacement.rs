@@ -71,7 +71,7 @@ const SETTINGS: [(&str, &str); 2] = [
 ];
 
 fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
-    let is_selected = |part: &&Part| bed.only.as_ref().is_none_or(|only| part.name.contains(only.as_str()));
+    let is_selected = |part: &&Part| bed.selects(part.name);
     PARTS.iter().filter(is_selected).try_for_each(|part| exchange_all(bed, report, part))
 }
 

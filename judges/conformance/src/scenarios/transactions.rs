@@ -86,7 +86,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         .arg(&acknowledged)
         .arg(&stop_load)
         .arg(PAUSE_MS);
-    let rounds = bed.pick(100, 6);
+    let rounds = bed.rounds(100, 6);
     let mut copiers = Vec::new();
     report.check(&format!("{rounds} rounds under load"), || {
         let mut load = Load::start(&load, TIMEOUT, &stop_load, &node.dir().join("load.log"))?;

@@ -45,7 +45,7 @@ const SETTINGS: &[(&str, &str)] = &[
 ];
 
 fn run_suite(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
-    judge(bed, report, SCENARIO.name, LIST, |tests| {
+    judge(bed, report, LIST, |tests| {
         let program = program(&work_dir(bed, SCENARIO.name)?)?;
         let (together, alone) = grouped(tests);
         let mut outcomes = run_tests(bed, &program, &together, TIMEOUT[0])?;

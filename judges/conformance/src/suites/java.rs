@@ -57,7 +57,7 @@ fn run_suite(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         Release::V4_3 => LIST.to_owned(),
         Release::V4_4 => amended(LIST, CHANGES_4_4),
     };
-    judge(bed, report, SCENARIO.name, &list, |tests| {
+    judge(bed, report, &list, |tests| {
         let dir = bed.release().own(&work_dir(bed, SCENARIO.name)?);
         let libs = dir.join("libs");
         bed.release().fetch_jars(&ours(SCENARIO.name).join("pom.xml"), &libs)?;

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Context;
-use ottla_rival::{Product, install, run};
+use ottla_rival::{install, run};
 
 use super::outcome::{self, Outcome};
 use super::{Test, judge, ours, work_dir};
@@ -45,7 +45,7 @@ const ACCESS: &[(&str, &str)] = &[
 ];
 
 fn run_suite(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
-    judge(bed, report, SCENARIO.name, LIST, |tests| {
+    judge(bed, report, LIST, |tests| {
         let dir = work_dir(bed, SCENARIO.name)?;
         let python = virtual_environment(
             &dir.join("venv"),
@@ -82,10 +82,7 @@ fn run_tests(
     python: &Path,
     tests: &[&Test<'_>],
 ) -> anyhow::Result<Vec<Outcome>> {
-    let mut settings = SETTINGS.to_vec();
-    if bed.subject == Product::Kafka {
-        settings.extend(ACCESS);
-    }
+    let settings = [SETTINGS, ACCESS].concat();
     let node = bed.fresh_with(SCENARIO.name, &settings)?;
     let outcomes = node.dir().join("outcomes.tsv");
     let mut pytest = Command::new(python);

@@ -56,7 +56,7 @@ fn run_suite(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         report.not_run("it needs --karapace DIR, a checkout of github.com/Aiven-Open/karapace");
         return Ok(());
     };
-    judge(bed, report, SCENARIO.name, LIST, |tests| {
+    judge(bed, report, LIST, |tests| {
         let dir = work_dir(bed, SCENARIO.name)?;
         let requirements = ours(SCENARIO.name).join("requirements.txt");
         let python = virtual_environment(&dir.join("venv"), &requirements, &[])?;

@@ -22,7 +22,7 @@ const ALL_NODES: &str = "all nodes";
 /// The expected result of a test.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Expected<'a> {
-    /// It passes on our node. If `quick`, CI runs it.
+    /// It passes on our node. If `quick`, `--quick` runs it, too.
     Holds { quick: bool },
     /// It passes on Apache Kafka but not on our node, which lacks this.
     Absent(&'a str),

@@ -21,7 +21,7 @@ const VERSION: &str = "0.39.0";
 const SETTINGS: &[(&str, &str)] = &[("node.id", "0"), ("num.partitions", "3")];
 
 fn run_suite(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
-    judge(bed, report, SCENARIO.name, LIST, |tests| {
+    judge(bed, report, LIST, |tests| {
         let of_crate = CrateTests::build(&work_dir(bed, SCENARIO.name)?, "rdkafka", VERSION, "", |_| Ok(()))?;
         let node = bed.fresh_with(SCENARIO.name, SETTINGS)?;
         let environment = [("KAFKA_HOST", &*node.bootstrap()), ("KAFKA_VERSION", "4.3.0")];

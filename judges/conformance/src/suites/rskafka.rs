@@ -37,7 +37,7 @@ const JARS: &[&str] = &[
 const SETTINGS: &[(&str, &str)] = &[("auto.create.topics.enable", "false")];
 
 fn run_suite(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
-    judge(bed, report, SCENARIO.name, LIST, |tests| {
+    judge(bed, report, LIST, |tests| {
         let of_crate = CrateTests::build(&work_dir(bed, SCENARIO.name)?, "rskafka", VERSION, "full", finish)?;
         let node = bed.fresh_with(SCENARIO.name, SETTINGS)?;
         let bootstrap = node.bootstrap();

@@ -49,6 +49,9 @@ const QUICK: &[u64] = &[5, 6, 9, 14];
 /// How many seeds run without `--seed`, `--seeds` and `--quick`.
 const SEEDS: u64 = 40;
 
+/// From so many seeds on, most tables must end equal.
+const TALLIED_SEEDS_MIN: usize = 10;
+
 /// So many seeds run at the same time. Each waits for most of its time.
 const AT_ONCE: usize = 8;
 
@@ -91,7 +94,7 @@ fn play(bed: &TestBed, report: &mut Report, plans: &[(u64, Plan)], at_once: usiz
     let total = *total.lock().expect("no seed panics");
     eprintln!("      {} seeds: {total}", plans.len());
     // A connector that stops at each quirk would else pass without copying anything.
-    if plans.len() as u64 >= SEEDS {
+    if plans.len() >= TALLIED_SEEDS_MIN {
         report.check("most tables are equal", || {
             ensure!(total.equal > total.named + total.stopped, "{total}");
             Ok(())

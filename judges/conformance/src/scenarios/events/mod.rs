@@ -61,7 +61,7 @@ const AT_ONCE: usize = 8;
 fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     for kind in [Kind::Postgres, Kind::MariaDb] {
         let scripts = Script::all(kind, bed.only.as_deref())?;
-        if scripts.is_empty() {
+        if scripts.is_empty() || !bed.is_next_in_slice() {
             continue;
         }
         if let Err(error) = compare(bed, report, kind, &scripts) {
@@ -69,7 +69,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         }
     }
     for (name, kind, part) in PARTS {
-        if bed.only.as_deref().is_none_or(|only| name.contains(only))
+        if bed.selects(name)
             && let Err(error) = part(bed, report, *kind)
         {
             report.check(&format!("{name}: to its end"), || Err(error));

@@ -64,7 +64,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     if bed.subject == Product::Kafka {
         return Ok(());
     }
-    let is_selected = |part: &&Part| bed.only.as_ref().is_none_or(|only| part.name.contains(only.as_str()));
+    let is_selected = |part: &&Part| bed.selects(part.name);
     let parts: Vec<&Part> =
         PARTS.iter().filter(is_selected).filter(|part| part.is_quick || !bed.quick).collect();
     let run_part = |part: &&Part, report: &mut Report| {

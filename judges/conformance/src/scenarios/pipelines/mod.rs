@@ -1,4 +1,4 @@
-//! Pipelines that mend themselves: after the [cases] of a database's life, each copy must become equal without a person, and
+//! Pipelines that repair themselves: after the [cases] of a database's life, each copy must become equal without a person, and
 //! without a warning that stays. `verify` must agree, and find what differs. [`large`] has a table that takes long to copy.
 
 mod cases;
@@ -44,20 +44,19 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         (Product::Postgres, Target::Database(Product::MySql)),
         (Product::MariaDb, Target::Database(Product::MariaDb)),
     ]);
-    let is_wanted = |name: &str| bed.only.as_ref().is_none_or(|only| name.contains(only));
     for (source, target) in bed.pick(all.collect::<Vec<_>>(), QUICK.into()) {
         let name = format!("{source:?} to {target:?}");
-        if is_wanted(&name) {
+        if bed.selects(&name) {
             report.check(&name, || Pipeline::start(bed, source, target)?.live());
         }
     }
     for source in [Product::Postgres, Product::MariaDb] {
         let name = format!("empty tables of {source:?}");
-        if is_wanted(&name) {
+        if bed.selects(&name) {
             report.check(&name, || Pipeline::start(bed, source, JDBC)?.start_without_rows());
         }
     }
-    if is_wanted("a large table") {
+    if bed.selects("a large table") {
         report.check("a large table", || large::run(Pipeline::start(bed, Product::Postgres, JDBC)?));
     }
     Ok(())

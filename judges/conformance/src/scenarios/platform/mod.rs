@@ -53,27 +53,26 @@ const SEEDS: u64 = 100;
 const PATIENCE: Duration = Duration::from_secs(120);
 
 fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
-    let selects = |part: &str| bed.only.as_ref().is_none_or(|only| part.contains(only));
     let mut cluster = SecuredCluster::start(bed, &fixture::settings())?;
     let fixture = Fixture::create(&cluster)?;
-    if selects("logins") {
+    if bed.selects("logins") {
         report.check("each port refuses a missing login and a wrong password", || logins::check(&cluster));
     }
-    if selects("own-topics") {
+    if bed.selects("own-topics") {
         report.check("the services' own topics are closed to ACLs for *", || {
             own_topics::check(&cluster, &fixture)
         });
     }
-    if selects("acls") {
+    if bed.selects("acls") {
         random_sets(bed, report, &cluster, &fixture)?;
     }
-    if selects("lag") {
+    if bed.selects("lag") {
         report.check("one node has the lag of each group in its metrics", || lag::check(&cluster));
     }
-    if selects("governance") {
+    if bed.selects("governance") {
         governance::check(report, &cluster)?;
     }
-    if selects("owner") {
+    if bed.selects("owner") {
         owner::check(bed, report, &mut cluster, &fixture.receiver)?;
     }
     Ok(())

@@ -160,8 +160,9 @@ struct Place<'a> {
 fn run(bed: &TestBed, report: &mut Report, rows: &[&[Part]]) -> anyhow::Result<()> {
     ensure!(bed.subject == Product::Ottla, "only Ottla answers questions");
     must_be_full(bed)?;
-    let is_wanted = |part: &&Part| bed.only.as_ref().is_none_or(|only| part.name.contains(only));
-    ensure!(rows.iter().copied().flatten().any(|part| is_wanted(&part)), "no part has such a name");
+    let is_selected = |part: &&Part| bed.selects(part.name);
+    let rows: Vec<Vec<&Part>> = rows.iter().map(|row| row.iter().filter(is_selected).collect()).collect();
+    ensure!(rows.iter().any(|row| !row.is_empty()), "no part has such a name");
 
     let work = bed.work().join("questions");
     fs::create_dir_all(&work)?;
@@ -171,8 +172,8 @@ fn run(bed: &TestBed, report: &mut Report, rows: &[&[Part]]) -> anyhow::Result<(
     fetch_jars(Path::new(POM), &jars)?;
     let (pgx, postgres) = (clients::go(bed.work(), "questions")?, Database::start(Kind::Postgres)?);
     let shared = Shared { bed, python, jars, pgx, postgres, seed: bed.seed.unwrap_or(1) };
-    report.at_once(rows, |parts, report| {
-        for part in parts.iter().filter(is_wanted) {
+    report.at_once(&rows, |parts, report| {
+        for part in parts {
             if let Err(error) = shared.run(part, report) {
                 report.check(&format!("{}: to its end", part.name), || Err(error));
             }

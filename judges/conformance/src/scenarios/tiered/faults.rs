@@ -9,7 +9,7 @@ use ottla_rival::{AivenPlugin, Bucket, Cluster, Product};
 use super::clients::Clients;
 use super::seaweed::Seaweed;
 use super::store::{must_be_whole, must_match};
-use super::{PROMPT, SMALL_SEGMENTS, is_selected};
+use super::{PROMPT, SMALL_SEGMENTS};
 use crate::report::Report;
 use crate::test_bed::TestBed;
 
@@ -84,14 +84,14 @@ pub(super) fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     cluster.start()?;
     let clients = Clients::start(bed, &cluster.bootstrap(), cluster.nodes()[0].dir())?;
     let mut trial = Trial { bed, cluster, store, clients, topics: Vec::new() };
-    if is_selected(bed, "outages") {
+    if bed.selects("outages") {
         for &blow in bed.pick(&[Outage::Hung, Outage::Killed][..], &[Outage::Hung]) {
             if !trial.outage(report, blow) {
                 return Ok(());
             }
         }
     }
-    if is_selected(bed, "kills") {
+    if bed.selects("kills") {
         trial.kills(report);
     }
     Ok(())
@@ -155,7 +155,7 @@ impl Trial<'_> {
     }
 
     fn kills(&mut self, report: &mut Report) {
-        let rounds = self.bed.rounds.unwrap_or_else(|| self.bed.pick(50, 3));
+        let rounds = self.bed.rounds(50, 3);
         let loads = self.bed.pick(&LOADS[..], &LOADS[..2]);
         let leaders = self.bed.pick(&["1,2,3", "2,3,1", "3,1,2"][..], &["3,1,2"]);
         let _ = report.check(&format!("clients write and read through {rounds} rounds of kills"), || {

@@ -92,7 +92,7 @@ fn run_parts<S: Store>(
     let parts = [("out-and-in", Some([ours, theirs])), ("in-and-out", Some([theirs, ours])), ("mixed", None)];
     for (part, products) in parts.into_iter().take(bed.pick(3, 1)) {
         let name = format!("{kind}-{part}");
-        if !is_selected(bed, &name) {
+        if !bed.selects(&name) {
             continue;
         }
         let (settings, store) = new_store(&name)?;
@@ -103,8 +103,4 @@ fn run_parts<S: Store>(
         }
     }
     Ok(())
-}
-
-fn is_selected(bed: &TestBed, part: &str) -> bool {
-    bed.only.as_ref().is_none_or(|only| part.contains(only.as_str()))
 }

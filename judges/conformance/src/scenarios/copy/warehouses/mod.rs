@@ -65,7 +65,6 @@ impl Warehouse {
 }
 
 fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
-    let is_wanted = |name: &str| bed.only.as_ref().is_none_or(|only| name.contains(only));
     let has_seeds = bed.seed.is_some() || bed.seeds.is_some();
     let with_each = |seed| Warehouse::ALL.map(|warehouse| (warehouse, seed));
     let trials: Vec<_> = match bed.quick && !has_seeds {
@@ -78,7 +77,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     let plans: Vec<_> =
         plans.filter(|(_, plan)| bed.only.as_ref().is_none_or(|only| plan.has(only))).collect();
     let mut parts = if bed.quick || has_seeds { Vec::new() } else { further_parts() };
-    parts.retain(|(name, _)| is_wanted(name));
+    parts.retain(|(name, _)| bed.selects(name));
     ensure!(!plans.is_empty() || !parts.is_empty(), "no seed and no part is selected");
 
     for warehouse in Warehouse::ALL {
