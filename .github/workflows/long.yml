@@ -21,4 +21,4 @@ jobs:
           fetch-depth: 0
       - run: .ci/run --long
       - if: always()
-        run: cat judges/long-run.tsv
+        run: cat ~/.cache/ottla-ci/long-run.tsv
