@@ -3,7 +3,8 @@
 
 use std::fs;
 use std::io::{self, BufRead, BufReader, Lines, Read, Write};
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
+use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
@@ -283,5 +284,21 @@ fn removed_version_is_logged_with_client_and_remedy() -> io::Result<()> {
     let line = node.line_with("connection closed")?;
     node.stop()?;
     assert!(line.contains("\"Telegraf\" sends Fetch version 3") && line.contains("kafka_version"), "{line}");
+    Ok(())
+}
+
+#[test]
+fn node_is_not_ready_before_its_services_have_their_ports() -> io::Result<()> {
+    let directory = TempDir::new()?;
+    let taken = TcpListener::bind("127.0.0.1:0")?;
+    let file = formatted(directory.path(), &format!("ottla.registry.listener={}\n", taken.local_addr()?))?;
+    let socket = directory.path().join("notify");
+    let supervisor = UnixDatagram::bind(&socket)?;
+    supervisor.set_nonblocking(true)?;
+
+    let ended = Command::new(OTTLA).arg("server").arg(file).env("NOTIFY_SOCKET", socket).output()?;
+
+    assert!(String::from_utf8_lossy(&ended.stderr).contains("no schema registry"), "{ended:?}");
+    assert_eq!(supervisor.recv(&mut [0; 64]).map_err(|error| error.kind()), Err(io::ErrorKind::WouldBlock));
     Ok(())
 }

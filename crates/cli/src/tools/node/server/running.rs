@@ -86,10 +86,11 @@ pub(crate) fn run_until_stopped(
         tracing::info!(listener = listener.name, address = %listener.address, "listening");
     }
     let supervisor = Supervisor::of(console);
-    supervisor.ready();
     tracing::info!(node_id, elapsed_ms = started.elapsed.as_millis(), "Kafka Server started");
     let platform =
         Platform::open(&node, &platform_config, &platform_written, !has_file, java_setup(console), keys)?;
+    // Whatever waits for this notice calls the services next.
+    supervisor.ready();
     started.services = platform.urls();
     write_start_page(&started, console)?;
     console.flush()?;
