@@ -145,7 +145,7 @@ pub(crate) const SCENARIOS: &[Entry] = &[
     entry(console::RIGHTS, Changed(&[Services]), &[Kcat], 60),
     entry(mcp::SCENARIO, Changed(&[Services]), &[], 90),
     entry(teams::SCENARIO, Changed(&[Services, Kafka]), &[Python], 150),
-    entry(teams::KERBEROS, Changed(&[Base, Protocol]), &[Java, Python, Kcat], 100),
+    entry(teams::KERBEROS, Changed(&[Base, Protocol]), &[Java, Python], 100),
     entry(test_server::SCENARIO, Changed(&[Node, Cli]), &[KafkaJs], 60),
     entry(operating::JOINING, Changed(&[Node, Cli]), &[Python], 90),
     entry(container::SCENARIO, Changed(&[Node, Packaging]), &[Kcat], 30),

@@ -13,7 +13,8 @@ pub(super) const KERBEROS: Scenario = Scenario {
     is_of_our_tools: false,
     run: |bed, report| {
         tell(bed, report, "kerberos_logins", || {
-            let packages = ["krb5-kdc", "krb5-admin-server", "krb5-user", "libsasl2-modules-gssapi-mit"];
+            let packages =
+                ["krb5-kdc", "krb5-admin-server", "krb5-user", "libsasl2-modules-gssapi-mit", "kcat"];
             install::packages_unless(|| are_installed(&packages), &packages)?;
             Ok(kafka_server(bed))
         })
