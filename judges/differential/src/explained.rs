@@ -21,12 +21,6 @@ pub(crate) struct Explained {
     pub(crate) why: &'static str,
 }
 
-const WITHOUT_TOPIC_ID: &str =
-    "Apache Kafka fails on its own answer for two partitions of a topic whose id is all zeros";
-
-const ABSENT_PARTITION: &str =
-    "Apache Kafka fails on partitions that are not there, or never answers; ours returns no offset for them";
-
 /// Names for findings that do not come from a script.
 pub(crate) const RANDOM: &str = "a random request";
 pub(crate) const ALTERED: &str = "an altered request";
@@ -187,22 +181,6 @@ const FROM_BOTH: &[Explained] = &[
         why: "Apache Kafka never answers when the last of several markers is for no partition that it has",
     },
     Explained {
-        script: RANDOM,
-        api: "Fetch",
-        path: "/errorCode",
-        kafka: "-1",
-        ottla: "0",
-        why: WITHOUT_TOPIC_ID,
-    },
-    Explained {
-        script: RANDOM,
-        api: "Fetch",
-        path: "/responses",
-        kafka: "0 of []",
-        ottla: "1 of [{\"topicId\":\"AAAAAAAAAAAAAAAAAAAAAA\"*",
-        why: WITHOUT_TOPIC_ID,
-    },
-    Explained {
         script: "*",
         api: "AlterConfigs",
         path: "",
@@ -216,47 +194,7 @@ const FROM_BOTH: &[Explained] = &[
         path: "",
         kafka: "silence",
         ottla: "{\"throttleTimeMs\":0,*",
-        why: ABSENT_PARTITION,
-    },
-    Explained {
-        script: ALTERED,
-        api: "DescribeShareGroupOffsets",
-        path: "/groups/*/errorCode",
-        kafka: "-1",
-        ottla: "0",
-        why: ABSENT_PARTITION,
-    },
-    Explained {
-        script: ALTERED,
-        api: "DescribeShareGroupOffsets",
-        path: "/groups/*/errorMessage",
-        kafka: "\"<text>\"",
-        ottla: "null",
-        why: ABSENT_PARTITION,
-    },
-    Explained {
-        script: ALTERED,
-        api: "DescribeShareGroupOffsets",
-        path: "/groups/*/topics",
-        kafka: "0 of []",
-        ottla: "*",
-        why: ABSENT_PARTITION,
-    },
-    Explained {
-        script: ALTERED,
-        api: "ShareFetch",
-        path: "/errorCode",
-        kafka: "-1",
-        ottla: "0",
-        why: "Apache Kafka fails on a topic that is named twice, or by an id of zeros",
-    },
-    Explained {
-        script: ALTERED,
-        api: "ShareFetch",
-        path: "/acquisitionLockTimeoutMs",
-        kafka: "0",
-        ottla: "30000",
-        why: "Apache Kafka fails on a topic that is named twice, or by an id of zeros",
+        why: "Apache Kafka never answers for some partitions that are not there; ours returns no offset for them",
     },
 ];
 

@@ -18,6 +18,7 @@ use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Map, Value, json};
 
+use crate::answer::Answer;
 use crate::explained::{ALTERED, RANDOM};
 use crate::finding::Finding;
 use crate::play::{Play, Stage};
@@ -82,7 +83,7 @@ fn altered_request(
     let answers = play.ask_bytes(api, sample.version, &body)?;
     // A changed timeout may be so short that it expires on only one of the nodes.
     let is_late = answers.iter().any(|answer| has_error(answer.field(""), ErrorCode::RequestTimedOut));
-    if is_late || has_resigned(api, answers[0].field("")) {
+    if is_late || has_kafka_failed(api, &answers) {
         return Ok(Vec::new());
     }
     Ok(findings_of(play, api, body.escape_ascii()))
@@ -136,11 +137,13 @@ fn overflows_cursor(body: &[u8], version: i16) -> bool {
     })
 }
 
-/// Whether Apache Kafka's quorum has no leader at the moment. Its controller resigns after an earlier request has caused an exception,
-/// such as an unknown operation in IncrementalAlterConfigs.
-fn has_resigned(api: ApiKey, of_kafka: &Value) -> bool {
-    [ApiKey::AddRaftVoter, ApiKey::RemoveRaftVoter, ApiKey::DescribeQuorum].contains(&api)
-        && has_error(of_kafka, ErrorCode::NotLeaderOrFollower)
+/// Whether Apache Kafka has failed, so that its answer is no reference: an uncaught exception becomes UNKNOWN_SERVER_ERROR. After one
+/// in the controller, such as for an unknown operation in IncrementalAlterConfigs, its quorum also has no leader for a moment.
+/// Our node must still answer.
+fn has_kafka_failed(api: ApiKey, [kafka, other]: &[Answer; 2]) -> bool {
+    let is_of_quorum = [ApiKey::AddRaftVoter, ApiKey::RemoveRaftVoter, ApiKey::DescribeQuorum].contains(&api);
+    let has_resigned = is_of_quorum && has_error(kafka.field(""), ErrorCode::NotLeaderOrFollower);
+    (has_resigned || has_error(kafka.field(""), ErrorCode::UnknownServerError)) && other.field("").is_object()
 }
 
 /// The findings of a request. It is printed with them, since a repetition of the run takes minutes.
@@ -207,7 +210,7 @@ fn random_request(
     let mut play = Play::new(stage, RANDOM, (api, version), number);
     play.timeout = ANSWER_TIMEOUT;
     let answers = play.ask(api, body.clone())?;
-    Ok(if has_resigned(api, answers[0].field("")) { Vec::new() } else { findings_of(play, api, body) })
+    Ok(if has_kafka_failed(api, &answers) { Vec::new() } else { findings_of(play, api, body) })
 }
 
 fn fields(random: &mut ChaCha8Rng, schema: &StructSchema, version: i16) -> Value {
