@@ -53,7 +53,7 @@ pub(crate) struct TestBed {
     /// How many parts [`TestBed::selects`] has assigned to slices.
     parts: AtomicUsize,
     /// The directory with the clients that scenarios share.
-    shared: PathBuf,
+    pub(crate) shared: PathBuf,
 }
 
 /// Installs the clients that these scenarios share. Runs of other scenarios may use the work directory at the same time.

@@ -14,6 +14,11 @@ pub fn virtual_environment(
     requirements: &Path,
     further: &[&str],
 ) -> anyhow::Result<PathBuf> {
+    // Scenarios that run at the same time may share an environment.
+    environment.parent().map_or(Ok(()), fs::create_dir_all)?;
+    let lock = fs::File::create(environment.with_added_extension("lock"))?;
+    lock.lock()?;
+
     let python = environment.join("bin/python");
     let installed = environment.join("requirements.txt");
     let wanted = fs::read_to_string(requirements)?;

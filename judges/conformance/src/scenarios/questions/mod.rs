@@ -166,8 +166,11 @@ fn run(bed: &TestBed, report: &mut Report, rows: &[&[Part]]) -> anyhow::Result<(
 
     let work = bed.work().join("questions");
     fs::create_dir_all(&work)?;
-    let python =
-        clients::virtual_environment(&work.join("venv"), &Path::new(PROGRAMS).join("requirements.txt"), &[])?;
+    let python = clients::virtual_environment(
+        &bed.shared.join("questions-venv"),
+        &Path::new(PROGRAMS).join("requirements.txt"),
+        &[],
+    )?;
     let jars = work.join("jars");
     fetch_jars(Path::new(POM), &jars)?;
     let (pgx, postgres) = (clients::go(bed.work(), "questions")?, Database::start(Kind::Postgres)?);

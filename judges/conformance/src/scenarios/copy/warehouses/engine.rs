@@ -51,7 +51,7 @@ impl Program {
 
     fn python(self, bed: &TestBed) -> anyhow::Result<PathBuf> {
         let requirements = format!("{PROGRAMS}/requirements/{}.txt", self.0);
-        virtual_environment(&bed.work().join("warehouses").join(self.0), Path::new(&requirements), &[])
+        virtual_environment(&bed.shared.join("warehouses").join(self.0), Path::new(&requirements), &[])
     }
 
     pub(crate) fn command(self, bed: &TestBed, dir: &Path, ports: [u16; 2]) -> anyhow::Result<Command> {
