@@ -44,7 +44,7 @@ enter_cached_checkout() {
 
   cd "$checkout" || return
   unset CARGO_TARGET_DIR
-  export OTTLA_CI_CACHE=$cache OTTLA_CI_SOURCE=$source CARGO_INCREMENTAL=1
+  export OTTLA_CI_CACHE=$cache OTTLA_CI_SOURCE=$source
   trim_target
 }
 
@@ -73,9 +73,10 @@ trim_target() {
   fi
 
   for folders in \
-    'target/conformance/scenarios/*/nodes target/*/run-* target/oracle target/doc target/tmp' \
+    'target/conformance/scenarios/*/nodes target/*/run-* target/oracle target/doc target/tmp target/debug/incremental' \
     'target/fuzz target/conformance/scenarios' \
-    'target/debug/incremental target/release' \
+    'target/conformance target/release' \
+    'target/debug' \
     'target'; do
     if (($(target_gib) <= CACHE_GIB_MAX)) && ! is_disk_short; then
       break
