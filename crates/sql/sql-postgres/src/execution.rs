@@ -17,6 +17,7 @@ use crate::cancellation::Cancellation;
 use crate::dialect::rules;
 use crate::engine::Shared;
 use crate::error::Result;
+use crate::folding;
 use crate::subplan::Subplan;
 use crate::times::Zone;
 
@@ -74,7 +75,7 @@ impl Runner {
     }
 
     pub(crate) fn optimize(&self, plan: &LogicalPlan) -> Result<LogicalPlan> {
-        Ok(self.state.optimize(plan)?)
+        Ok(folding::optimize(&self.state, plan)?)
     }
 
     /// Runs those subqueries of an optimised plan that can run before it.

@@ -20,6 +20,7 @@ mod dialect;
 mod engine;
 mod error;
 mod execution;
+mod folding;
 mod functions;
 mod moving;
 mod notices;

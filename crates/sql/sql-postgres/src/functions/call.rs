@@ -15,6 +15,7 @@ use super::Typed;
 use super::builder::Builder;
 use crate::cells::{Cell, Cells};
 use crate::error::Result;
+use crate::folding;
 
 /// Gets the arguments, and the number of rows.
 type Kernel = Box<dyn Fn(&[ColumnarValue], usize) -> Result<ArrayRef> + Send + Sync>;
@@ -29,7 +30,7 @@ struct Function {
     kernel: Kernel,
 }
 
-/// Calls a function for many rows at once. With constant arguments it is called now, unless it fails.
+/// Calls a function for many rows at once. With constant arguments it is called now, unless it fails or its value is long.
 pub(crate) fn of_arrays(
     name: impl Into<String>,
     arguments: Vec<Typed>,
@@ -39,6 +40,7 @@ pub(crate) fn of_arrays(
     let constant = |argument: &Typed| argument.literal().cloned().map(ColumnarValue::Scalar);
     if let Some(constants) = arguments.iter().map(constant).collect::<Option<Vec<_>>>()
         && let Ok(array) = kernel(&constants, 1)
+        && array.get_buffer_memory_size() <= folding::CONSTANT_BYTES_MAX
         && let Ok(value) = ScalarValue::try_from_array(&array, 0)
     {
         return Typed::constant(value);
@@ -130,10 +132,9 @@ impl ScalarUDFImpl for Function {
             return Ok(ColumnarValue::Array(new_empty_array(&self.result)));
         }
         if call.args.iter().all(|argument| matches!(argument, ColumnarValue::Scalar(_))) {
-            return Ok(ColumnarValue::Scalar(ScalarValue::try_from_array(
-                &(self.kernel)(&call.args, 1)?,
-                0,
-            )?));
+            let value = (self.kernel)(&call.args, 1)?;
+            folding::check_value(&call.config_options, value.get_buffer_memory_size())?;
+            return Ok(ColumnarValue::Scalar(ScalarValue::try_from_array(&value, 0)?));
         }
         Ok(ColumnarValue::Array((self.kernel)(&call.args, call.number_rows)?))
     }
