@@ -54,7 +54,7 @@ impl Partition {
             match saved {
                 Ok(dir) => tracing::error!(
                     partition = %log.partition(), first = %target, dir = %dir.display(),
-                    "this replica truncates committed records and has saved a copy; `ottla dump-log --print-data-log` reads it"
+                    "this replica truncates committed records and has saved a copy; `ottla dump-log --print-data-log --files FILE` reads its segments"
                 ),
                 Err(cause) => tracing::error!(
                     partition = %log.partition(), first = %target, cause,

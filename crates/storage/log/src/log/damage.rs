@@ -10,7 +10,7 @@ use std::path::Path;
 use ottla_io::Disk;
 use ottla_record::Offset;
 
-use super::Log;
+use super::{Log, StorageError};
 use crate::paths::MISSING_RECORDS;
 
 /// Room for two offsets.
@@ -96,6 +96,13 @@ impl Log {
             tracing::error!(file = %path.display(), %error, "cannot store whether this replica lacks records");
         }
         self.damage = damage;
+    }
+
+    /// Ends a rolled segment with its last whole batch, if the log has it. Otherwise reads and truncations of it would fail.
+    pub(crate) fn recover_shortened_segment(&mut self, base_offset: Offset) -> Result<(), StorageError> {
+        let index =
+            self.segment_sizes().take(self.segment_count() - 1).position(|(other, _)| other == base_offset);
+        index.map_or(Ok(()), |index| self.rebuild_indexes(index))
     }
 
     /// The base offset and the size of each segment, ascending.

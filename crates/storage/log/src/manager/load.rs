@@ -336,14 +336,10 @@ impl Loading<'_> {
         loop {
             let index = self.next.fetch_add(1, Ordering::Relaxed);
             let Some(task) = self.tasks.get(index) else { return Ok(()) };
-            let result = Log::open(Arc::clone(self.disk), &task.dir, &self.open_options(&task.partition));
-            let (mut log, summary) = result.map_err(|source| {
+            let (log, summary) = self.open_log(task).map_err(|source| {
                 self.next.store(self.tasks.len(), Ordering::Relaxed);
                 ManagerError::Open { dir: task.dir.clone(), source }
             })?;
-            if task.state == PartitionDirState::Live {
-                self.mark_damage(&mut log, &summary);
-            }
             let loaded = LoadedLog { dir: task.dir.clone(), summary };
             let mut done = self.done.lock().unwrap_or_else(PoisonError::into_inner);
             let progress = LoadProgress { loaded: done.len() + 1, total: self.tasks.len(), log: &loaded };
@@ -352,19 +348,32 @@ impl Loading<'_> {
         }
     }
 
-    /// Marks a log that lacks records which it had before this start.
-    fn mark_damage(&self, log: &mut Log, summary: &LoadSummary) {
+    fn open_log(&self, task: &Task) -> Result<(Log, LoadSummary), OpenError> {
+        let (mut log, summary) =
+            Log::open(Arc::clone(self.disk), &task.dir, &self.open_options(&task.partition))?;
+        if task.state == PartitionDirState::Live {
+            let mut incomplete = self.inventory.incomplete_segments(&log);
+            incomplete.iter().try_for_each(|base_offset| log.recover_shortened_segment(*base_offset))?;
+            incomplete.extend(&summary.incomplete_segments);
+            self.mark_damage(&mut log, &summary, incomplete);
+        }
+        Ok((log, summary))
+    }
+
+    /// Marks a log that lacks records which it had before this start. `incomplete` has base offsets of segments.
+    fn mark_damage(&self, log: &mut Log, summary: &LoadSummary, incomplete: Vec<Offset>) {
         let offset = |offsets: &BTreeMap<_, _>| offsets.get(log.partition()).copied().unwrap_or(Offset(0));
         let start = offset(&self.log_starts);
         let high_watermark = offset(self.high_watermarks);
 
         // A crash after a truncation also leaves the recovery point too high, but such records were not committed.
-        if summary.lost_flushed.is_some_and(|lost| self.clean_shutdown || lost.end_offset < high_watermark) {
+        let is_short =
+            summary.lost_flushed.is_some_and(|lost| self.clean_shutdown || lost.end_offset < high_watermark);
+        // Behind the recovery point, the recovery from a crash ends the log at a missing segment.
+        if is_short || !self.clean_shutdown && incomplete.contains(&log.log_end_offset()) {
             log.add_damage(Damage::Tail);
         }
 
-        let mut incomplete = self.inventory.incomplete_segments(log);
-        incomplete.extend(&summary.incomplete_segments);
         let gap_at = |base_offset: Offset| {
             let (next, _) = log.segment_sizes().find(|(other, _)| *other > base_offset)?;
             (next > start).then_some(base_offset.max(start)..next)

@@ -2,7 +2,7 @@
 
 use ottla_controller::image::NO_LEADER;
 use ottla_io::OpenMode;
-use ottla_log::paths::{FileKind, FileName};
+use ottla_log::paths::{CLEAN_SHUTDOWN, FileKind, FileName, RECOVERY_POINT_CHECKPOINT};
 use ottla_replica::Step;
 
 use super::*;
@@ -94,24 +94,31 @@ fn missing_segment_is_reported_until_the_replica_is_in_sync() {
 
 #[test]
 fn missing_log_file_is_found_after_a_crash() {
-    let rig = restart(filled(NODE), |disk, dir| {
-        disk.remove_file(&FileName::live(Offset(3), FileKind::Log).in_dir(dir)).unwrap();
-        disk.remove_file(&dir.with_file_name(".kafka_cleanshutdown")).unwrap();
-        disk.sync_dir(dir.parent().unwrap()).unwrap();
-    });
+    // Without a recovery point, the gap is among the records that a crash can lose.
+    for lost in [&[CLEAN_SHUTDOWN][..], &[CLEAN_SHUTDOWN, RECOVERY_POINT_CHECKPOINT]] {
+        let rig = restart(filled(NODE), |disk, dir| {
+            disk.remove_file(&FileName::live(Offset(3), FileKind::Log).in_dir(dir)).unwrap();
+            lost.iter().for_each(|name| disk.remove_file(&dir.with_file_name(name)).unwrap());
+            disk.sync_dir(dir.parent().unwrap()).unwrap();
+        });
 
-    assert_eq!(lost_from(&rig), Some(3));
+        assert_eq!(lost_from(&rig), Some(3), "{lost:?}");
+    }
 }
 
 #[test]
-fn emptied_segment_is_a_loss() {
-    let rig = restart(filled(NODE), |disk, dir| {
-        let file =
-            disk.open(&FileName::live(Offset(3), FileKind::Log).in_dir(dir), OpenMode::Create).unwrap();
-        file.set_len(0).and_then(|()| file.sync()).unwrap();
-    });
+fn shortened_segment_is_copied_again() {
+    for len in [0, 5, batch(3).len() as u64 - 1] {
+        let rig = restart(filled(NODE), |disk, dir| {
+            let file =
+                disk.open(&FileName::live(Offset(3), FileKind::Log).in_dir(dir), OpenMode::Write).unwrap();
+            file.set_len(len).and_then(|()| file.sync()).unwrap();
+        });
+        assert_eq!(lost_from(&rig), Some(3));
 
-    assert_eq!(lost_from(&rig), Some(3));
+        catch_up(&rig, &filled(LEADER), &[LEADER]);
+        assert_eq!(saved_copies(&rig), 1);
+    }
 }
 
 #[test]
