@@ -116,11 +116,13 @@ impl Service {
         })
     }
 
-    /// Cause and remedy, if the service is there but the connection fails because of TLS.
+    /// Cause and remedy, if the service is there but cannot be used: because of TLS, or since it is not that of the cluster.
     pub fn mismatch(self, client: &ServiceClient, error: &io::Error) -> Option<String> {
         let (Self { title, key, .. }, url, host) = (self, client.url(), client.host());
         let text = error.to_string();
-        let problem = if !client.is_encrypted() {
+        let problem = if error.get_ref().is_some_and(|cause| cause.is::<discovery::Unconfirmed>()) {
+            text
+        } else if !client.is_encrypted() {
             // A server with TLS sends an alert, or only closes the connection.
             let is_cut = matches!(
                 error.kind(),

@@ -29,6 +29,11 @@ const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a service may take to report its cluster. It may start with this request.
 const SERVICE_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// A service answers, but is not known to belong to the cluster. The text has the cause and the remedy.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct Unconfirmed(String);
+
 /// What an address says about its cluster.
 #[derive(Debug, PartialEq, Eq)]
 enum Identity {
@@ -85,11 +90,16 @@ impl Service {
     }
 
     fn other_cluster(self, found: &str, wanted: &str) -> io::Error {
+        let message =
+            format!("it belongs to another cluster ({found} instead of {wanted}); {}", self.remedy());
+        io::Error::other(Unconfirmed(message))
+    }
+
+    fn remedy(self) -> String {
         let Self { name, title, .. } = self;
-        io::Error::other(format!(
-            "it belongs to another cluster ({found}), and no {title} of the cluster {wanted} was found; set ottla.{name}.listener on a \
-             node of that cluster, or name the address of its {title}"
-        ))
+        format!(
+            "set ottla.{name}.listener on a node of the named cluster, or name the address of its {title}"
+        )
     }
 }
 
@@ -111,7 +121,14 @@ impl Search {
 
         let cluster = match self.describe_cluster().await {
             Ok(cluster) => cluster,
-            Err(error) => return if identity? == Identity::Denied { Ok(guess) } else { Err(error) },
+            // A wrong trust store or a missing login fails at both ports, and the service's error has the remedy.
+            Err(error) => {
+                return if identity? == Identity::Denied && !guess.has_login() {
+                    Ok(guess)
+                } else {
+                    Err(error)
+                };
+            }
         };
         let wanted = Identity::Cluster(cluster.id.clone());
         if identity.as_ref().is_ok_and(|identity| *identity == wanted) {
@@ -119,6 +136,7 @@ impl Search {
         }
 
         let mut addresses = cluster.addresses_of(self.service).await;
+        let is_in_no_broker = addresses.is_empty();
         let runs_elsewhere = !addresses.is_empty() && !addresses.iter().any(|address| address == guess.url());
         if !guess.has_login() && !self.config.security.has_tls() {
             addresses.push(url_of(false, LOOPBACK, self.service.port));
@@ -137,6 +155,12 @@ impl Search {
             Ok(Identity::Unreported) if runs_elsewhere => denying.ok_or_else(|| {
                 not_ready(format!("the named cluster has its own at {}, which does not answer", addresses[0]))
             }),
+            Ok(Identity::Denied) if is_in_no_broker && guess.has_login() => {
+                Err(io::Error::other(Unconfirmed(format!(
+                    "it refuses the login that the named cluster accepts, so it may belong to another cluster; {}",
+                    self.service.remedy()
+                ))))
+            }
             Ok(Identity::Unreported | Identity::Denied) => Ok(guess),
             Ok(Identity::Cluster(other)) => {
                 denying.ok_or_else(|| self.service.other_cluster(&other, &cluster.id))
@@ -212,7 +236,7 @@ fn reachable_url(port: &ServicePort, broker_host: &str) -> Option<String> {
 
 /// Tools that wait for a starting service repeat a request after an error of this kind.
 fn not_ready(message: String) -> io::Error {
-    io::Error::new(ErrorKind::ConnectionRefused, message)
+    io::Error::new(ErrorKind::ConnectionRefused, Unconfirmed(message))
 }
 
 #[cfg(test)]
