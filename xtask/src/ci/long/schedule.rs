@@ -36,7 +36,8 @@ pub(super) fn fits(shard: &Shard, ledger: &Ledger, left: Duration) -> bool {
 pub(super) fn next(pending: &[&Shard], running: &[&Shard]) -> Option<usize> {
     let load: u32 = running.iter().map(|shard| shard.load).sum();
     let index = pending.iter().position(|shard| !running.iter().any(|other| shard.excludes(other)))?;
-    (load + pending[index].load <= CAPACITY).then_some(index)
+    let needs_machine = pending[index].load == CAPACITY;
+    (load == 0 || load < CAPACITY && !needs_machine).then_some(index)
 }
 
 #[cfg(test)]

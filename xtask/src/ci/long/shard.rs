@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context, bail, ensure};
 
-/// The sum of the loads of the shards that run at the same time.
+/// Further shards start while the sum of the loads is below this. A shard with this load runs alone.
 pub(super) const CAPACITY: u32 = 4;
 
 /// Stands for the seed in a command.
