@@ -269,7 +269,11 @@ fn waiting(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
     let mut waits = body(json!([topic("t", json!([part(1, 0)]))]));
     waits["maxWaitMs"] = json!(8000);
     waits["minBytes"] = json!(1);
-    play.on("reader").send(Fetch, waits)?;
+    play.on("reader").send(Fetch, waits.clone())?;
+    // A second fetch gives the first one time to begin its wait. If its first read meets the append, Apache Kafka returns the new
+    // records with the old high watermark.
+    waits["maxWaitMs"] = json!(200);
+    play.on("writer").ask(Fetch, waits)?;
     play.on("writer").produce("t", 1, text(&plain(2, TIME)?))?;
     play.on("reader").receive()?;
     Ok(())
