@@ -33,8 +33,9 @@ const JARS: &[&str] = &[
     "org.slf4j:slf4j-api:2.0.7",
 ];
 
-/// Tests create their topics themselves, and one expects an unknown topic to stay unknown.
-const SETTINGS: &[(&str, &str)] = &[("auto.create.topics.enable", "false")];
+/// Tests create their topics themselves, and one expects an unknown topic to stay unknown. Their records are dated 1970, so
+/// retention would delete them between a write and its read.
+const SETTINGS: &[(&str, &str)] = &[("auto.create.topics.enable", "false"), ("log.retention.ms", "-1")];
 
 fn run_suite(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     judge(bed, report, LIST, |tests| {
