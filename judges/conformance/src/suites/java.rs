@@ -38,6 +38,9 @@ const CHANGES_4_4: &str = include_str!("../../suites/java/tests-4.4.0.tsv");
 /// JVMs at a time, each with the tests of one class.
 const MACHINES: usize = 2;
 
+/// A longer class is divided, so that all JVMs stay busy until the end of a slice.
+const TESTS_PER_MACHINE_MAX: usize = 12;
+
 /// The time limit of a test, including the start of its nodes.
 const TEST_SECONDS: u64 = 120;
 
@@ -64,15 +67,21 @@ fn run_suite(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         let class_path = format!("{}:{}/*", compiled(&dir, &libs)?.display(), libs.display());
         let runner = Runner { bed, class_path, work: bed.work().join("nodes").join(SCENARIO.name) };
         renew(&runner.work)?;
-        let batches: Vec<(Batch<'_>, Vec<&str>)> = batches(tests).into_iter().collect();
+        let classes = batches(tests);
+        let batches = classes.iter().flat_map(|(batch, tests)| {
+            tests.chunks(TESTS_PER_MACHINE_MAX).enumerate().map(move |(part, tests)| (batch, part, tests))
+        });
+        let batches: Vec<_> = batches.collect();
         let (next, outcomes) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
         thread::scope(|scope| {
             let machines: Vec<_> = (0..MACHINES)
                 .map(|machine| {
                     let (batches, next, outcomes, runner) = (&batches, &next, &outcomes, &runner);
                     scope.spawn(move || -> anyhow::Result<()> {
-                        while let Some((batch, tests)) = batches.get(next.fetch_add(1, Ordering::Relaxed)) {
-                            let of_batch = runner.run(machine, batch, tests)?;
+                        while let Some((batch, part, tests)) =
+                            batches.get(next.fetch_add(1, Ordering::Relaxed))
+                        {
+                            let of_batch = runner.run(machine, batch, *part, tests)?;
                             outcomes.lock().unwrap_or_else(|broken| broken.into_inner()).extend(of_batch);
                         }
                         Ok(())
@@ -139,8 +148,14 @@ struct Runner<'a> {
 
 impl Runner<'_> {
     /// Runs tests of one class in one JVM.
-    fn run(&self, machine: usize, batch: &Batch<'_>, tests: &[&str]) -> anyhow::Result<Vec<Outcome>> {
-        let mut name = batch.class.rsplit('.').next().unwrap_or(batch.class).to_owned();
+    fn run(
+        &self,
+        machine: usize,
+        batch: &Batch<'_>,
+        part: usize,
+        tests: &[&str],
+    ) -> anyhow::Result<Vec<Outcome>> {
+        let mut name = format!("{}-{part}", batch.class.rsplit('.').next().unwrap_or(batch.class));
         if batch.has_all_nodes {
             name.push_str("-all-nodes");
         }
