@@ -56,9 +56,8 @@ fn mirror(bed: &TestBed, from: &Node<'_>, to: &Node<'_>) -> anyhow::Result<()> {
     copied(READ)?;
     let read = kcat(from, &format!("-G readers -X auto.offset.reset=earliest -c {READ} -q orders"), "")?;
     ensure!(read == lines(0..READ), "the group read {read:?}");
-    kcat(from, "-P -t orders -p 0", &lines(READ..READ + UNREAD))?;
-    copied(READ + UNREAD)?;
-    // The group's offset is copied later than the records.
+
+    // `MirrorMaker` thins out older translations, so the group's offset is exact only while no later record has been copied.
     until(|| {
         let mut groups = bed.tool(Product::Ottla, "consumer-groups")?;
         groups.args(["--bootstrap-server", &to.bootstrap(), "--describe", "--group", "readers"]);
@@ -66,6 +65,9 @@ fn mirror(bed: &TestBed, from: &Node<'_>, to: &Node<'_>) -> anyhow::Result<()> {
         let line = described.lines().find(|line| line.contains("a.orders")).unwrap_or_default();
         Ok(line.split_whitespace().nth(3) == Some(&READ.to_string()))
     })?;
+
+    kcat(from, "-P -t orders -p 0", &lines(READ..READ + UNREAD))?;
+    copied(READ + UNREAD)?;
     let rest = kcat(to, &format!("-G readers -X auto.offset.reset=earliest -c {UNREAD} -q a.orders"), "")?;
     ensure!(rest == lines(READ..READ + UNREAD), "the group continued with {rest:?}");
     Ok(())
