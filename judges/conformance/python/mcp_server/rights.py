@@ -137,7 +137,6 @@ async def compare(assistant, sight, has_masks):
 async def random_acls():
     chance, read = random.Random(SITE["seed"]), 0
     for round in range(SITE["rounds"]):
-        # The console's roles and hidden fields do not apply to a user's own process.
         user, way = [("dora", SECURED.by_http), ("ann", SECURED.by_http), ("dora", SECURED.by_stdio)][round % 3]
         effects = [AclPermissionType.ALLOW] * 4 + [AclPermissionType.DENY]
         chosen = chance.choices(RESOURCES, k=chance.randint(2, 7))
@@ -145,7 +144,8 @@ async def random_acls():
         set_acls(user, rules)
         async with way(user) as assistant:
             try:
-                read += await compare(assistant, Sight(user), has_masks=round % 3 == 0)
+                # The SQL server applies the masks itself, so they also count for a user's own process.
+                read += await compare(assistant, Sight(user), has_masks=user == "dora")
             except AssertionError as error:
                 raise AssertionError(f"{user} {way.__name__} with {rules}: {error}").with_traceback(error.__traceback__)
     assert 0 < read < SITE["rounds"] * len(TOPICS), f"{read} topics were read"
