@@ -18,6 +18,8 @@ pub(crate) fn write(
     is_exact: bool,
 ) -> Result<(), String> {
     match Meaning::of(schema, value, is_exact)? {
+        // The old row of a deletion has an empty text for each NOT NULL column that the database's log lacks.
+        Some(Meaning::Json("")) => json.push_str("null"),
         Some(Meaning::Json(text)) => json.push_str(&checked(text)?),
         Some(number @ Meaning::Decimal(_)) => json.push_str(&number.into_text()),
         Some(time) => write_string(json, &time.into_text()),
@@ -115,5 +117,20 @@ pub(crate) fn write_float(json: &mut String, number: f64) {
         f64::NEG_INFINITY => json.push_str("\"-Infinity\""),
         _ if number.is_nan() => json.push_str("\"NaN\""),
         _ => _ = write!(json, "{number:?}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_json_of_a_deleted_row_is_null() {
+        let schema = Schema::new(Kind::String).named("io.debezium.data.Json");
+        let mut json = String::new();
+
+        write(&mut json, Some(&schema), &"".into(), true).unwrap();
+        assert_eq!(json, "null");
+        assert!(write(&mut json, Some(&schema), &"{".into(), true).is_err());
     }
 }
