@@ -111,6 +111,9 @@ pub trait Topics: Debug + Send + Sync {
     /// Opens a topic of one partition that keeps its records for ever, and creates it if it is missing. `client` has settings of the
     /// producer. If they name the worker's own cluster and no login, it has the login of the task.
     fn open_log(&self, topic: &str, client: &Settings) -> Work<'static, Box<dyn TopicWriter>>;
+
+    /// Whether a sink connector of the cluster reads this topic into a store, where a new snapshot corrects its rows.
+    fn has_sink(&self, topic: &str) -> bool;
 }
 
 /// Writes to the first partition of a topic.

@@ -10,6 +10,9 @@ pub const COPY_HEADER: &str = "__ottla.snapshot";
 /// The header of a change that a copy must not apply: the last snapshot has it already, or a later event replaces its row.
 pub const SKIP_HEADER: &str = "__ottla.skip";
 
+/// The header of a row that a copy has read although its topic has had it before. Whatever counts records must skip it.
+pub const REPEAT_HEADER: &str = "__ottla.repeat";
+
 /// Where an event stands in a copy. The marked events alone make the whole table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CopyMark {
@@ -21,6 +24,8 @@ pub struct CopyMark {
     pub is_last: bool,
     /// Whether earlier events have left rows that the table does not have.
     pub has_surplus: bool,
+    /// Whether the event also gets [`REPEAT_HEADER`]. This is no part of the mark's text.
+    pub is_repeat: bool,
     /// For a table without rows, whose event is a truncate: the places of the key's columns in a row.
     pub empty: Option<Vec<usize>>,
 }
@@ -80,8 +85,14 @@ mod tests {
 
     #[test]
     fn text_of_marks() {
-        let whole =
-            CopyMark { id: 7, is_first: true, is_last: true, has_surplus: true, empty: Some(vec![2, 0]) };
+        let whole = CopyMark {
+            id: 7,
+            is_first: true,
+            is_last: true,
+            has_surplus: true,
+            is_repeat: false,
+            empty: Some(vec![2, 0]),
+        };
         let keyless = CopyMark { id: 7, empty: Some(Vec::new()), ..CopyMark::default() };
         for (mark, text) in [(whole, "id=7;first;last;surplus;empty=2,0"), (keyless, "id=7;empty=")] {
             assert_eq!(mark.to_string(), text);

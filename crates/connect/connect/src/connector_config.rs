@@ -10,7 +10,7 @@ use crate::file_converters::converters;
 use crate::java::catalog;
 use crate::settings::DECIMAL_FORMAT;
 use crate::short_names::mysql::EXACT_UNSIGNED;
-use crate::short_names::{COMPRESSION, COPIES_ANEW, LARGE_ROWS, postgres, sinks, tables};
+use crate::short_names::{COMPRESSION, COPIES_ANEW, LARGE_ROWS, postgres, sinks, snapshot_mode, tables};
 use crate::worker_variables::{KnownVariables, SERVERS};
 
 const CLASS: &str = "connector.class";
@@ -162,6 +162,15 @@ impl ConnectorConfig {
         self.short_name = None;
     }
 
+    /// Gives a source with a short name the defaults of release 4a38489d, unless it is part of a pipeline, which needs the later ones.
+    /// Comes before [`add_source_defaults`](Self::add_source_defaults).
+    pub fn keep_earlier_source_defaults(&mut self) {
+        if !self.settings.contains_key(ottla_connect_core::PIPELINE) {
+            let later = [COPIES_ANEW.0, postgres::TYPES_HEADER, postgres::PROTOBUF_NULLS];
+            self.defaults.retain(|(key, _)| !later.contains(&key.as_str()));
+        }
+    }
+
     /// Has a sink with a short name or an alias read its topics in any format. Comes before [`complete`](Self::complete), for a worker
     /// that [can do so](reads_any_format). `is_built_in` says whether it runs these settings without Java.
     pub fn add_sink_defaults(&mut self, is_built_in: impl Fn(&Settings) -> bool) {
@@ -213,6 +222,7 @@ impl ConnectorConfig {
         defaults.retain(|(key, _)| writes_decimals || *key != EXACT_UNSIGNED.0);
         defaults.retain(|(key, _)| postgres::suits(key, &self.settings));
         for (key, value) in defaults {
+            let value = if key == COPIES_ANEW.0 { snapshot_mode(&self.settings).to_owned() } else { value };
             self.settings.entry(key).or_insert_with(|| value.into());
         }
         if self.keeps_nulls {
@@ -580,6 +590,27 @@ mod tests {
             ("clickhouse", "ottla.table.mode", true),
         ] {
             assert_eq!(first(kind).contains_key(key), is_set, "{kind} {key}");
+        }
+    }
+
+    #[test]
+    fn source_repeats_snapshots_only_where_consumers_can_tell() {
+        let unwrapped = "transforms.row.type=io.debezium.transforms.ExtractNewRecordState";
+        for (words, is_legacy, mode) in [
+            (&[][..], false, "auto"),
+            (&[unwrapped], false, "sinks"),
+            (&[unwrapped, "ottla.snapshot.anew=auto"], false, "auto"),
+            (&[], true, ""),
+            (&[unwrapped, "ottla.pipeline=shop"], true, "auto"),
+        ] {
+            let mut config = ConnectorConfig::of_kind("shop", "debezium-postgres");
+            words.iter().for_each(|word| config.add(word).unwrap());
+            if is_legacy {
+                config.keep_earlier_source_defaults();
+            }
+            config.complete(KnownVariables { servers: true, decimal_format: true }, "");
+
+            assert_eq!(text(config.settings.get(COPIES_ANEW.0)), mode, "{words:?}");
         }
     }
 }

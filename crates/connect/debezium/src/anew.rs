@@ -1,8 +1,8 @@
 //! Tables that are copied anew, since their topics are no longer what they are: which wait for that, and how far one has come.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_connect_core::{Choice, ConfigKey, ConfigType, CopyMark, Importance, Validator, choices};
+use ottla_connect_core::{Choice, ConfigKey, ConfigType, CopyMark, Importance, PIPELINE, Validator, choices};
 use ottla_connect_data::topics::Settings;
 use serde_json::{Value as Json, json};
 
@@ -15,11 +15,13 @@ choices! {
         "ask" => Ask,
         /// The connector copies it.
         "auto" => Auto,
+        /// As `Auto` for a table that a sink connector stores, and else as `Ask`.
+        "sinks" => Sinks,
     }
 }
 
 #[rustfmt::skip]
-pub const MODE: ConfigKey = ConfigKey::new("ottla.snapshot.anew", ConfigType::String, "What happens if a migration or a sink needs a new copy of a table. auto: the connector reads it again, with marks by which sinks replace their table. ask: the same, once you run ottla connector snapshot. off: a warning names the table.").with_default("off").valid_if(Validator::OneOfAnyCase(AnewMode::NAMES));
+pub const MODE: ConfigKey = ConfigKey::new("ottla.snapshot.anew", ConfigType::String, "What happens if a migration or a sink needs a new copy of a table. auto: the connector reads it again, with marks by which sinks replace their table. ask: the same, once you run ottla connector snapshot. sinks: auto for tables that a sink connector stores, and ask for the others. off: a warning names the table.").with_default("off").valid_if(Validator::OneOfAnyCase(AnewMode::NAMES));
 #[rustfmt::skip]
 pub const PER_HOUR: ConfigKey = ConfigKey::new("ottla.snapshot.anew.per.hour", ConfigType::Int, "How often in an hour the connector copies one table by itself. A long copy counts more, so that a table is read for at most a tenth of the time.").with_default("10").valid_if(Validator::AtLeast(1)).importance(Importance::Low);
 
@@ -57,6 +59,8 @@ pub struct AnewSettings {
     is_verification: bool,
     /// Whether a table without rows gets an event, of which sinks can make a table only if it has its schema.
     pub announces: bool,
+    /// Whether the source is part of a pipeline, whose purpose the copies are.
+    pub is_pipeline: bool,
 }
 
 impl AnewSettings {
@@ -71,6 +75,7 @@ impl AnewSettings {
             mode: if obstacle.is_some() { AnewMode::Off } else { mode },
             obstacle: obstacle.map(|(key, _)| key.clone()),
             is_verification: settings.contains_key(VERIFICATION),
+            is_pipeline: !text(PIPELINE).is_empty(),
             per_hour: text(PER_HOUR.name).parse().unwrap_or(10).max(1),
             announces: has_schemas(settings)
                 && text("transforms").is_empty()
@@ -80,6 +85,11 @@ impl AnewSettings {
 
     pub fn is_on(&self) -> bool {
         self.mode != AnewMode::Off
+    }
+
+    /// Whether the connector may copy a table without an order.
+    pub const fn is_automatic(&self) -> bool {
+        matches!(self.mode, AnewMode::Auto | AnewMode::Sinks)
     }
 
     /// Whether keys, columns and topics are those of a connector that copies its tables anew.
@@ -135,6 +145,8 @@ pub struct Need {
     pub cause: String,
     /// See [`CopyMark::has_surplus`].
     pub has_surplus: bool,
+    /// Whether the topic has never had the table's rows, so that they are no repetitions.
+    pub(crate) is_first_read: bool,
 }
 
 /// The later ones outrank the earlier.
@@ -155,7 +167,12 @@ const KINDS: [NeedKind; 4] = [NeedKind::Announcement, NeedKind::Rows, NeedKind::
 
 impl Need {
     pub fn new(kind: NeedKind, cause: impl Into<String>) -> Self {
-        Self { kind, cause: cause.into(), has_surplus: false }
+        Self { kind, cause: cause.into(), ..Self::default() }
+    }
+
+    /// For a table whose rows the topic has never had.
+    pub fn first_read(cause: impl Into<String>) -> Self {
+        Self { is_first_read: true, ..Self::new(NeedKind::Order, cause) }
     }
 
     pub fn with_surplus(self, has_surplus: bool) -> Self {
@@ -163,12 +180,17 @@ impl Need {
     }
 
     fn json(&self) -> Json {
-        json!([self.kind as u8, self.cause, self.has_surplus])
+        json!([self.kind as u8, self.cause, self.has_surplus, self.is_first_read])
     }
 
     fn read(json: &Json) -> Option<Self> {
         let kind = *KINDS.get(usize::try_from(json[0].as_u64()?).ok()?)?;
-        Some(Self { kind, cause: json[1].as_str()?.to_owned(), has_surplus: json[2] == true })
+        Some(Self {
+            kind,
+            cause: json[1].as_str()?.to_owned(),
+            has_surplus: json[2] == true,
+            is_first_read: json[3] == true,
+        })
     }
 }
 
@@ -194,6 +216,8 @@ pub(crate) struct Running {
     pub(crate) stage: Stage,
     pub(crate) has_first: bool,
     pub(crate) rows: u64,
+    /// Whether one statement reads the table. A copy in chunks instead reads one row twice, to carry the last mark.
+    pub(crate) is_one_statement: bool,
     /// Up to when its time counts against the limit.
     charged: i64,
 }
@@ -207,6 +231,8 @@ pub(crate) struct Copies {
     used: BTreeMap<String, i64>,
     /// For tables that were read in one statement: what that has seen, in the words of the database.
     pub(crate) seen: BTreeMap<String, String>,
+    /// In the mode `sinks`: the needed tables that a sink stores. This is not part of the offset.
+    pub(crate) with_sinks: BTreeSet<String>,
 }
 
 impl Copies {
@@ -214,8 +240,10 @@ impl Copies {
     pub(crate) fn add(&mut self, table: &str, need: Need) -> bool {
         let known = self.needed.get(table);
         let has_surplus = need.has_surplus || known.is_some_and(|known| known.has_surplus);
-        let merged =
-            known.filter(|known| known.kind >= need.kind).cloned().unwrap_or(need).with_surplus(has_surplus);
+        let is_first_read = need.is_first_read || known.is_some_and(|known| known.is_first_read);
+        let strongest = known.filter(|known| known.kind >= need.kind).cloned().unwrap_or(need);
+        let merged = Need { has_surplus, is_first_read, ..strongest };
+
         known != Some(&merged) && {
             self.needed.insert(table.to_owned(), merged);
             true
@@ -226,7 +254,7 @@ impl Copies {
     pub(crate) fn wait(&self, table: &str, need: &Need, settings: &AnewSettings, now: i64) -> Option<i64> {
         match need.kind {
             NeedKind::Order | NeedKind::Announcement => Some(0),
-            _ if settings.mode != AnewMode::Auto => None,
+            _ if settings.mode != AnewMode::Auto && !self.with_sinks.contains(table) => None,
             _ => {
                 Some(self.used.get(table).map_or(0, |used| used + settings.cost_ms() - HOUR_MS - now).max(0))
             }
@@ -262,6 +290,7 @@ impl Copies {
             stage,
             has_first: false,
             rows: 0,
+            is_one_statement: false,
             charged: now,
         });
         Some(table)
@@ -289,6 +318,7 @@ impl Copies {
                 stage: *STAGES.get(usize::try_from(json[3].as_u64()?).ok()?)?,
                 has_first: json[4] == true,
                 rows: json[5].as_u64()?,
+                is_one_statement: false,
                 charged: json[2].as_i64()?,
             })
         };
@@ -297,6 +327,7 @@ impl Copies {
             running: running(&json["running"]),
             used: serde_json::from_value(json["used"].clone()).unwrap_or_default(),
             seen: serde_json::from_value(json["seen"].clone()).unwrap_or_default(),
+            with_sinks: BTreeSet::new(),
         }
     }
 }
@@ -312,8 +343,13 @@ impl Running {
             is_first: !std::mem::replace(&mut self.has_first, true),
             is_last: has_row && self.stage == Stage::Closing,
             has_surplus: self.need.has_surplus,
-            empty: None,
+            ..CopyMark::default()
         })
+    }
+
+    /// Whether the topic has had the row that the copy reads next.
+    pub(crate) fn repeats_row(&self) -> bool {
+        !self.need.is_first_read || self.stage == Stage::Closing && !self.is_one_statement
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytestring::ByteString;
-use ottla_connect_core::{COPY_HEADER, CopyMark, SKIP_HEADER};
+use ottla_connect_core::{COPY_HEADER, CopyMark, REPEAT_HEADER, SKIP_HEADER};
 use ottla_connect_data::{
     Headers, Kind, Record, Schema, SchemaAndValue, SourceOffset, SourceRecord, Struct, Value,
 };
@@ -82,12 +82,13 @@ impl RowChange<'_> {
 
 /// Gives an event its place in a new copy of its table, if it has one.
 pub fn add_mark(event: &mut SourceRecord, mark: Option<CopyMark>) {
-    if let Some(mark) = mark {
-        event
-            .record
-            .headers
-            .add(COPY_HEADER, SchemaAndValue::new(Schema::new(Kind::String), mark.to_string()));
+    let Some(mark) = mark else { return };
+
+    let headers = &mut event.record.headers;
+    if mark.is_repeat {
+        headers.add(REPEAT_HEADER, SchemaAndValue::new(Schema::new(Kind::String), "true"));
     }
+    headers.add(COPY_HEADER, SchemaAndValue::new(Schema::new(Kind::String), mark.to_string()));
 }
 
 /// Tells copies that they must not apply an event.

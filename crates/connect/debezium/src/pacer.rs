@@ -1,9 +1,11 @@
 //! When a source looks after the tables that need a new copy.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_connect_core::Warnings;
+use ottla_connect_core::{REPEAT_HEADER, Topics, Warnings};
 
+use crate::anew::AnewMode;
 use crate::{EventSettings, Requests, Timestamp};
 
 /// The time between two looks. Each costs more than an event.
@@ -14,18 +16,33 @@ const PAUSE: Duration = Duration::from_millis(200);
 pub struct CopyPacer {
     connector: String,
     warnings: Warnings,
+    /// The cluster, if its sinks decide which tables are copied.
+    topics: Option<Arc<dyn Topics>>,
     due: Timestamp,
     was_reading: bool,
     was_busy: bool,
 }
 
 impl CopyPacer {
-    pub fn new(connector: &str, events: &EventSettings, warnings: &Warnings) -> Self {
+    pub fn new(
+        connector: &str,
+        events: &EventSettings,
+        warnings: &Warnings,
+        topics: Option<Arc<dyn Topics>>,
+    ) -> Self {
         if let Some(key) = &events.anew.obstacle {
             tracing::info!(connector, "ottla.snapshot.anew has no effect beside {key}");
         }
-        let (connector, warnings) = (connector.to_owned(), warnings.clone());
-        Self { connector, warnings, due: Timestamp(0), was_reading: false, was_busy: false }
+
+        let topics = topics.filter(|_| events.anew.mode == AnewMode::Sinks);
+        Self {
+            connector: connector.to_owned(),
+            warnings: warnings.clone(),
+            topics,
+            due: Timestamp(0),
+            was_reading: false,
+            was_busy: false,
+        }
     }
 
     /// Comes before each step of the source. Returns for how long that may wait.
@@ -42,11 +59,15 @@ impl CopyPacer {
         let now = now();
         // A clock that is set back must not hold copies up.
         let is_due = !(1..=PAUSE.as_micros() as i64).contains(&(self.due.0 - now.0));
+        if is_due && let Some(topics) = &self.topics {
+            requests.find_sinks(|table| topics.has_sink(&events.topic_of(table)));
+        }
         if is_due || self.was_reading && requests.due().is_none() {
             if requests.begin_copy(&events.anew, now)
                 && let Some(table) = requests.due()
             {
                 self.warnings.end_incidents(format!("unread:{}", table.name));
+                self.announce(requests, events);
             }
             self.was_reading = requests.due().is_some();
         }
@@ -55,5 +76,20 @@ impl CopyPacer {
             (self.due, self.was_busy) = (Timestamp(now.0 + PAUSE.as_micros() as i64), requests.is_busy());
         }
         wait.min(PAUSE)
+    }
+
+    /// Tells the user that the copy which has just begun sends rows a second time.
+    fn announce(&self, requests: &Requests, events: &EventSettings) {
+        let Some((table, cause)) = requests.unordered_repetition().filter(|_| !events.anew.is_pipeline)
+        else {
+            return;
+        };
+
+        let text = format!(
+            "{} gets all rows of its table again, since {cause}. Ottla's SQL counts them once; other consumers that count \
+             records must skip those with the header {REPEAT_HEADER}. With ottla.snapshot.anew=ask, a table waits for your order",
+            events.topic_of(table)
+        );
+        self.warnings.incident(format!("repeated:{table}"), text);
     }
 }

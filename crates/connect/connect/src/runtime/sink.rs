@@ -161,19 +161,27 @@ fn pattern(settings: &Settings) -> &str {
     settings.get("topics.regex").map_or("", |pattern| pattern.trim())
 }
 
+/// Tells whether a sink with these settings reads a topic.
+pub(super) fn subscription(settings: &Settings) -> impl Fn(&str) -> bool {
+    let pattern = Some(pattern(settings)).filter(|pattern| !pattern.is_empty());
+    let pattern = pattern.and_then(|pattern| Regex::new(&format!("^(?:{pattern})$")).ok());
+
+    move |topic| {
+        named_topics(settings).any(|named| named == topic)
+            || !topic.starts_with("__")
+                && pattern.as_ref().is_some_and(|pattern| pattern.is_match(topic).unwrap_or(false))
+    }
+}
+
 /// The topics of a sink that exist, in the order of the alphabet.
 pub(super) async fn existing_topics(
     clients: &Clients,
     settings: &Settings,
 ) -> Result<Vec<String>, TaskError> {
-    let pattern = Regex::new(&format!("^(?:{})$", pattern(settings))).ok();
-    let is_read = |topic: &String| {
-        named_topics(settings).any(|named| named == topic)
-            || !topic.starts_with("__")
-                && pattern.as_ref().is_some_and(|pattern| pattern.is_match(topic.as_str()).unwrap_or(false))
-    };
+    let is_read = subscription(settings);
     let all = clients.admin()?.list_topics().await.map_err(|error| kafka_error(error.code(), &error))?;
-    let mut topics: Vec<String> = all.iter().map(|topic| topic.name.to_string()).filter(is_read).collect();
+    let mut topics: Vec<String> =
+        all.iter().map(|topic| topic.name.to_string()).filter(|topic| is_read(topic)).collect();
     topics.sort_unstable();
     Ok(topics)
 }

@@ -7,8 +7,24 @@ pub(crate) mod postgres;
 pub(crate) mod sinks;
 pub(crate) mod tables;
 
+use ottla_connect_core::PIPELINE;
+use serde_json::{Map, Value};
+
 /// For the sources of changes. Debezium ignores it.
 pub(crate) const COPIES_ANEW: (&str, &str) = ("ottla.snapshot.anew", "auto");
+
+/// The value of [`COPIES_ANEW`] for these settings. A record without the envelope lacks `"op": "r"`, so consumers would take a repeated
+/// row for a new one.
+pub(crate) fn snapshot_mode(settings: &Map<String, Value>) -> &'static str {
+    let unwraps = |(key, class): (&String, &Value)| {
+        let class = class.as_str().unwrap_or_default().trim();
+        key.starts_with("transforms.") && UNWRAPPING.iter().any(|name| class.ends_with(name))
+    };
+
+    if settings.iter().any(unwraps) && !settings.contains_key(PIPELINE) { "sinks" } else { COPIES_ANEW.1 }
+}
+
+const UNWRAPPING: [&str; 2] = ["ExtractNewRecordState", "ExtractNewDocumentState"];
 
 /// What a source of changes needs for rows of 16 MB. An update has its row twice, and base64 adds a third.
 pub(crate) const LARGE_ROWS: [(&str, &str); 5] = [

@@ -24,8 +24,8 @@ const PUBLICATION: &str = "publication.name";
 const MODE: &str = "publication.autocreate.mode";
 const FILTERED: &str = "filtered";
 const VIA_ROOT: &str = "publish.via.partition.root";
-const PROTOBUF_NULLS: &str = "value.converter.optional.for.nullables";
-const TYPES_HEADER: &str = "ottla.types.header";
+pub(crate) const PROTOBUF_NULLS: &str = "value.converter.optional.for.nullables";
+pub(crate) const TYPES_HEADER: &str = "ottla.types.header";
 
 /// Whether a default goes with the user's settings. A publication that the user names, or wants in another mode, may be an
 /// administrator's, which the connector must not change.

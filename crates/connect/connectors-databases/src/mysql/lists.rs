@@ -3,7 +3,7 @@
 use ottla_connect_core::{NOTES, TaskContext};
 use ottla_connect_data::{SourceOffset, Value};
 use ottla_debezium::Requests;
-use ottla_debezium::anew::{Need, NeedKind};
+use ottla_debezium::anew::Need;
 
 use super::inventory::Listing;
 use super::settings::Settings;
@@ -48,8 +48,7 @@ impl Lists {
         for (database, table) in names.filter(|(database, table)| !earlier.wants_table(database, table)) {
             let name = format!("{database}.{table}");
             if settings.events.anew.is_on() {
-                requests
-                    .need(&name, Need::new(NeedKind::Order, format!("{name} is captured only from now on")));
+                requests.need(&name, Need::first_read(format!("{name} is captured only from now on")));
                 continue;
             }
             let text = format!(

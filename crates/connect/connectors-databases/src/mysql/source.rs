@@ -119,8 +119,8 @@ impl BinlogSource {
         let (prefix, signals) = (&settings.events.prefix, &settings.signals);
         let signals = SignalTopic::open(topics.clone(), signals, prefix, &mut requests).await?;
         let mut source = Self {
-            history: HistoryTopic::new(settings.history.as_ref(), topics),
-            pacer: CopyPacer::new(&settings.name, &settings.events, &settings.warnings),
+            history: HistoryTopic::new(settings.history.as_ref(), topics.clone()),
+            pacer: CopyPacer::new(&settings.name, &settings.events, &settings.warnings, topics),
             settings,
             queries,
             phase: Phase::Done(None),

@@ -41,6 +41,14 @@ fn inspect(context: TaskContext) -> Work<'static, ()> {
             publication::without_identity(&survey, &settings, &server).iter().map(|table| table.id).collect();
         for table in survey.tables.values_mut().filter(|table| gaining.contains(&table.id)) {
             (table.identity, table.has_identity) = (Identity::Full, true);
+            if !settings.events.anew.is_pipeline {
+                let name = table.full_name();
+                let text = format!(
+                    "{name} has no key, so the connector sets its REPLICA IDENTITY to FULL, to capture updates and deletes. With \
+                     ottla.snapshot.anew=off, or source-defaults in ottla.legacy, the table stays as it is"
+                );
+                settings.warnings.condition(format!("full-identity:{name}"), text);
+            }
         }
         // A connector whose slot exists has most likely read its tables already.
         if plan.has_snapshot && server.slot.is_none() {

@@ -130,7 +130,12 @@ impl PostgresSource {
         let reader = stored.as_ref().and_then(|stored| stored.reader.clone());
         let reader = reader.or_else(|| context.run_id.rsplit('-').next().map(Into::into));
         let mut source = Self {
-            pacer: CopyPacer::new(&settings.connector, &settings.events, &settings.warnings),
+            pacer: CopyPacer::new(
+                &settings.connector,
+                &settings.events,
+                &settings.warnings,
+                context.topics.clone(),
+            ),
             settings,
             queries,
             phase: Phase::Done,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use ottla_connect_core::{TaskError, Warnings};
-use ottla_debezium::anew::{Need, NeedKind};
+use ottla_debezium::anew::{AnewMode, Need, NeedKind};
 
 use super::catalog::{self, oid};
 use super::conditions::conditions;
@@ -130,10 +130,15 @@ impl PostgresSource {
         if !events.has_own_topic(&name, captured.iter().map(String::as_str)) {
             return false;
         }
+        let has_key = table.is_some_and(|table| !table.facts.key.is_empty());
         let need = match gap.kind {
             _ if !has_effect && events.anew.announces => Need::default(),
             _ if !has_effect => return true,
-            "late" => Need::new(NeedKind::Order, &gap.cause),
+            // A plain snapshot sends each row once, and a sink has nothing to replace yet.
+            "late" if events.anew.mode == AnewMode::Sinks && self.settings.is_consistent() && has_key => {
+                return false;
+            }
+            "late" => Need::first_read(&gap.cause),
             kind => Need::new(NeedKind::Migration, &gap.cause)
                 .with_surplus(gap.harm == Harm::Surplus || kind == "key"),
         };

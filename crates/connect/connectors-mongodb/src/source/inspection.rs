@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ottla_connect_core::{NOTES, TaskContext, Warnings};
 use ottla_connect_data::{SourceOffset, Value};
 use ottla_debezium::Requests;
-use ottla_debezium::anew::{Need, NeedKind};
+use ottla_debezium::anew::Need;
 
 use super::READ_AGAIN;
 use super::event::images_remedy;
@@ -94,8 +94,7 @@ pub(super) fn report_gained(
         if !is_view && !earlier.wants(database, collection) {
             let name = format!("{database}.{collection}");
             if settings.events.anew.is_on() {
-                requests
-                    .need(&name, Need::new(NeedKind::Order, format!("{name} is captured only from now on")));
+                requests.need(&name, Need::first_read(format!("{name} is captured only from now on")));
                 continue;
             }
             let text = format!(

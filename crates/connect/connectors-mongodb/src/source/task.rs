@@ -93,7 +93,12 @@ impl MongoSource {
             SignalTopic::open(context.topics.clone(), &signals, &settings.events.prefix, &mut requests)
                 .await?;
         let mut source = Self {
-            pacer: CopyPacer::new(&context.connector, &settings.events, &context.warnings),
+            pacer: CopyPacer::new(
+                &context.connector,
+                &settings.events,
+                &context.warnings,
+                context.topics.clone(),
+            ),
             requests,
             signals,
             is_chunks_turn: false,

@@ -19,6 +19,7 @@ impl Requests {
             }
             if need.kind == NeedKind::Migration || is_announcement {
                 need.has_surplus |= running.need.has_surplus;
+                need.is_first_read |= running.need.is_first_read;
                 need.kind = need.kind.max(running.need.kind);
                 self.end_table();
                 has_changed = true;
@@ -32,6 +33,18 @@ impl Requests {
     /// Whether a table is read, or waits for that.
     pub fn is_busy(&self) -> bool {
         !self.tables.is_empty() || !self.copies.needed.is_empty()
+    }
+
+    /// Notes which of the waiting tables a sink stores, for the mode `sinks`.
+    pub(crate) fn find_sinks(&mut self, has_sink: impl Fn(&str) -> bool) {
+        self.copies.with_sinks = self.copies.needed.keys().filter(|table| has_sink(table)).cloned().collect();
+    }
+
+    /// The table and the cause of the running copy, if it repeats rows although no user has asked for that.
+    pub(crate) fn unordered_repetition(&self) -> Option<(&str, &str)> {
+        let running = self.copies.running.as_ref()?;
+        matches!(running.need.kind, NeedKind::Rows | NeedKind::Migration)
+            .then_some((&running.table, &running.need.cause))
     }
 
     /// Begins the next copy if one may begin, and returns whether it has.
@@ -68,6 +81,7 @@ impl Requests {
     pub fn restart_copy(&mut self, now: Timestamp) {
         if let Some(running) = &mut self.copies.running {
             (running.id, running.has_first, running.rows) = (now.millis().max(running.id + 1), false, 0);
+            running.is_one_statement = true;
         }
         self.set_stage(Stage::Reading);
     }
@@ -96,7 +110,8 @@ impl Requests {
             return None;
         }
         running.rows += u64::from(operation == "r");
-        let mark = running.mark(has_row)?;
+        let mark =
+            CopyMark { is_repeat: operation == "r" && running.repeats_row(), ..running.mark(has_row)? };
         if mark.is_last {
             self.end_table();
         } else if mark.is_first {
@@ -144,6 +159,9 @@ impl Requests {
                 _ if need.kind == NeedKind::Announcement => continue,
                 Some(0) => "",
                 Some(_) => "It waits, since ottla.snapshot.anew.per.hour is reached. To copy it now, run",
+                None if events.anew.is_automatic() => {
+                    "The table is not sent again, since consumers would take its rows for new ones. To send it anyway, run"
+                }
                 None => "To copy it anew, run",
             };
             tables.push((events.topic_of(table).to_string(), "waits for a new copy".to_owned()));
@@ -244,5 +262,45 @@ mod tests {
         requests.begin_copy(&events.anew, Timestamp(0));
         requests.show(&events, "shop", &warnings, Timestamp(0));
         assert_eq!((warnings.texts(), &*warnings.tables()[0].0), (Vec::new(), "shop.public.t"));
+    }
+
+    #[test]
+    fn only_rows_that_the_topic_has_had_are_repetitions() {
+        let repeats = |need: Need, is_one_statement: bool| {
+            let mut requests = Requests::default();
+            requests.need("public.t", need);
+            requests.need("public.t", Need::new(NeedKind::Migration, "public.t was altered"));
+            requests.begin_copy(&test_settings(&[]), Timestamp(0));
+            if is_one_statement {
+                requests.restart_copy(Timestamp(0))
+            } else {
+                requests.open_copy()
+            }
+
+            let is_repeat = |requests: &mut Requests, operation| {
+                requests.mark(|| "public.t".to_owned(), operation).unwrap().is_repeat
+            };
+            let [read, inserted] = ["r", "c"].map(|operation| is_repeat(&mut requests, operation));
+            requests.end_chunk(None);
+            [read, inserted, is_repeat(&mut requests, "r")]
+        };
+
+        assert_eq!(repeats(Need::new(NeedKind::Order, ""), false), [true, false, true]);
+        assert_eq!(repeats(Need::first_read(""), false), [false, false, true]);
+        assert_eq!(repeats(Need::first_read(""), true), [false, false, false]);
+    }
+
+    #[test]
+    fn table_waits_until_a_sink_stores_it() {
+        let settings = test_settings(&[("ottla.snapshot.anew", "sinks")]);
+        let mut requests = Requests::default();
+        requests.need("public.t", Need::new(NeedKind::Migration, "public.t was altered"));
+
+        requests.find_sinks(|table| table == "public.other");
+        assert!(!requests.begin_copy(&settings, Timestamp(0)));
+
+        requests.find_sinks(|table| table == "public.t");
+        assert!(requests.begin_copy(&settings, Timestamp(0)));
+        assert_eq!(requests.unordered_repetition(), Some(("public.t", "public.t was altered")));
     }
 }

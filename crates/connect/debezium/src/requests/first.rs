@@ -7,7 +7,7 @@ use ottla_connect_data::name_uuid;
 use serde_json::{Value as Json, json};
 
 use super::{RequestedTable, Requests, TableProgress};
-use crate::anew::{Need, NeedKind};
+use crate::anew::Need;
 
 /// The last row that the first snapshot has sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,8 +81,7 @@ impl Requests {
         for (name, key) in &plan.tables[place..] {
             if key.is_empty() {
                 let cause = format!("{name} has no key, and the first snapshot broke off");
-                self.copies
-                    .add(name, Need::new(NeedKind::Order, cause).with_surplus(*name == plan.tables[place].0));
+                self.copies.add(name, Need::first_read(cause).with_surplus(*name == plan.tables[place].0));
             } else {
                 self.tables
                     .push_back(RequestedTable { name: name.as_str().into(), ..RequestedTable::default() });

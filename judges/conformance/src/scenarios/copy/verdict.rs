@@ -15,6 +15,10 @@ pub(super) const LOG_WENT_BACK: Loss = &["went back", "restore", "timeline", "fa
 /// Rows of a snapshot that broke off were sent, and may have been deleted before the next one.
 pub(super) const SNAPSHOT_BROKE_OFF: Loss = &["broke off", "interrupted", "began anew"];
 
+/// How a source announces a repeated snapshot. That excuses nothing, unless the sink says that it could not apply the snapshot.
+const SENT_AGAIN: &str = "gets all rows of its table again";
+const NOT_REPLACED: &str = "the sink cannot replace what it has written";
+
 /// Something that a connector says where the user looks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Notice {
@@ -34,6 +38,10 @@ pub(super) enum Level {
 impl Notice {
     /// Whether it names the table, and the cause that the table has.
     pub(super) fn fits(&self, table: &Table) -> bool {
+        self.names_cause(table) && !self.has_any(&[SENT_AGAIN])
+    }
+
+    fn names_cause(&self, table: &Table) -> bool {
         self.has_any(&[&table.mention]) && table.quirk.is_some_and(|quirk| self.has_any(quirk.words))
     }
 
@@ -44,7 +52,7 @@ impl Notice {
     }
 
     pub(super) fn names_loss(&self, losses: &[Loss]) -> bool {
-        !self.is_of_sink && losses.iter().any(|words| self.has_any(words))
+        !self.is_of_sink && !self.has_any(&[SENT_AGAIN]) && losses.iter().any(|words| self.has_any(words))
     }
 
     pub(super) fn has_any(&self, words: &[&str]) -> bool {
@@ -83,7 +91,13 @@ pub(super) fn judge(
     if notices.iter().any(|notice| notice.names_loss(losses)) {
         return Verdict::Named;
     }
-    let fitting: Vec<_> = notices.iter().filter(|notice| notice.fits(table)).collect();
+
+    let is_unreplaced =
+        notices.iter().any(|notice| notice.has_any(&[NOT_REPLACED]) && notice.has_any(&[&table.mention]));
+    let fitting: Vec<_> = notices
+        .iter()
+        .filter(|notice| notice.fits(table) || is_unreplaced && notice.names_cause(table))
+        .collect();
     if fitting.is_empty() {
         return Verdict::Wrong(whole);
     }
