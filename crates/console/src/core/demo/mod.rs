@@ -34,6 +34,8 @@ pub(crate) struct Source {
 pub(crate) enum Definition {
     /// The shop writes it. A stream of its name declares these columns, for both kinds of SQL.
     Stream(&'static str),
+    /// A table of streaming SQL with this query fills it.
+    Table(&'static str),
     /// A materialized view with this query takes it over.
     View(&'static str),
 }
@@ -42,12 +44,16 @@ const fn stream(name: &'static str, columns: &'static str) -> Source {
     Source { name, config: MONTH, definition: Definition::Stream(columns) }
 }
 
+const fn table(name: &'static str, query: &'static str) -> Source {
+    Source { name, config: MONTH, definition: Definition::Table(query) }
+}
+
 const fn view(name: &'static str, query: &'static str) -> Source {
     Source { name, config: ("cleanup.policy", "compact"), definition: Definition::View(query) }
 }
 
 /// Each comes after those that it reads.
-pub(crate) const SOURCES: [Source; 8] = [
+pub(crate) const SOURCES: [Source; 10] = [
     stream(PAGE_VIEWS, "visitor VARCHAR, page VARCHAR"),
     stream(
         ORDERS,
@@ -62,6 +68,17 @@ pub(crate) const SOURCES: [Source; 8] = [
     stream(
         TRUCKS,
         "truck VARCHAR KEY, destination VARCHAR, km_left INT, speed INT, latitude DOUBLE, longitude DOUBLE",
+    ),
+    table(
+        TABLES[0],
+        "SELECT status, COUNT(*) AS payments, SUM(amount) AS amount FROM demo_payments \
+         WINDOW TUMBLING (SIZE 1 MINUTE, RETENTION 2 HOURS, GRACE PERIOD 1 MINUTE) GROUP BY status",
+    ),
+    table(
+        TABLES[1],
+        "SELECT card, COUNT(*) AS attempts FROM demo_payments \
+         WINDOW TUMBLING (SIZE 1 MINUTE, RETENTION 2 HOURS, GRACE PERIOD 1 MINUTE) \
+         WHERE status = 'declined' GROUP BY card HAVING COUNT(*) >= 3",
     ),
     view(
         "demo_minutes",
@@ -81,10 +98,10 @@ pub(crate) const SOURCES: [Source; 8] = [
     ),
 ];
 
-/// Earlier releases had these tables of streaming SQL in place of the views. An installation keeps them until it is removed.
-pub(crate) const OLD_TABLES: [&str; 2] = ["demo_sales", "demo_fraud"];
+/// The tables of streaming SQL. The board reads the views, but the queries and boards of release 4a38489d name these.
+const TABLES: [&str; 2] = ["demo_sales", "demo_fraud"];
 
-/// The [`checksum`] of each tile of those releases.
+/// The [`checksum`] of each tile of that release.
 const OLD_TILES: [&str; 10] = [
     "a25d7cd9", "ba09c748", "9953b284", "0a74caf7", "b13859e3", "22a310bc", "3f2d8840", "d8c22924",
     "91f07c6a", "e42220fb",
@@ -103,6 +120,11 @@ impl Source {
                     "CREATE STREAM IF NOT EXISTS {name} ({columns}) WITH (KAFKA_TOPIC='{name}', VALUE_FORMAT='JSON');"
                 )
             }
+            Definition::Table(query) => {
+                format!(
+                    "CREATE TABLE IF NOT EXISTS {name} WITH (KAFKA_TOPIC='{name}', VALUE_FORMAT='JSON') AS {query} EMIT CHANGES;"
+                )
+            }
             Definition::View(query) => format!("create materialized view if not exists {name} as {query}"),
         }
     }
@@ -110,8 +132,11 @@ impl Source {
 
 /// The name and the kind of what it may have in streaming SQL. Each comes before those that it reads.
 pub(crate) fn streams_and_tables() -> impl Iterator<Item = (&'static str, &'static str)> {
-    let streams = SOURCES.iter().filter(|source| !source.is_view()).map(|source| (source.name, "STREAM"));
-    OLD_TABLES.into_iter().map(|name| (name, "TABLE")).chain(streams)
+    let streams = SOURCES
+        .iter()
+        .filter(|source| matches!(source.definition, Definition::Stream(_)))
+        .map(|source| (source.name, "STREAM"));
+    TABLES.into_iter().map(|name| (name, "TABLE")).chain(streams)
 }
 
 /// The id of a query in the answer to `DESCRIBE` that the demo has not created.
@@ -119,7 +144,7 @@ pub(crate) fn foreign_query(description: &Value) -> Option<&str> {
     let lists = [&description["readQueries"], &description["writeQueries"]];
     let is_own = |id: &str| {
         let table = id.strip_prefix("CTAS_").and_then(|rest| rest.rsplit_once('_'));
-        table.is_some_and(|(table, _)| OLD_TABLES.iter().any(|name| name.to_uppercase() == table))
+        table.is_some_and(|(table, _)| TABLES.iter().any(|name| name.to_uppercase() == table))
     };
     lists
         .into_iter()
