@@ -49,7 +49,7 @@ pub use node_search::TIMEOUT;
 pub use option_spec::{Argument, HELP, OptionSpec, VERSION};
 pub use output_reader::reader_gone;
 pub use properties::{ClientProperties, load_properties, parse_pairs, remove_serializers};
-pub use services::{Service, inherit_login, tls_of};
+pub use services::{Service, inherit_login, services_of, tls_of};
 pub use similar::most_similar;
 pub use stop_signals::{StopSignal, StopSignals};
 pub use table::write_table;

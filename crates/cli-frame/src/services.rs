@@ -15,6 +15,7 @@ use ottla_sasl::ALLOWED_URLS;
 use ottla_service::{KafkaLogin, ServiceClient};
 use ottla_tls::{TlsSettings, rustls};
 
+pub use self::discovery::services_of;
 use super::admin::put_servers;
 use super::arguments::Arguments;
 use super::connection::{BOOTSTRAP_SERVER, COMMAND_CONFIG};

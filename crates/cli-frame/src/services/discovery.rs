@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use ottla_client::admin::DescribeClusterOptions;
 use ottla_client::config::Bootstrap;
-use ottla_client::{Admin, ClientConfig, Target, find_node};
+use ottla_client::{Admin, ClientConfig, ClientError, Target, find_node};
 use ottla_service::ServiceClient;
 use ottla_wire::api::describe_cluster::DescribeClusterRequest;
 use ottla_wire::service_ports::{ServicePort, ServicePorts};
@@ -205,21 +205,28 @@ impl Cluster {
     /// The URLs at which the brokers run the service.
     async fn addresses_of(&self, service: Service) -> Vec<String> {
         let ask = |(broker, host): (i32, String)| async move {
-            let unknown_tagged_fields = ServicePorts::default().to_fields();
-            let request =
-                DescribeClusterRequest { unknown_tagged_fields, ..DescribeClusterRequest::default() };
-            let response =
-                timeout(BROKER_TIMEOUT, self.admin.client().request(&Target::Broker(broker), request))
-                    .await
-                    .ok()?
-                    .ok()?;
-
-            let ports = ServicePorts::within(&response.unknown_tagged_fields)?;
+            let ports = timeout(BROKER_TIMEOUT, services_of(&self.admin, &Target::Broker(broker)))
+                .await
+                .ok()?
+                .ok()??;
             reachable_url(ports.services.iter().find(|port| port.name == service.name)?, &host)
         };
         let answers = futures_util::future::join_all(self.brokers.clone().into_iter().map(ask)).await;
         answers.into_iter().flatten().collect()
     }
+}
+
+/// What a broker reports about its services; `None` for Apache Kafka and for earlier releases.
+///
+/// # Errors
+///
+/// The broker does not answer.
+pub async fn services_of(admin: &Admin, broker: &Target) -> Result<Option<ServicePorts>, ClientError> {
+    let unknown_tagged_fields = ServicePorts::default().to_fields();
+    let request = DescribeClusterRequest { unknown_tagged_fields, ..DescribeClusterRequest::default() };
+    let response = admin.client().request(broker, request).await?;
+
+    Ok(ServicePorts::within(&response.unknown_tagged_fields))
 }
 
 /// `None` for a port on the loopback address of another machine: the login would go to whatever listens there on this one.

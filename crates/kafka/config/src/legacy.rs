@@ -15,8 +15,14 @@ pub enum Legacy {
     JavaConnectors,
     /// No star in the key of a stream is a wildcard.
     LiteralStars,
+    /// Queries over topics read nested and mixed values as text, and most logical types as they are stored.
+    QueryTypes,
+    /// A new source with a short name repeats no snapshot, alters no table and writes no header with types.
+    SourceDefaults,
     /// An SQL server has the name of its machine, whatever its address.
     SqlServerName,
+    /// New streams and tables infer `BIGINT` and `DOUBLE`, and their integer columns truncate fractions.
+    StreamTypes,
     /// Each star in the key of a stream is a wildcard.
     WildcardStars,
 }
@@ -32,7 +38,10 @@ impl Legacy {
         "console-masks",
         "java-connectors",
         "literal-stars",
+        "query-types",
+        "source-defaults",
         "sql-server-name",
+        "stream-types",
         "wildcard-stars",
     ];
 

@@ -15,6 +15,8 @@ const TAG: u32 = 0x706f_7274;
 pub struct ServicePorts {
     /// The services whose ports are open.
     pub services: Vec<ServicePort>,
+    /// The node's `ottla.legacy`, for tools that do a service's work in their own process.
+    pub legacy: KafkaString,
 }
 
 /// The port of one service.

@@ -155,7 +155,8 @@ impl Engine {
         let planner = Planner::new(
             Arc::clone(&self.shared),
             Arc::clone(cluster),
-            settings.clone(),
+            // Views came after the release whose types the setting keeps.
+            if question.view().is_some() { settings.with_current_types() } else { settings.clone() },
             output.notices.clone(),
         );
         let places = Arc::clone(

@@ -42,6 +42,7 @@ pub use cells::Cell;
 pub use engine::{Engine, Limits};
 pub use error::QueryError;
 pub use session::Session;
+pub use settings::TypeRules;
 pub use statement::Question;
 pub use times::Zone;
 pub use topics::Source;

@@ -60,12 +60,13 @@ impl Planner {
         settings: Settings,
         notices: Notices,
     ) -> Self {
-        let moment = Moment::new(Arc::clone(&shared), Arc::clone(&cluster), settings.zone.clone(), notices);
+        let moment = Moment::new(Arc::clone(&shared), Arc::clone(&cluster), &settings, notices.clone());
         let context = Context {
             settings: settings.into(),
             now: jiff::Timestamp::now().as_microsecond(),
             tables: Arc::default(),
             is_view: false,
+            notices,
         };
         Self {
             shared,
@@ -235,12 +236,8 @@ impl Planner {
     pub(crate) fn begin_again(&mut self) {
         let notices = self.moment.notices.clone();
         notices.take();
-        self.moment = Moment::new(
-            Arc::clone(&self.shared),
-            Arc::clone(&self.cluster),
-            self.context.zone().clone(),
-            notices,
-        );
+        self.moment =
+            Moment::new(Arc::clone(&self.shared), Arc::clone(&self.cluster), &self.context.settings, notices);
         self.known = Known::default();
     }
 

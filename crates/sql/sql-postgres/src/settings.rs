@@ -10,7 +10,7 @@ use crate::times::Zone;
 pub(crate) const SERVER_VERSION: &str = "16.6";
 
 /// Settings with their first values. The client is told of the first [`REPORTED`] ones without asking.
-const DEFAULTS: [(&str, &str); 26] = [
+const DEFAULTS: [(&str, &str); 27] = [
     ("server_version", SERVER_VERSION),
     ("server_encoding", "UTF8"),
     ("client_encoding", "UTF8"),
@@ -37,11 +37,25 @@ const DEFAULTS: [(&str, &str); 26] = [
     ("jit", "off"),
     ("lc_collate", "C"),
     ("lc_ctype", "C.UTF-8"),
+    (LEGACY.0, ""),
 ];
 const REPORTED: usize = 10;
 
 /// Settings that clients make up for themselves.
 const OTHERS_MAX: usize = 200;
+
+/// The node's key, as a setting, and its one value that concerns queries.
+pub(crate) const LEGACY: (&str, &str) = ("ottla.legacy", "query-types");
+
+/// How the fields of topics get their types.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+pub enum TypeRules {
+    /// As in PostgreSQL.
+    #[default]
+    Current,
+    /// As in release 4a38489d: nested and mixed values are text, and most logical types are read as they are stored.
+    Legacy,
+}
 
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
@@ -65,6 +79,17 @@ impl Settings {
         value.ok_or_else(|| {
             QueryError::new(code::NO_SETTING, format!("unrecognized configuration parameter \"{name}\""))
         })
+    }
+
+    pub(crate) fn type_rules(&self) -> TypeRules {
+        let is_legacy = self.values.get(LEGACY.0).is_some_and(|value| value == LEGACY.1);
+        if is_legacy { TypeRules::Legacy } else { TypeRules::Current }
+    }
+
+    pub(crate) fn with_current_types(&self) -> Self {
+        let mut settings = self.clone();
+        settings.values.remove(LEGACY.0);
+        settings
     }
 
     /// All names and values.
@@ -100,6 +125,9 @@ impl Settings {
             "statement_timeout" => {
                 let limit = duration(&lower).ok_or_else(|| invalid("a time such as 30s would be right"))?;
                 self.timeout = (!limit.is_zero()).then_some(limit);
+            }
+            _ if name == LEGACY.0 && !["", LEGACY.1].contains(&value) => {
+                return Err(invalid("write 'query-types' or ''"));
             }
             "client_encoding" => {
                 return only(["utf8", "utf-8", "unicode", "sql_ascii"].contains(&lower.trim_matches('\'')));

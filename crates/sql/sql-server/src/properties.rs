@@ -8,8 +8,12 @@ pub(crate) const INLINE_WARNINGS: &str = "ottla.inline.warnings";
 /// With this property of a request, rows of `/query-stream` share chunks. Programs for ksqlDB may parse each chunk as one row.
 pub(crate) const SHARED_CHUNKS: &str = "ottla.shared.chunks";
 
+/// The node's key, as a property. With [`STREAM_TYPES`], new streams and tables get the columns that release 4a38489d gave them.
+pub(crate) const LEGACY: &str = "ottla.legacy";
+pub(crate) const STREAM_TYPES: &str = "stream-types";
+
 /// The properties that affect statements, with their defaults. An empty one has no fixed value.
-const PROPERTIES: [(&str, &str); 9] = [
+const PROPERTIES: [(&str, &str); 10] = [
     ("auto.offset.reset", "latest"),
     ("commit.interval.ms", ""),
     ("cache.max.bytes.buffering", "0"),
@@ -19,6 +23,7 @@ const PROPERTIES: [(&str, &str); 9] = [
     ("ksql.output.topic.name.prefix", ""),
     ("ksql.functions.collect_list.limit", "1000"),
     ("ksql.functions.collect_set.limit", "1000"),
+    (LEGACY, ""),
 ];
 
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
@@ -32,6 +37,10 @@ fn unprefixed(name: &str) -> &str {
 /// Whether a property affects statements.
 pub(crate) fn is_statement_property(name: &str) -> bool {
     names().any(|known| known == unprefixed(name))
+}
+
+pub(crate) fn has_legacy_types(properties: &BTreeMap<String, String>) -> bool {
+    properties.get(LEGACY).is_some_and(|value| value == STREAM_TYPES)
 }
 
 /// All properties with their values. Later settings replace earlier ones.
@@ -53,6 +62,9 @@ pub(crate) fn check(name: &str, value: &str) -> Result<(), String> {
         }
         "commit.interval.ms" if value.parse::<u64>().is_err() => {
             Err(format!("{name} must be a number of milliseconds, not '{value}'"))
+        }
+        LEGACY if !["", STREAM_TYPES].contains(&value) => {
+            Err(format!("{name} must be '{STREAM_TYPES}' or '', not '{value}'"))
         }
         _ if is_statement_property(name) => Ok(()),
         given => names().find(|known| is_misspelt(given, known)).map_or(Ok(()), |known| {

@@ -17,6 +17,7 @@ pub mod parser;
 pub mod plan;
 pub mod predictions;
 pub mod size;
+pub mod snapshots;
 pub mod state;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

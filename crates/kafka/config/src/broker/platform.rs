@@ -96,7 +96,8 @@ section! {
         /// `User:ANONYMOUS` where Kafka's listeners do.
         http_login: String = Key::string("ottla.http.login", "auto").one_of(&["auto", "required"]).internal(),
         /// Meanings of earlier releases to keep where they conflict with today's, separated by commas: `connector-create`, `console-login`,
-        /// `console-masks`, `java-connectors`, `literal-stars`, `sql-server-name`, `wildcard-stars`. `ottla server --check` says which concern the node.
+        /// `console-masks`, `java-connectors`, `literal-stars`, `query-types`, `source-defaults`, `sql-server-name`, `stream-types`,
+        /// `wildcard-stars`. `ottla server --check` says which concern the node.
         legacy: Vec<String> = Key::list(Legacy::KEY, "").distinct_of(Legacy::NAMES).internal(),
         /// Whether other brokers run services that this one has no listener for. Then this one, too, keeps ACLs for `*` from
         /// opening the services' own topics.

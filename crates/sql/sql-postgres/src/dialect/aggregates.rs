@@ -161,6 +161,7 @@ impl Binder<'_> {
             ("min" | "max", [value]) if value.data_type != JSONB => {
                 self.extreme(name, value.clone(), unordered)
             }
+            ("min" | "max", [value]) => self.extreme(name, context.ordered_text(name, value)?, unordered),
             ("min" | "max", _) => Err(missing(name, &arguments)),
             ("every" | "bool_and" | "bool_or", [value]) => {
                 // Unlike DataFusion's own, `min` and `max` work over a window that moves.

@@ -387,15 +387,19 @@ impl Binder<'_> {
                 )))
             }
             "~~" | "~~*" | "!~~" | "!~~*" => {
-                let (value, pattern) =
-                    (context.cast(left, &DataType::Utf8)?.expr, context.cast(right, &DataType::Utf8)?.expr);
-                Ok(Typed::condition(Expr::Like(Like::new(
-                    name.starts_with('!'),
-                    value.into(),
-                    pattern.into(),
-                    None,
-                    name.ends_with('*'),
-                ))))
+                context.check_time_pattern(&left, &right);
+                let pattern = context.cast(right, &DataType::Utf8)?.expr;
+                let is_negated = name.starts_with('!');
+                context.test_text(left, is_negated, |text| {
+                    let like = Like::new(
+                        is_negated,
+                        text.expr.into(),
+                        pattern.clone().into(),
+                        None,
+                        name.ends_with('*'),
+                    );
+                    Ok(Typed::condition(Expr::Like(like)))
+                })
             }
             "||" => {
                 // A literal has the type of the other side, if that has this operator. Beside a text, any value is one.

@@ -63,7 +63,7 @@ impl Context {
     pub(super) fn of_library(&self, name: &str, arguments: Vec<Typed>) -> Result<Typed> {
         let function = LIBRARY.scalars.get(name).ok_or_else(|| missing(name, &arguments))?;
         let passed = |value: Typed| match value.data_type {
-            JSONB => self.cast(value, &DataType::Utf8),
+            JSONB => self.implicit_text(value, name),
             DataType::Int32 if value.literal().is_some() => self.cast(value, &DataType::Int64),
             _ if value.is_untyped() && value.literal_text().is_none() => Typed::null(&DataType::Null),
             _ => Ok(value),

@@ -12,6 +12,7 @@ mod format;
 pub(crate) mod intervals;
 pub(crate) mod json;
 pub(crate) mod library;
+mod nested_text;
 mod numbers;
 mod patterns;
 mod signatures;
@@ -32,6 +33,7 @@ pub(crate) use self::casts::{bytes, decimal};
 pub(crate) use self::signatures::{Called, missing};
 use crate::cells::Cell;
 use crate::error::Result;
+use crate::notices::Notices;
 use crate::settings::Settings;
 use crate::times::Zone;
 
@@ -65,6 +67,7 @@ pub(crate) struct Context {
     pub(crate) tables: Arc<OnceLock<BTreeMap<String, i32>>>,
     /// Whether the query is that of a materialized view.
     pub(crate) is_view: bool,
+    pub(crate) notices: Notices,
 }
 
 /// A function with its signature. See [`signatures`].

@@ -16,6 +16,7 @@
 use datafusion::arrow::datatypes::DataType;
 
 use super::call::{strict, with_nulls};
+use super::nested_text::REMEDY;
 use super::types::{common, item_of, list_of, rank, record_of, shown};
 use super::{
     Context, Definition, Run, Typed, arrays, format, intervals, json, numbers, patterns, system, texts, times,
@@ -55,6 +56,10 @@ impl Context {
         if let Some(value) = numbers::arithmetic(self, name, &arguments)? {
             return Ok(Called::Value(value));
         }
+        if let Some(value) = self.nested_test(name, &arguments)? {
+            return Ok(Called::Value(value));
+        }
+
         let named = TABLES.iter().copied().flatten().filter_map(|(signature, run)| {
             let (names, rest) = signature.split_once('(')?;
             // `|` is also in the names of operators.
@@ -95,6 +100,7 @@ impl Context {
             "numeric" => self.numeric(value),
             // A text that is no JSON gives null, so that `_value ->> 'name'` passes over such records.
             "jsonb" if value.data_type == DataType::Utf8 && !value.is_untyped() => Ok(value),
+            "text" => self.implicit_text(value, name),
             other => self.cast(value, &self.written_type(other, &item)),
         };
         let arguments = parameters.iter().zip(arguments).map(passed).collect::<Result<Vec<_>>>()?;
@@ -105,6 +111,9 @@ impl Context {
             "$1" => arguments[0].data_type.clone(),
             "int" => common(&arguments[0].data_type, &arguments[1].data_type).unwrap_or(DataType::Int64),
             "numeric" => numbers::result_type(name, &arguments),
+            _ if parameters.first() == Some(&"jsonb") && self.returns_text(result, &arguments) => {
+                DataType::Utf8
+            }
             other => self.written_type(other, &item),
         };
         let (data_type, context) = (if is_set { list_of(data_type) } else { data_type }, self.clone());
@@ -187,6 +196,10 @@ pub(crate) fn missing(name: &str, arguments: &[Typed]) -> QueryError {
     let types: Vec<String> = arguments.iter().map(shown).collect();
     let remedy = if arguments.iter().any(|value| [JSONB, DataType::Utf8].contains(&value.data_type)) {
         "check the name, or cast the arguments, for a number in JSON as in (data->>'n')::numeric"
+    } else if ["/", "*", "%", "to_timestamp"].contains(&name)
+        && arguments.iter().any(|value| rank(&value.data_type) >= Some((1, 0)))
+    {
+        &format!("the value is a time already, and extract(epoch from value) gives its seconds. {REMEDY}")
     } else {
         "check the name and the number of arguments, or cast them as in value::numeric or value::text"
     };
@@ -212,6 +225,7 @@ mod tests {
             now: 0,
             tables: Default::default(),
             is_view: false,
+            notices: Default::default(),
         };
         for (signature, _) in TABLES.iter().copied().flatten() {
             let (parameters, result) =

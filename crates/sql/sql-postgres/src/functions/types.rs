@@ -163,9 +163,10 @@ impl Context {
 
     pub(super) fn unify_by(
         &self,
-        mut values: Vec<Typed>,
+        values: Vec<Typed>,
         both: impl Fn(&DataType, &DataType) -> Result<DataType>,
     ) -> Result<Vec<Typed>> {
+        let mut values = self.beside_plain_text(values)?;
         let type_of = |values: &[Typed]| {
             let mut types = values.iter().filter(|value| !value.is_untyped()).map(|value| &value.data_type);
             let first = types.next().cloned().unwrap_or(DataType::Utf8);

@@ -29,7 +29,7 @@ use crate::engine::{Limits, STACK_BYTES};
 use crate::error::{QueryError, Result, code};
 use crate::process::QueryProcess;
 use crate::session::{Place, Session};
-use crate::settings::Settings;
+use crate::settings::{LEGACY, Settings, TypeRules};
 
 const CONNECTIONS_MAX: usize = 500;
 
@@ -52,6 +52,8 @@ struct Inner {
     peers: Peers,
     limits: Limits,
     process_bytes: usize,
+    /// The default of its sessions.
+    type_rules: TypeRules,
     process: OnceLock<Arc<QueryProcess>>,
     /// What cancels the running question of each connection, by its process id and secret.
     cancels: Mutex<HashMap<(i32, i32), Arc<Notify>>>,
@@ -60,12 +62,19 @@ struct Inner {
 impl QueryService {
     /// `process_bytes` is the memory that the process for queries can never exceed. The binary must call
     /// [`serve`](crate::process::child::serve) if its first argument asks for that.
-    pub fn new(context: ServiceContext, peers: Peers, limits: Limits, process_bytes: usize) -> Self {
+    pub fn new(
+        context: ServiceContext,
+        peers: Peers,
+        limits: Limits,
+        process_bytes: usize,
+        type_rules: TypeRules,
+    ) -> Self {
         Self(Arc::new(Inner {
             context,
             peers,
             limits,
             process_bytes,
+            type_rules,
             process: OnceLock::new(),
             cancels: Mutex::default(),
         }))
@@ -94,7 +103,12 @@ impl QueryService {
         let process =
             process.get_or_init(|| Arc::new(QueryProcess::new(with_spill_directory(limits), *process_bytes)));
         let place = Place::Child(Arc::clone(process), logins.into());
-        Ok(Session { place, settings: Settings::new(caller.principal.name()), timeout: limits.timeout })
+
+        let mut settings = Settings::new(caller.principal.name());
+        if self.0.type_rules == TypeRules::Legacy {
+            settings.set(LEGACY.0, LEGACY.1)?;
+        }
+        Ok(Session { place, settings, timeout: limits.timeout })
     }
 
     /// Whether the sessions of a caller have fields hidden from them.

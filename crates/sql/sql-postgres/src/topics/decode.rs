@@ -9,6 +9,7 @@ use datafusion::arrow::array::{RecordBatch, RecordBatchOptions};
 use datafusion::arrow::datatypes::SchemaRef;
 use ottla_client::consumer::ConsumerRecord;
 use ottla_json::members;
+use ottla_sql::snapshots::REPEAT_HEADER;
 use serde_json::Value;
 
 use super::declared::Window;
@@ -310,7 +311,7 @@ impl Decoder {
     fn follow(&mut self, typing: Typing<'_>) {
         let (layout, members, schemas) = (&self.layout, &self.members, &self.schemas);
         let find = || -> Vec<Option<Kind>> {
-            let kinds = typing.kinds(schemas, layout.unwraps_changes);
+            let kinds = typing.kinds(schemas, layout.unwraps_changes, layout.type_rules);
             layout.learn_kinds(&kinds, |name| members.iter().any(|(member, _)| member == name));
             members.iter().map(|(name, _)| kinds.get(name).copied()).collect()
         };
@@ -363,6 +364,11 @@ impl Decoder {
         };
         Key { text: Some(decoded.map_or_else(|| text(bytes), Cow::Owned)), window_start, window_end }
     }
+}
+
+/// Whether the record is a row of a repeated snapshot.
+pub(crate) fn is_repeated(record: &ConsumerRecord<'_>) -> bool {
+    record.headers().any(|(name, _)| name == REPEAT_HEADER)
 }
 
 /// Bytes that are no text of PostgreSQL are written as it writes bytes.

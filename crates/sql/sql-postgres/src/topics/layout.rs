@@ -14,6 +14,7 @@ use super::sample::{Fields, Learnt, Sample};
 use super::truncations::Truncations;
 use super::typing::Kinds;
 use super::values::Kind;
+use crate::settings::TypeRules;
 
 /// The columns that a table has only for questions that name them, so that `SELECT *` leaves them out.
 const EXTRAS: [(&str, Kind, Origin); 4] = [
@@ -79,6 +80,7 @@ pub(super) struct Layout {
     pub(super) has_value_schemas: bool,
     pub(super) is_enveloped: bool,
     pub(super) has_type_headers: bool,
+    pub(super) type_rules: TypeRules,
     /// The schema whose aliases and defaults apply to values.
     pub(super) reader: Option<Arc<Schema>>,
     /// Whether values are Debezium's change events, and the fields are those of the changed row.
@@ -115,7 +117,8 @@ impl Layout {
     /// `is_state` is for the last record of each key, rather than for all records.
     pub(super) fn new(sample: &Sample, declared: Option<&DeclaredColumns>, is_state: bool) -> Self {
         // A guessed stream says nothing about plain JSON that the sample does not.
-        let declared = declared.filter(|declared| !declared.is_plain_guess || sample.fields.seen.is_empty());
+        let counts_guess = sample.fields.seen.is_empty() || sample.type_rules == TypeRules::Legacy;
+        let declared = declared.filter(|declared| !declared.is_plain_guess || counts_guess);
         let is_of_changes = declared.is_some_and(|declared| declared.value_format == "DEBEZIUM");
         let changed = sample.changed_fields.as_ref().filter(|_| is_state || is_of_changes);
         let fields = changed.unwrap_or(&sample.fields);
@@ -134,6 +137,7 @@ impl Layout {
             problems: sample.problem.iter().cloned().collect(),
             misordered: Vec::new(),
             has_type_headers: fields.has_type_headers,
+            type_rules: sample.type_rules,
             reader: sample.reader.clone(),
             stated: fields.stated.clone(),
             guesses: HashMap::new(),
@@ -150,7 +154,7 @@ impl Layout {
                 layout.add(name, *kind, Origin::Field(name.clone()));
             }
         }
-        if declared.is_some_and(|declared| declared.is_guessed) {
+        if declared.is_some_and(|declared| declared.is_guessed) && sample.type_rules == TypeRules::Current {
             // The sample is newer than the guess.
             layout.add_seen(fields);
         }
@@ -200,7 +204,11 @@ impl Layout {
         self.fields
             .iter()
             .cloned()
-            .chain(own.map(|(name, kind, origin)| Column { name: name.to_owned(), kind, origin }))
+            .chain(own.map(|(name, kind, origin)| Column {
+                name: name.to_owned(),
+                kind: self.shown(kind),
+                origin,
+            }))
             .collect()
     }
 
@@ -243,7 +251,11 @@ impl Layout {
 
     fn add_seen(&mut self, fields: &Fields) {
         for (name, shape) in &fields.seen {
-            self.add_guess(name, Guess::of(shape));
+            if self.type_rules == TypeRules::Legacy && matches!(shape, Shape::Text(_) | Shape::Mixed(_)) {
+                self.add(name, Kind::Text, Origin::Field(name.clone()));
+            } else {
+                self.add_guess(name, Guess::of(shape));
+            }
         }
     }
 
@@ -290,6 +302,10 @@ impl Layout {
         }
     }
 
+    fn shown(&self, kind: Kind) -> Kind {
+        if self.type_rules == TypeRules::Legacy && kind == Kind::Json { Kind::Text } else { kind }
+    }
+
     /// The first column with a name counts.
     fn add(&mut self, name: &str, kind: Kind, origin: Origin) {
         let is_folded = self.ignores_case && name == name.to_uppercase();
@@ -303,7 +319,7 @@ impl Layout {
             .iter()
             .any(|column| column.name == name || self.ignores_case && column.name.eq_ignore_ascii_case(&name))
         {
-            self.fields.push(Column { name, kind, origin });
+            self.fields.push(Column { name, kind: self.shown(kind), origin });
         }
     }
 }

@@ -33,6 +33,7 @@ pub(crate) use self::cluster::Cluster;
 pub use self::cluster::Source;
 use self::cluster::Topic;
 use self::declared::Declaration;
+pub(crate) use self::decode::is_repeated;
 pub(crate) use self::follow::Follower;
 pub(crate) use self::layout::Extras;
 use self::layout::Layout;
@@ -42,13 +43,14 @@ use self::table::TopicTable;
 use crate::engine::Shared;
 use crate::error::{QueryError, Result, code};
 use crate::notices::Notices;
+use crate::settings::{Settings, TypeRules};
 use crate::times::Zone;
 use crate::views::client::{ListedView, ViewClient};
 
 /// Which records of a topic a table has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum View {
-    /// The latest ones if the name is that of a table of streaming SQL, else all.
+    /// The latest ones if the name is that of a table of streaming SQL, else all but the rows of repeated snapshots.
     Named,
     /// All.
     History,
@@ -59,6 +61,10 @@ pub(crate) enum View {
 }
 
 impl View {
+    const fn is_latest(self) -> bool {
+        matches!(self, Self::Latest | Self::LatestAt(_))
+    }
+
     const fn ends_before(self, time_ms: i64) -> bool {
         matches!(self, Self::LatestAt(instant) if time_ms.saturating_mul(1000) > instant)
     }
@@ -70,6 +76,7 @@ pub(crate) struct Moment {
     shared: Arc<Shared>,
     cluster: Arc<Cluster>,
     pub(crate) zone: Zone,
+    type_rules: TypeRules,
     pub(crate) notices: Notices,
     names: OnceCell<Names>,
     topics: Mutex<HashMap<String, SampledTopic>>,
@@ -87,8 +94,21 @@ struct Names {
 }
 
 impl Moment {
-    pub(crate) fn new(shared: Arc<Shared>, cluster: Arc<Cluster>, zone: Zone, notices: Notices) -> Self {
-        Self { shared, cluster, zone, notices, names: OnceCell::new(), topics: Mutex::default() }
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        cluster: Arc<Cluster>,
+        settings: &Settings,
+        notices: Notices,
+    ) -> Self {
+        Self {
+            shared,
+            cluster,
+            zone: settings.zone.clone(),
+            type_rules: settings.type_rules(),
+            notices,
+            names: OnceCell::new(),
+            topics: Mutex::default(),
+        }
     }
 
     /// The tables that catalogs list. The topics of services are left out.
@@ -198,7 +218,7 @@ impl Moment {
         };
         match view {
             View::Named if is_table => table(state, View::Latest).latest(),
-            View::Named | View::History => Ok(Arc::new(table(records, View::History))),
+            View::Named | View::History => Ok(Arc::new(table(records, view))),
             View::Latest | View::LatestAt(_) => table(state, view).latest(),
         }
     }
@@ -218,7 +238,7 @@ impl Moment {
             Some(topic) => topic,
             None => Arc::new(self.cluster.topic(name).await?),
         };
-        let sample = self.shared.samples.get(&self.cluster, &topic).await?;
+        let sample = self.shared.samples.get(&self.cluster, &topic, self.type_rules).await?;
         let columns = match declaration {
             Some(declaration) => Some(declaration.columns(&self.cluster, &sample).await?),
             None => None,

@@ -25,6 +25,7 @@ use super::truncations::truncation_of;
 use super::typing::{Kinds, Typing, Typings, registered_kinds, types_header};
 use super::values::{Kind, variable_decimal};
 use crate::error::Result;
+use crate::settings::TypeRules;
 
 /// Records at each end of a partition. Topics with many partitions have fewer.
 const RECORDS_AT_END: i64 = 1000;
@@ -44,6 +45,7 @@ const SEARCHED_BYTES_MAX: usize = 1 << 30;
 /// What the records of a topic have.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Sample {
+    pub(super) type_rules: TypeRules,
     pub(super) fields: Fields,
     /// The keys that are JSON, without their windows.
     pub(super) key: Shape,
@@ -88,9 +90,12 @@ pub(super) type Learnt = Mutex<[Fields; 2]>;
 /// The samples of all users. Each has its own, since the names of fields are for those who may read.
 #[derive(Debug, Default)]
 pub(crate) struct SampleCache {
-    samples: Mutex<HashMap<(String, Uuid), TakenSample>>,
-    learnt: Mutex<HashMap<(String, Uuid), Arc<Learnt>>>,
+    samples: Mutex<HashMap<SampleKey, TakenSample>>,
+    learnt: Mutex<HashMap<SampleKey, Arc<Learnt>>>,
 }
+
+/// The user, the id of the topic, and the rules of the session.
+type SampleKey = (String, Uuid, TypeRules);
 
 /// A sample with the offsets that its topic had, and its time.
 type TakenSample = (Offsets, Instant, Arc<Sample>);
@@ -111,13 +116,18 @@ struct Sampler {
 
 impl SampleCache {
     /// The sample, with what earlier questions have learnt.
-    pub(super) async fn get(&self, cluster: &Arc<Cluster>, topic: &Arc<Topic>) -> Result<Sample> {
-        let mut sample = Arc::unwrap_or_clone(self.taken(cluster, topic).await?);
+    pub(super) async fn get(
+        &self,
+        cluster: &Arc<Cluster>,
+        topic: &Arc<Topic>,
+        rules: TypeRules,
+    ) -> Result<Sample> {
+        let mut sample = Arc::unwrap_or_clone(self.taken(cluster, topic, rules).await?);
         let mut all = self.learnt.lock();
         if all.len() >= CACHED_MAX {
             all.clear();
         }
-        let learnt = all.entry((cluster.source.user.clone(), topic.id)).or_default();
+        let learnt = all.entry((cluster.source.user.clone(), topic.id, rules)).or_default();
         sample.learnt = Arc::clone(learnt);
         let [fields, changed] = learnt.lock().clone();
         sample.fields.learn(fields);
@@ -127,15 +137,20 @@ impl SampleCache {
         Ok(sample)
     }
 
-    async fn taken(&self, cluster: &Arc<Cluster>, topic: &Arc<Topic>) -> Result<Arc<Sample>> {
-        let key = (cluster.source.user.clone(), topic.id);
+    async fn taken(
+        &self,
+        cluster: &Arc<Cluster>,
+        topic: &Arc<Topic>,
+        rules: TypeRules,
+    ) -> Result<Arc<Sample>> {
+        let key = (cluster.source.user.clone(), topic.id, rules);
         if let Some((offsets, taken, sample)) = self.samples.lock().get(&key)
             && (*offsets == topic.offsets && taken.elapsed() < 6 * AGE_MAX
                 || topic.size() > WHOLE_MAX && taken.elapsed() < AGE_MAX)
         {
             return Ok(Arc::clone(sample));
         }
-        let sample = Arc::new(take(cluster, topic).await?);
+        let sample = Arc::new(take(cluster, topic, rules).await?);
         if sample.problem.is_none() && !sample.fields.seen.is_empty() {
             let mut samples = self.samples.lock();
             if samples.len() >= CACHED_MAX {
@@ -147,7 +162,7 @@ impl SampleCache {
     }
 }
 
-async fn take(cluster: &Arc<Cluster>, topic: &Arc<Topic>) -> Result<Sample> {
+async fn take(cluster: &Arc<Cluster>, topic: &Arc<Topic>, rules: TypeRules) -> Result<Sample> {
     let partitions = topic.offsets.len().max(1) as i64;
     let count = if topic.size() <= WHOLE_MAX {
         WHOLE_MAX
@@ -158,7 +173,8 @@ async fn take(cluster: &Arc<Cluster>, topic: &Arc<Topic>) -> Result<Sample> {
     first.values_mut().for_each(|range| range.end = range.end.min(range.start + count));
     last.values_mut().for_each(|range| range.start = (range.end - count).max(range.start + count));
 
-    let (mut sampler, mut has_asked) = (Sampler::default(), false);
+    let mut sampler = Sampler::new(rules);
+    let mut has_asked = false;
     let [mut key_schemas, mut schemas] =
         [(); 2].map(|()| WriterSchemas::new(cluster.source.registry.clone(), None));
     for offsets in [first, last] {
@@ -187,7 +203,7 @@ async fn take(cluster: &Arc<Cluster>, topic: &Arc<Topic>) -> Result<Sample> {
         for (fields, is_of_changes) in
             [(&mut sampler.sample.fields, false), (&mut sampler.changed_fields, true)]
         {
-            let mut kinds = registered_kinds(&data_type, is_of_changes);
+            let mut kinds = registered_kinds(&data_type, is_of_changes, rules);
             kinds.retain(|name, _| {
                 sampler.values == 0 || !fields.has_type_headers && fields.stated.contains_key(name)
             });
@@ -225,7 +241,7 @@ pub(super) async fn search(
     }
     let quoted = format!("\"{name}\"");
     let is_name = |text: &[u8]| text[0] == b'"' && text.eq_ignore_ascii_case(quoted.as_bytes());
-    let (mut sampler, mut ids, mut bytes) = (Sampler::default(), HashSet::new(), 0);
+    let (mut sampler, mut ids, mut bytes) = (Sampler::new(state.type_rules), HashSet::new(), 0);
     let mut schemas = WriterSchemas::new(cluster.source.registry.clone(), state.reader.clone());
     let key_schemas = WriterSchemas::new(None, None);
     let mut reader = Box::pin(RangeReader::open(cluster, topic, offsets, 10_000)).await?;
@@ -277,6 +293,10 @@ pub(super) fn open_envelope(json: &str) -> Option<(&str, &str)> {
 }
 
 impl Sampler {
+    fn new(type_rules: TypeRules) -> Self {
+        Self { sample: Sample { type_rules, ..Sample::default() }, ..Self::default() }
+    }
+
     fn add(&mut self, record: &ConsumerRecord<'_>, key_schemas: &WriterSchemas, schemas: &WriterSchemas) {
         self.records += 1;
         self.keys += usize::from(record.key().is_some());
@@ -302,7 +322,8 @@ impl Sampler {
         let typing = Typing { id, envelope, header: types_header(record) };
         // The header is about the row, whether or not an event is around it.
         let of_value = if after.is_some() { Typing { header: &[], ..typing } } else { typing };
-        let find = || [of_value.kinds(schemas, false), typing.kinds(schemas, true)];
+        let rules = self.sample.type_rules;
+        let find = || [of_value.kinds(schemas, false, rules), typing.kinds(schemas, true, rules)];
         if let Some([kinds, changed]) = self.typings.follow(typing, find) {
             self.sample.fields.state(kinds);
             self.changed_fields.state(changed);

@@ -19,6 +19,7 @@ use super::schemas::WriterSchemas;
 use super::values::Kind;
 use crate::error::Result;
 use crate::notices::Notices;
+use crate::settings::TypeRules;
 use crate::times::Zone;
 use crate::views::source::Decoded;
 
@@ -304,6 +305,7 @@ impl StoredLayout {
             has_value_schemas: self.has_value_schemas,
             is_enveloped: self.is_enveloped,
             has_type_headers: self.has_type_headers,
+            type_rules: TypeRules::Current,
             reader: None,
             unwraps_changes: self.unwraps_changes,
             primary_key: Vec::new(),
@@ -348,7 +350,11 @@ impl StoredLayout {
 }
 
 impl StoredDecoder {
-    pub(crate) async fn read(&mut self, records: &[ConsumerRecord<'_>]) -> Result<Decoded> {
+    pub(crate) async fn read(
+        &mut self,
+        records: &[ConsumerRecord<'_>],
+        is_wanted: impl Fn(&ConsumerRecord<'_>) -> bool,
+    ) -> Result<Decoded> {
         let (topic, decoder) = (records.first().map_or("", ConsumerRecord::topic), &mut self.decoder);
         if std::mem::take(&mut self.lacks_reader) {
             decoder.schemas.reader = decoder.schemas.latest(topic).await;
@@ -357,7 +363,7 @@ impl StoredDecoder {
             let ids = decoder.schemas.missing(records.iter().copied(), part);
             decoder.schemas.fetch(ids).await?;
         }
-        for record in records {
+        for record in records.iter().filter(|record| is_wanted(record)) {
             if self.is_latest { decoder.add_to_state(record) } else { decoder.add(record) }
         }
         let notices = Notices::default();

@@ -27,7 +27,7 @@ use futures_util::{TryStreamExt, stream};
 
 use super::View;
 use super::cluster::{Cluster, Offsets, Topic};
-use super::decode::Decoder;
+use super::decode::{Decoder, is_repeated};
 use super::layout::{Column, Extras, Layout, Origin};
 use super::read::RangeReader;
 use super::schemas::WriterSchemas;
@@ -95,7 +95,7 @@ impl TopicTable {
         notices: Notices,
     ) -> Self {
         let mut columns = layout.columns(extras);
-        if view != View::History {
+        if view.is_latest() {
             columns.extend(INNER_COLUMNS.map(|(name, kind, origin)| Column {
                 name: name.to_owned(),
                 kind,
@@ -107,6 +107,19 @@ impl TopicTable {
             .map(|column| Field::new(&column.name, column.kind.data_type(&zone), true))
             .collect();
         Self { cluster, topic, layout, columns, schema: Arc::new(Schema::new(fields)), view, notices }
+    }
+
+    /// The user needs to know of skipped rows only if their originals may be gone, or if the query looks at single records.
+    fn warn_of_repeated_rows(&self) {
+        let is_cut = self.topic.offsets.values().any(|range| range.start > 0);
+        if is_cut
+            || self.columns.iter().any(|column| matches!(column.origin, Origin::Offset | Origin::Headers))
+        {
+            let name = &self.topic.name;
+            self.notices.add(format!(
+                "the rows that a connector has sent to {name} a second time are left out; latest('{name}') and history('{name}') have them"
+            ));
+        }
     }
 
     /// The last record of each key, without those that delete it.
@@ -141,7 +154,7 @@ impl TopicTable {
     async fn check_history(&self) -> Result<Option<Arc<CompactionSigns>>> {
         let name = &self.topic.name;
         let is_cut = self.topic.offsets.values().any(|range| range.start > 0);
-        if self.view == View::History || self.view == View::Latest && !is_cut {
+        if !self.view.is_latest() || self.view == View::Latest && !is_cut {
             return Ok(None);
         }
         let cleanup = self.cluster.cleanup(name).await?;
@@ -190,7 +203,7 @@ impl TopicTable {
         if *bounds.times_ms.start() > 0 {
             self.cluster.seek(name, &mut offsets, *bounds.times_ms.start()).await?;
         }
-        let parts = divide(offsets, readers_max, self.view == View::History);
+        let parts = divide(offsets, readers_max, !self.view.is_latest());
         let properties = PlanProperties::new(
             EquivalenceProperties::new(Arc::clone(&table.schema)),
             Partitioning::UnknownPartitioning(parts.len()),
@@ -349,12 +362,17 @@ impl Reader {
                 let ids = decoder.schemas.missing(reader.within(records), part);
                 decoder.schemas.fetch(ids).await?;
             }
+            let mut has_repeated_row = false;
             for record in reader.within(records).filter(|record| times_ms.contains(&record.timestamp().0)) {
                 match table.view {
                     view if view.ends_before(record.timestamp().0) => has_later_record = true,
                     View::Latest | View::LatestAt(_) => decoder.add_to_state(&record),
+                    View::Named if is_repeated(&record) => has_repeated_row = true,
                     View::Named | View::History => decoder.add(&record),
                 }
+            }
+            if has_repeated_row {
+                table.warn_of_repeated_rows();
             }
         } else if let Some(truncations) = decoder.new_truncations() {
             // A question that has sent no rows yet begins again by itself.

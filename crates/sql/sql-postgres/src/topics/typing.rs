@@ -9,9 +9,23 @@ use serde_json::Value;
 
 use super::schemas::WriterSchemas;
 use super::values::Kind;
+use crate::settings::TypeRules;
 
 /// Has the types of a table's row where its format has none: `{"id":"int32","born":"int32:Date","price":"bytes:Decimal:2:10"}`.
 const HEADER: &[u8] = b"__ottla.types";
+
+/// The logical types in an envelope that count with [`TypeRules::Legacy`].
+const LEGACY_NAMES: [&str; 9] = [
+    "Decimal",
+    "Date",
+    "Time",
+    "MicroTime",
+    "NanoTime",
+    "Timestamp",
+    "MicroTimestamp",
+    "NanoTimestamp",
+    "ZonedTimestamp",
+];
 
 const REMEMBERED_MAX: usize = 32;
 
@@ -31,11 +45,15 @@ pub(super) struct Typings<T>(Vec<(Option<SchemaId>, String, Vec<u8>, T)>);
 
 impl Typing<'_> {
     /// The fields of the value, or those of the changed row in it.
-    pub(super) fn kinds(self, schemas: &WriterSchemas, is_of_changes: bool) -> Kinds {
+    pub(super) fn kinds(self, schemas: &WriterSchemas, is_of_changes: bool, rules: TypeRules) -> Kinds {
         let mut kinds = match self.id.and_then(|id| schemas.data_type(id)) {
-            Some(data_type) => registered_kinds(&data_type, is_of_changes),
-            None => envelope_kinds(self.envelope, is_of_changes),
+            Some(data_type) => registered_kinds(&data_type, is_of_changes, rules),
+            None => envelope_kinds(self.envelope, is_of_changes, rules),
         };
+        if rules == TypeRules::Legacy {
+            return kinds;
+        }
+
         // A converter may have renamed fields.
         let has_names = !kinds.is_empty();
         let _ = members::each(std::str::from_utf8(self.header).unwrap_or_default(), |name, value| {
@@ -75,16 +93,21 @@ pub(super) fn types_header<'a>(record: &ConsumerRecord<'a>) -> &'a [u8] {
         .unwrap_or_default()
 }
 
-pub(super) fn registered_kinds(data_type: &DataType, is_of_changes: bool) -> Kinds {
+pub(super) fn registered_kinds(data_type: &DataType, is_of_changes: bool, rules: TypeRules) -> Kinds {
     let DataType::Record(fields) = data_type else { return Kinds::new() };
     if is_of_changes {
         let after = fields.iter().find(|(name, _)| name == "after");
-        return after.map(|(_, row)| registered_kinds(row, false)).unwrap_or_default();
+        return after.map(|(_, row)| registered_kinds(row, false, rules)).unwrap_or_default();
     }
-    fields.iter().map(|(name, field)| (name.clone(), Kind::from(field))).collect()
+
+    let kind = |field: &DataType| match field {
+        DataType::Logical(_, stored) if rules == TypeRules::Legacy => Kind::from(&**stored),
+        _ => Kind::from(field),
+    };
+    fields.iter().map(|(name, field)| (name.clone(), kind(field))).collect()
 }
 
-fn envelope_kinds(schema: &str, is_of_changes: bool) -> Kinds {
+fn envelope_kinds(schema: &str, is_of_changes: bool, rules: TypeRules) -> Kinds {
     let schema: Value = serde_json::from_str(schema).unwrap_or_default();
     let mut fields = schema["fields"].as_array();
     if is_of_changes {
@@ -93,6 +116,7 @@ fn envelope_kinds(schema: &str, is_of_changes: bool) -> Kinds {
     }
     let kind = |field: &Value| {
         let (name, parameters) = (field["name"].as_str().and_then(Logical::short_name), &field["parameters"]);
+        let name = name.filter(|name| rules == TypeRules::Current || LEGACY_NAMES.contains(name));
         let (scale, precision) =
             (parameters["scale"].as_str(), parameters["connect.decimal.precision"].as_str());
         Some((

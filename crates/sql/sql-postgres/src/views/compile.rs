@@ -77,7 +77,13 @@ pub(super) fn context_of(session: &Value) -> Result<Context> {
     text("database").clone_into(&mut settings.database);
     settings.set("timezone", text("zone"))?;
     let now = session["now"].as_i64().unwrap_or_default();
-    Ok(Context { settings: settings.into(), now, tables: Arc::default(), is_view: true })
+    Ok(Context {
+        settings: settings.into(),
+        now,
+        tables: Arc::default(),
+        is_view: true,
+        notices: Default::default(),
+    })
 }
 
 /// The inner error is a table or a field that the sources lack.

@@ -20,7 +20,7 @@ use super::refusal;
 use crate::dialect::TableName;
 use crate::error::{QueryError, Result, code};
 use crate::functions::Context;
-use crate::topics::{StoredDecoder, StoredLayout, View};
+use crate::topics::{StoredDecoder, StoredLayout, View, is_repeated};
 
 /// Of the columns that a source of latest rows has after those in use: whether the record deletes its key, its time, and its offset. The
 /// columns of the key follow.
@@ -51,6 +51,8 @@ pub(super) struct SourcePlan {
     /// The number of its topic.
     pub(super) topic: usize,
     pub(super) is_latest: bool,
+    /// Whether the rows of repeated snapshots are left out, as they are in a query.
+    skips_repeated: bool,
     truncations: Vec<Truncation>,
     /// The columns of the table that are in use.
     pub(super) used: Vec<usize>,
@@ -61,6 +63,7 @@ pub(super) struct SourcePlan {
 pub(super) struct SourceReader {
     schema: SchemaRef,
     decoder: Decoder,
+    skips_repeated: bool,
 }
 
 enum Decoder {
@@ -130,6 +133,7 @@ impl SourceTable {
             index,
             topic,
             is_latest,
+            skips_repeated: !is_latest && source.written[0] != "history",
             truncations: source.truncations.clone(),
             used: used.into_iter().collect(),
             schema: schema_of(&types),
@@ -179,7 +183,7 @@ impl SourcePlan {
                 Decoder::View(self.used.iter().map(|index| fields[*index].clone()).collect())
             }
         };
-        SourceReader { schema: Arc::clone(&self.schema), decoder }
+        SourceReader { schema: Arc::clone(&self.schema), decoder, skips_repeated: self.skips_repeated }
     }
 
     /// Gives the rows no earlier time than the records before them had, which another task may have decoded.
@@ -198,7 +202,9 @@ impl SourcePlan {
 impl SourceReader {
     pub(super) async fn read(&mut self, records: &[ConsumerRecord<'_>]) -> Result<Decoded> {
         let fields = match &mut self.decoder {
-            Decoder::Topic(decoder) => return decoder.read(records).await,
+            Decoder::Topic(decoder) => {
+                return decoder.read(records, |record| !(self.skips_repeated && is_repeated(record))).await;
+            }
             Decoder::View(fields) => fields,
         };
         let values = records

@@ -4,6 +4,7 @@
 
 mod columns;
 mod edges;
+mod releases;
 
 use std::time::Duration;
 

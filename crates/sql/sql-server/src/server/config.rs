@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ottla_sql::models::{Audit, ModelConfig};
 
-use crate::properties::is_statement_property;
+use crate::properties::{LEGACY, STREAM_TYPES, is_statement_property};
 
 /// The configuration of a server.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -116,8 +116,15 @@ impl ServerConfig {
                 let replicas = value.parse().map_err(|_| "use a whole number")?;
                 self.internal_replicas = Some(replicas).filter(|replicas| *replicas > 0);
             }
-            "ottla.legacy" if value.trim() == "sql-server-name" => self.is_named_by_machine = true,
-            "ottla.legacy" => return Err("an SQL server knows only sql-server-name"),
+            LEGACY => {
+                for name in value.split(',').map(str::trim) {
+                    match name {
+                        "sql-server-name" => self.is_named_by_machine = true,
+                        STREAM_TYPES => _ = self.properties.insert(LEGACY.to_owned(), name.to_owned()),
+                        _ => return Err("an SQL server knows only sql-server-name and stream-types"),
+                    }
+                }
+            }
             "state.dir" => self.state_dir = value.into(),
             "num.stream.threads" => {
                 let threads = value.parse().ok().filter(|threads| (1..=QUERY_THREADS_MAX).contains(threads));

@@ -21,14 +21,14 @@ const CLASS: &str = "connector.class";
 const NOT_FOUND: u32 = 40400;
 const CONFLICT: u32 = 40900;
 
-/// Completes the settings of the connector with this name, or says what is wrong with them.
-pub type CompleteConnector = fn(&str, Map<String, Value>) -> Result<Map<String, Value>, String>;
+/// Completes the settings of the connector with this name, or says what is wrong with them. The last argument is the node's `ottla.legacy`.
+pub type CompleteConnector = fn(&str, Map<String, Value>, &str) -> Result<Map<String, Value>, String>;
 
 /// The Kafka Connect of a server.
 #[derive(Debug)]
 pub(super) enum ConnectAddress {
-    /// That of the same node.
-    Node(Peer, CompleteConnector),
+    /// That of the same node, with the node's `ottla.legacy`.
+    Node(Peer, CompleteConnector, String),
     /// `ksql.connect.url` of a standalone server.
     Url(String),
     /// That of the same node, which the callers of this server must not reach.
@@ -43,7 +43,7 @@ pub(super) async fn run(
     text: &str,
 ) -> Result<Value, ApiError> {
     let connect = Connect(match &engine.clients.connect {
-        Some(ConnectAddress::Node(peer, _)) => ServiceClient::of_peer(peer, caller),
+        Some(ConnectAddress::Node(peer, ..)) => ServiceClient::of_peer(peer, caller),
         Some(ConnectAddress::Url(url)) => ServiceClient::new(url),
         Some(ConnectAddress::Closed) => {
             let message = "ottla.connect.listener is for this machine alone, but other machines reach ottla.sql.listener, \
@@ -62,8 +62,9 @@ pub(super) async fn run(
                 return Ok(nothing_to_do(text));
             }
             let mut settings = settings.into_iter().map(|(key, value)| (key, value.into())).collect();
-            if let Some(ConnectAddress::Node(_, complete)) = &engine.clients.connect {
-                settings = complete(&name, settings).map_err(|message| ApiError::new(40001, message))?;
+            if let Some(ConnectAddress::Node(_, complete, legacy)) = &engine.clients.connect {
+                settings =
+                    complete(&name, settings, legacy).map_err(|message| ApiError::new(40001, message))?;
             }
             connect.create(kind, &name, settings).await?
         }

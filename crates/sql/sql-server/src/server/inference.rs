@@ -11,6 +11,7 @@ use ottla_sql::types::SqlType;
 
 use super::commands::Command;
 use super::error::RequestError;
+use crate::properties::has_legacy_types;
 use crate::tasks::{SchemaError, SchemaStore};
 
 /// The column names of a key and a value that are not records.
@@ -42,13 +43,13 @@ pub(super) async fn columns(
         let layout = Layout { options: with.key_schema.clone(), ..Layout::key(format, Vec::new()) };
         let role = key_role(create.kind);
         let is_single = format.can_unwrap();
-        let found = registered_columns(schemas, topic, Part::Key, &layout, is_single, role).await;
+        let found = registered_columns(schemas, topic, Part::Key, &layout, is_single, role, properties).await;
         columns.extend(found.map_err(failed)?);
     }
     if let Some(format) = value {
         let layout = Layout { options: with.value_schema.clone(), ..Layout::key(format, Vec::new()) };
         let is_single = with.wrap_single_value == Some(false);
-        let found = registered_columns(schemas, topic, Part::Value, &layout, is_single, "").await;
+        let found = registered_columns(schemas, topic, Part::Value, &layout, is_single, "", properties).await;
         columns.extend(found.map_err(failed)?);
     }
     Ok(Some(columns.join(", ")))
@@ -72,12 +73,13 @@ async fn registered_columns(
     layout: &Layout,
     is_single: bool,
     role: &str,
+    properties: &BTreeMap<String, String>,
 ) -> std::result::Result<Vec<String>, SchemaError> {
     let data_type = schemas.data_type(topic, part, layout).await?;
     // If the statement names a schema by its id, the columns have exactly the names of its fields.
     let keeps_names = layout.options.id.is_some();
     // Such a schema is also written. And two keys must not become one, as they would without their microseconds.
-    let is_as_written = keeps_names || part == Part::Key;
+    let is_as_written = keeps_names || part == Part::Key || has_legacy_types(properties);
     let sql_type =
         if is_as_written { SqlType::from(&data_type) } else { layout.format.meant_type(&data_type) };
     let sql_type = renamed(sql_type, keeps_names);

@@ -75,8 +75,8 @@ impl SqlServer {
 
     /// With the node's Kafka Connect, for statements about connectors.
     #[must_use]
-    pub fn with_connect(self, connect: Peer, complete: CompleteConnector) -> Self {
-        Self { connect: Some(ConnectAddress::Node(connect, complete)), ..self }
+    pub fn with_connect(self, connect: Peer, complete: CompleteConnector, legacy: String) -> Self {
+        Self { connect: Some(ConnectAddress::Node(connect, complete, legacy)), ..self }
     }
 
     /// With a Kafka Connect that is for this machine alone, while other machines reach this server. Statements about connectors fail.

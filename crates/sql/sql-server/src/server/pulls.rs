@@ -6,7 +6,7 @@ use std::time::Duration;
 use ottla_client::admin::OffsetSpec;
 use ottla_service::{AclOperation, QuotaKind};
 use ottla_sql::parser::ast::{Query, SourceKind};
-use ottla_sql::plan::{Plan, Pull, Search, at_time, plan_pull};
+use ottla_sql::plan::{Plan, Pull, Search, at_time, division_warning, plan_pull};
 use ottla_sql::predictions::load_all;
 use ottla_sql::topics::{list_offsets, partitions_of};
 use ottla_sql::types::{base64, from_base64};
@@ -71,7 +71,8 @@ pub(super) async fn run(
         for predictors in table.iter().map(|table| &table.plan.predictors).chain([&planned.predictors]) {
             load_all(predictors).await.map_err(|why| ApiError::new(40001, why).about(&request.text))?;
         }
-        let warnings = [planned.bound_warning(), skipped_warning(engine, rights, &planned)];
+        let division = division_warning(&engine.catalogue.lock(), &query);
+        let warnings = [planned.bound_warning(), skipped_warning(engine, rights, &planned), division];
         let hold =
             table.as_ref().and_then(|table| engine.holds.obstacle(&table.query_id, ottla_io::now_ms()));
         let answer = match table {

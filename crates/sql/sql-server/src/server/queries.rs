@@ -11,7 +11,7 @@ use futures_util::{FutureExt as _, stream};
 use ottla_sql::formats::{Column, json_text};
 use ottla_sql::parser::ast::{Emit, Query, SourceKind, Statement};
 use ottla_sql::parser::parse_all;
-use ottla_sql::plan::{TimeRange, at_time, is_summary, plan_transient};
+use ottla_sql::plan::{TimeRange, at_time, division_warning, is_summary, plan_transient};
 use ottla_sql::types::Value;
 use serde_json::json;
 use tokio::sync::mpsc;
@@ -150,6 +150,7 @@ fn start_push_query(
     static NUMBER: AtomicU64 = AtomicU64::new(1);
     let invalid = |error| ApiError::statement(&error, &request.text);
     let planned = plan_transient(&engine.catalogue.lock(), query).map_err(invalid)?;
+    let warnings = Vec::from_iter(division_warning(&engine.catalogue.lock(), query));
     let times = if ends_at_latest { TimeRange::of(query).map_err(invalid)? } else { TimeRange::default() };
     let (caller, needs) = (rights.caller(), Needs::of(&planned.plan, &engine.catalogue.lock()));
     rights.require_needs(&needs)?;
@@ -179,7 +180,7 @@ fn start_push_query(
     pushes.retain(|_, (_, push)| !push.is_finished());
     pushes.insert(id.clone(), (caller.principal.clone(), work.abort_handle()));
     drop(pushes);
-    Ok(Answer { id, columns, rows: Rows::Pushed(rows), limit, partitions: None, warnings: Vec::new() })
+    Ok(Answer { id, columns, rows: Rows::Pushed(rows), limit, partitions: None, warnings })
 }
 
 /// A row as a JSON array.

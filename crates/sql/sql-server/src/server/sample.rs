@@ -19,6 +19,7 @@ use super::engine::Engine;
 use super::error::{ApiError, RequestError};
 use super::inference::{self, DEFAULT_FORMATS, column_text, key_role};
 use super::start::has_topic;
+use crate::properties::has_legacy_types;
 use crate::rights::Needs;
 use crate::tasks::{RunError, Scan};
 
@@ -58,6 +59,7 @@ pub(super) async fn add_columns(
     // A mistake in the statement is reported before any record is read.
     with.check_value_delimiter(format)?;
     let mut guess = Guess::new(with.source_key_format(), format);
+    guess.has_legacy_types = has_legacy_types(&command.properties);
     if has_topic(&engine.clients.admin(caller)?, topic).await? {
         Box::pin(read_sample(engine, caller, topic, &mut guess)).await?;
     }

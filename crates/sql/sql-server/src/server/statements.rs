@@ -25,6 +25,7 @@ use super::start::{create_topic, has_topic, topic_size};
 use super::validation::{KafkaChange, ValidStatement, validate};
 use super::{connectors, history, inference, predictors, residency, sample};
 use crate::properties::{self, is_statement_property};
+use crate::properties::{LEGACY, has_legacy_types};
 use crate::rights::Rights;
 
 /// How long a request waits until its command has run.
@@ -177,6 +178,9 @@ async fn run_command(
     }
     let mut guessed = None;
     if let Statement::CreateSource(create) = statement {
+        if has_legacy_types(&command.properties) {
+            command.rules = Rules::Second;
+        }
         let schemas = engine.clients.schemas(rights.caller())?;
         command.columns = inference::columns(&schemas, create, &command.properties).await?;
         guessed = sample::add_columns(engine, rights.caller(), create, &mut command).await?;
@@ -219,7 +223,9 @@ async fn run_command(
 
 /// Adds this server's defaults for formats and functions to the command, since other servers may have different ones.
 fn add_planning_defaults(config: &ServerConfig, command: &mut Command) {
-    for (name, value) in config.properties.iter().filter(|(name, _)| name.starts_with("ksql.")) {
+    for (name, value) in
+        config.properties.iter().filter(|(name, _)| name.starts_with("ksql.") || *name == LEGACY)
+    {
         command.properties.entry(name.clone()).or_insert_with(|| value.clone());
     }
 }

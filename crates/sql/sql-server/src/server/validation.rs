@@ -5,6 +5,7 @@ use ottla_sql::parser::ast::{CreateAs, CreateModel, CreateSource, IfTaken, Name,
 use ottla_sql::parser::{Result, StatementError};
 use ottla_sql::plan::{
     Catalogue, Source, With, alter, check_replacement, check_same_models, check_upgrade, create_source,
+    division_warning,
 };
 use ottla_sql::predictions::ModelFile;
 use ottla_sql::types::SqlType;
@@ -127,7 +128,11 @@ fn validate_create_as(
     if let Some(replaced) = replaced {
         check_new_query(engine, catalogue, replaced, &create.name, &query)?;
     }
-    let (kind, warnings) = (query.planned.kind, result_warnings(create, &query.sink.source));
+
+    let kind = query.planned.kind;
+    let mut warnings = result_warnings(create, &query.sink.source);
+    warnings.extend(division_warning(catalogue, &create.query));
+
     let change = KafkaChange::PrepareQuery { query: Box::new(query), replaces_query: replaced.is_some() };
     Ok(ValidStatement { warnings, ..source_command(kind, &create.name, "create", change) })
 }

@@ -10,6 +10,7 @@ use ottla_sql::operators::{Context, Failure, FlatMap, Key, Operator, Problem, Pr
 use ottla_sql::parser::ast::SourceKind;
 use ottla_sql::plan::{Input, Plan, Port, Record, Source, Step, decode, encode_key};
 use ottla_sql::size::{EXPLODED_BYTES_MAX, TOO_LARGE, bytes_of};
+use ottla_sql::snapshots::{RepeatedRows, SNAPSHOT_HEADERS};
 use ottla_sql::state::codec::{read_record, record};
 use ottla_sql::state::{Committed, KeyValues, TaskState};
 use ottla_sql::types::Value;
@@ -161,6 +162,7 @@ const RECORDS_PER_CLOSING: usize = 256;
 pub(crate) struct Task {
     plan: Arc<Plan>,
     plan_output: PlanOutput,
+    repeated_rows: RepeatedRows,
     partition: i32,
     pub(crate) state: TaskState,
     /// The stream time of each node.
@@ -232,6 +234,7 @@ impl Task {
         };
         Self {
             queues: readers.map(queue).collect(),
+            repeated_rows: RepeatedRows::of_plan(&plan, matches!(plan_output, PlanOutput::Records(_))),
             plan_output,
             partition: partition.number,
             state: TaskState::new(plan.stores.clone(), entries),
@@ -359,13 +362,17 @@ impl Task {
         }
         let Some(input) = input else { return Ok(None) };
         self.records_since_closing += 1;
-        let Some(queued) = self.queues[input].records.pop_front() else { return Ok(None) };
+        let Some(mut queued) = self.queues[input].records.pop_front() else { return Ok(None) };
         self.queues[input].bytes -= queued.bytes();
         self.queues[input].last_time = queued.time;
         let next_offset = queued.offset + 1;
         let first = self.outputs.len();
         for reader in 0..self.queues[input].readers.len() {
             self.process(self.queues[input].readers[reader], &queued)?;
+        }
+        if self.repeated_rows != RepeatedRows::Forwarded {
+            // The results of these records are no snapshot of the query's result.
+            queued.headers.retain(|(name, _)| !SNAPSHOT_HEADERS.contains(&&name[..]));
         }
         if !queued.headers.is_empty() {
             for output in &mut self.outputs[first..] {
@@ -417,6 +424,15 @@ impl Task {
 
     /// Runs the plan on a record of one input. A record that cannot be decoded, or whose time the result cannot have, is skipped.
     fn process(&mut self, input: usize, queued: &QueuedRecord) -> Result<(), Failure> {
+        if self
+            .plan
+            .inputs
+            .get(input)
+            .is_some_and(|input| self.repeated_rows.skips(&input.source, &queued.headers))
+        {
+            return Ok(());
+        }
+
         match self.row(input, queued) {
             Ok((row, origin)) => {
                 self.progress = match row.new {

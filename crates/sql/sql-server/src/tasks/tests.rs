@@ -728,3 +728,44 @@ fn row_that_changes_faster_than_its_answers_reaches_the_result() {
         assert_eq!(shown(&cluster), None);
     }
 }
+
+#[test]
+fn repeated_row_counts_once() {
+    // Returns the number of headers of each record that a repeated row causes.
+    let outputs = |kind: &str, with: &str, query: &str| {
+        let key = if kind == "TABLE" { "PRIMARY KEY" } else { "KEY" };
+        let source = format!(
+            "CREATE {kind} s (k STRING {key}, n INT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON'{with});"
+        );
+        let (plan, sink) = planned(&[&source, query]);
+        let mut task =
+            Task::new(plan, PlanOutput::Records(sink), Partition::ONLY, Arc::new(Memory::new(usize::MAX)));
+
+        let headers = ["__ottla.repeat", "__ottla.snapshot", "own"].map(|name| (name.into(), None)).into();
+        task.add(
+            0,
+            QueuedRecord {
+                key: Some("a".into()),
+                value: Some(r#"{"n":1}"#.into()),
+                headers,
+                ..QueuedRecord::default()
+            },
+        );
+        while task.step(i64::MAX).unwrap().is_some() {}
+        task.outputs.iter().map(|output| output.headers.len()).collect::<Vec<_>>()
+    };
+    let sum = "CREATE TABLE t AS SELECT k, SUM(n), MAX(n) FROM s GROUP BY k;";
+
+    assert!(outputs("STREAM", "", sum).is_empty());
+    assert!(
+        outputs("STREAM", "", "CREATE TABLE t AS SELECT k, LATEST_BY_OFFSET(n, 2) FROM s GROUP BY k;")
+            .is_empty()
+    );
+    assert_eq!(outputs("STREAM", ", REPEATED_ROWS=TRUE", sum), [1]);
+    assert_eq!(
+        outputs("STREAM", "", "CREATE TABLE t AS SELECT k, LATEST_BY_OFFSET(n) FROM s GROUP BY k;"),
+        [1]
+    );
+    assert_eq!(outputs("TABLE", "", "CREATE TABLE t AS SELECT k, SUM(n) FROM s GROUP BY k;"), [1]);
+    assert_eq!(outputs("STREAM", "", "CREATE STREAM t AS SELECT * FROM s WHERE n > 0 PARTITION BY n;"), [3]);
+}

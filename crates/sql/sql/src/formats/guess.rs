@@ -18,14 +18,21 @@ enum Place {
     /// Keys must be written again with the same bytes, so their whole numbers stay whole.
     Key,
     Value,
+    /// Anywhere, with the types of release 4a38489d.
+    Legacy,
 }
 
 /// The type for a member with this name. Text holds every value. Times stay texts, since a `TIMESTAMP` has neither
 /// their offset nor their microseconds.
 fn sql_type(shape: &Shape, name: &str, place: Place) -> SqlType {
-    let read = if place == Place::Key { Cow::Borrowed(shape) } else { shape.lenient() };
+    let read = if place == Place::Value { shape.lenient() } else { Cow::Borrowed(shape) };
     match &*read {
         Shape::Boolean => SqlType::Boolean,
+        Shape::Number(numbers) if place == Place::Legacy => match numbers.exact() {
+            NumberType::Integer => SqlType::Bigint,
+            _ if numbers.has_long_wholes() && numbers.places() == 0 => SqlType::Varchar,
+            _ => SqlType::Double,
+        },
         Shape::Number(numbers) => {
             match if place == Place::Key { numbers.exact() } else { numbers.open(name) } {
                 NumberType::Integer => SqlType::Bigint,
@@ -83,6 +90,7 @@ fn spelling(shape: &Shape, name: Option<&str>) -> Spelling {
     spelling.is_by_value |= matches!(*shape.lenient(), Shape::Date | Shape::DateTime | Shape::Instant)
         || shape.is_blank()
         || shape.misordered().is_some();
+    spelling.was_whole = matches!(shape, Shape::Number(numbers) if numbers.exact() == NumberType::Integer);
     spelling
 }
 
@@ -109,6 +117,8 @@ pub struct Guess {
     copies_of_key: Option<BTreeSet<String>>,
     /// The number of records whose value is an object.
     pub records: usize,
+    /// Whether numbers are `BIGINT` or `DOUBLE`, and never `DECIMAL`.
+    pub has_legacy_types: bool,
 }
 
 /// The columns of a topic. No name occurs twice.
@@ -128,6 +138,7 @@ impl Guess {
             value: Shape::Unknown,
             copies_of_key: None,
             records: 0,
+            has_legacy_types: false,
         }
     }
 
@@ -178,13 +189,15 @@ impl Guess {
 
     /// The columns. Without `needs_key`, there is no key column for a key that the value has, too.
     pub fn columns(&self, needs_key: bool) -> Guessed {
-        let mut value = columns(&self.value, Place::Value);
+        let [in_key, in_value] =
+            if self.has_legacy_types { [Place::Legacy; 2] } else { [Place::Key, Place::Value] };
+        let mut value = columns(&self.value, in_value);
         let is_copy = |column: &Column| {
             self.copies_of_key.iter().flatten().any(|name| name.eq_ignore_ascii_case(&column.name))
         };
-        let copy = columns(&self.value, Place::Key).into_iter().find(is_copy);
-        let key_type = self.kafka_key.clone().unwrap_or_else(|| sql_type(&self.key, KEY, Place::Key));
-        let fields = columns(&self.key, Place::Key);
+        let copy = columns(&self.value, in_key).into_iter().find(is_copy);
+        let key_type = self.kafka_key.clone().unwrap_or_else(|| sql_type(&self.key, KEY, in_key));
+        let fields = columns(&self.key, in_key);
         let key = match copy {
             _ if self.key == Shape::Unknown && self.kafka_key.is_none() => Vec::new(),
             Some(_) if !needs_key => Vec::new(),

@@ -60,7 +60,20 @@ pub(super) fn not_an_object(raw: &str) -> FormatError {
 }
 
 pub(super) fn wrong_value(raw: &str, column: &Column) -> FormatError {
-    FormatError(format!("column {}: {} is not a valid {}", column.name, shortened(raw), column.sql_type))
+    let is_integer = matches!(column.sql_type, SqlType::Integer | SqlType::Bigint);
+    let has_fraction = raw.parse::<f64>().is_ok_and(|number| number.fract().abs() > 0.0);
+    let remedy = if is_integer && has_fraction {
+        "; declare it as DECIMAL, or with stream-types in ottla.legacy, which truncates the number"
+    } else {
+        ""
+    };
+
+    FormatError(format!(
+        "column {}: {} is not a valid {}{remedy}",
+        column.name,
+        shortened(raw),
+        column.sql_type
+    ))
 }
 
 fn shortened(text: &str) -> String {

@@ -11,11 +11,14 @@ pub struct Spelling {
     pub(super) name: Option<String>,
     /// Whether it is or holds texts that may be times or numbers, and then compare as such.
     pub(crate) is_by_value: bool,
+    /// Whether the records from which it was guessed had only whole numbers.
+    pub(crate) was_whole: bool,
     /// The fields of a struct, or of the structs in an array, by their names in SQL.
     pub(super) fields: BTreeMap<String, Self>,
 }
 
-static DEFAULT: Spelling = Spelling { name: None, is_by_value: false, fields: BTreeMap::new() };
+static DEFAULT: Spelling =
+    Spelling { name: None, is_by_value: false, was_whole: false, fields: BTreeMap::new() };
 
 impl Spelling {
     pub(crate) fn field(&self, name: &str) -> &Self {
@@ -29,15 +32,16 @@ impl Spelling {
 
     pub(crate) fn of_fields(fields: impl Iterator<Item = (String, Self)>) -> Self {
         let fields: BTreeMap<String, Self> = fields.collect();
-        Self { name: None, is_by_value: fields.values().any(|field| field.is_by_value), fields }
+        Self { is_by_value: fields.values().any(|field| field.is_by_value), fields, ..Self::default() }
     }
 
     /// The spelling of values that come from several places. The first name counts.
     pub fn merged(all: impl IntoIterator<Item = Self>) -> Self {
         let mut merged = Self::default();
-        for Self { name, is_by_value, fields } in all {
+        for Self { name, is_by_value, was_whole, fields } in all {
             merged.name = merged.name.or(name);
             merged.is_by_value |= is_by_value;
+            merged.was_whole |= was_whole;
             for (name, field) in fields {
                 let known = merged.fields.entry(name).or_default();
                 *known = Self::merged([std::mem::take(known), field]);
@@ -56,7 +60,7 @@ impl Spelling {
     pub fn to_json(&self) -> Value {
         let fields: Map<String, Value> =
             self.fields.iter().map(|(name, field)| (name.clone(), field.to_json())).collect();
-        json!({ "name": self.name, "hasTimes": self.is_by_value, "fields": fields })
+        json!({ "name": self.name, "hasTimes": self.is_by_value, "wasWhole": self.was_whole, "fields": fields })
     }
 
     /// Reads the result of [`Self::to_json`].
@@ -65,6 +69,7 @@ impl Spelling {
         Some(Self {
             name: json["name"].as_str().map(str::to_owned),
             is_by_value: json["hasTimes"] == true,
+            was_whole: json["wasWhole"] == true,
             fields: json["fields"].as_object()?.iter().map(field).collect::<Option<_>>()?,
         })
     }

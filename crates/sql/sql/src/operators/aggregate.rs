@@ -39,6 +39,17 @@ impl Column {
         columns.iter().zip(states).map(finish).collect()
     }
 
+    /// Whether a second copy of a row leaves its result the same. With a count, the functions `…_BY_OFFSET` return a list.
+    pub(crate) fn is_idempotent(&self) -> bool {
+        match self.function.name {
+            "LATEST_BY_OFFSET" | "EARLIEST_BY_OFFSET" => {
+                self.arguments.len() == 1 || !matches!(self.result, SqlType::Array(_))
+            }
+            "MIN" | "MAX" | "COLLECT_SET" | "COUNT_DISTINCT" | "TOPKDISTINCT" => true,
+            _ => self.is_distinct,
+        }
+    }
+
     /// Adds or removes the arguments of a row, by a step of the function.
     pub fn step(&self, step: functions::Step, state: &mut Value, arguments: &[Value]) -> Result<(), Failure> {
         *state =
@@ -232,6 +243,10 @@ impl Operator for Aggregate {
         stores.push((self.store, states));
         stores.extend(distinct::shapes(self.distinct, &self.columns, &rows, self.windows.is_some()));
         groups
+    }
+
+    fn is_idempotent(&self) -> bool {
+        self.windows.is_none() && self.columns.iter().all(Column::is_idempotent)
     }
 
     fn describe(&self) -> String {

@@ -269,6 +269,16 @@ pub trait Operator: fmt::Debug + Send + Sync {
         false
     }
 
+    /// Whether each row that it sends for a stream comes at once from one row of that stream.
+    fn is_row_wise(&self) -> bool {
+        self.is_stateless() || self.as_flat_map().is_some()
+    }
+
+    /// Whether its result stays the same if it gets the latest rows of a stream again.
+    fn is_idempotent(&self) -> bool {
+        false
+    }
+
     /// Whether all rows of a key must reach the same task.
     fn follows_keys(&self) -> bool {
         !self.is_stateless()

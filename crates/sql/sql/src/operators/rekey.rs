@@ -106,6 +106,10 @@ impl Operator for Rekey {
         Trace { key: rows.evaluated(&self.key), values: rows.evaluated(&self.columns), ..rows }
     }
 
+    fn is_row_wise(&self) -> bool {
+        true
+    }
+
     fn describe(&self) -> String {
         format!("{} BY {}", if self.skips_nulls { "GROUP" } else { "PARTITION" }, self.text)
     }

@@ -42,6 +42,10 @@ impl Operator for StreamTableJoin {
         left.joined(&right)
     }
 
+    fn is_row_wise(&self) -> bool {
+        true
+    }
+
     fn describe(&self) -> String {
         format!("{}JOIN TABLE", if self.keeps_unmatched { "LEFT " } else { "" })
     }

@@ -43,6 +43,10 @@ impl Operator for TableSource {
         rows
     }
 
+    fn is_row_wise(&self) -> bool {
+        true
+    }
+
     fn describe(&self) -> String {
         "TABLE".to_owned()
     }

@@ -39,6 +39,8 @@ pub struct Source {
     pub row_time: Option<RowTime>,
     /// For how long a table keeps the versions of its rows, in milliseconds.
     pub history: Option<i64>,
+    /// `REPEATED_ROWS`: whether queries count the rows of a [repeated snapshot](crate::snapshots) as new ones.
+    pub(crate) counts_repeated_rows: bool,
     /// `SOURCE`: read-only.
     pub is_source: bool,
     /// Whether `CREATE … AS SELECT` has created it.

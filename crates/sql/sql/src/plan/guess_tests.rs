@@ -142,3 +142,44 @@ fn clients_get_a_precision() {
         "ARRAY<DECIMAL(38, 18)>"
     );
 }
+
+#[test]
+fn division_of_guessed_whole_numbers_has_a_warning() {
+    let mut catalogue = Catalogue::default();
+    catalogue
+        .sources
+        .insert("S".to_owned(), guessed(&[br#"{"id":1,"age":34,"price":1.5,"box":{"sizes":[2]}}"#]).into());
+    let warns = |expression: &str| {
+        let Some(Statement::CreateAs(create)) =
+            parse(&format!("CREATE STREAM t AS SELECT {expression} FROM s;")).unwrap().pop()
+        else {
+            panic!("{expression}")
+        };
+        super::division_warning(&catalogue, &create.query).is_some()
+    };
+
+    for expression in ["age / 10 * 10", "id / (age + 1)", "SUM(age) / COUNT(*)", "box->sizes[1] / 2"] {
+        assert!(warns(expression), "{expression}");
+    }
+    for expression in [
+        "age * 10",
+        "age / 10.0",
+        "id / 10",
+        "price / age",
+        "CAST(age AS BIGINT) / 10",
+        "CAST(age AS DOUBLE) / 10",
+    ] {
+        assert!(!warns(expression), "{expression}");
+    }
+}
+
+#[test]
+fn legacy_guess_has_no_decimals() {
+    let mut guess = Guess::new(Format::Kafka, Format::Json);
+    guess.has_legacy_types = true;
+    guess.add(None, br#"{"age":34,"price":1.5,"mixed":"7","long":123456789012345678901}"#);
+    guess.add(None, br#"{"mixed":8}"#);
+
+    let types: Vec<_> = guess.columns(false).value.into_iter().map(|column| column.sql_type).collect();
+    assert_eq!(types, [SqlType::Bigint, SqlType::Double, SqlType::Varchar, SqlType::Varchar]);
+}

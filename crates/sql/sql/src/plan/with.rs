@@ -26,6 +26,7 @@ pub struct With {
     pub(crate) timestamp: Option<String>,
     pub(crate) timestamp_format: Option<String>,
     pub wrap_single_value: Option<bool>,
+    pub(crate) counts_repeated_rows: bool,
     pub key_schema: SchemaOptions,
     pub value_schema: SchemaOptions,
     pub(crate) window: Option<KeyWindow>,
@@ -101,6 +102,10 @@ impl With {
                     "false" => false,
                     _ => return Err(must_be("TRUE or FALSE")),
                 })
+            }
+            "REPEATED_ROWS" => {
+                self.counts_repeated_rows =
+                    text.to_ascii_lowercase().parse().map_err(|_| must_be("TRUE or FALSE"))?
             }
             // ksqlDB stores here which connector writes to the topic.
             "SOURCED_BY_CONNECTOR" => {}

@@ -145,6 +145,7 @@ pub fn planned(definition: &Definition, tasks: i32) -> Option<(Planned, Sink)> {
         window: None,
         row_time: None,
         history: None,
+        counts_repeated_rows: false,
         is_source: false,
         is_result: false,
         statement: String::new(),

@@ -182,6 +182,9 @@ async fn complete(
     if Legacy::ConnectorCreate.is_in(legacy) {
         config.keep_first_defaults();
     }
+    if Legacy::SourceDefaults.is_in(legacy) {
+        config.keep_earlier_source_defaults();
+    }
     let is_ours = worker.ask("GET", "/", None).await?["commit"] == "ottla";
     if is_ours {
         if reads_any_format(&worker.ask("GET", ALL_PLUGINS, None).await?) {

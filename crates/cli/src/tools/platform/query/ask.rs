@@ -6,8 +6,9 @@ use anyhow::Context;
 use jiff::SignedDuration;
 use jiff::civil::DateTime;
 use ottla_cli_frame::config_units::without_unit;
-use ottla_cli_frame::{Arguments, Console, Service, Stop, StopSignals, read_text};
-use ottla_client::ClientConfig;
+use ottla_cli_frame::{Arguments, Console, Service, Stop, StopSignals, read_text, services_of};
+use ottla_client::{ClientConfig, Target};
+use ottla_config::Legacy;
 use ottla_schema::{Comments, Json};
 use ottla_service::KafkaLogin;
 use ottla_sql_postgres::{
@@ -93,6 +94,7 @@ async fn session(arguments: &Arguments) -> Result<Session, Stop> {
     let mut properties = arguments.client_properties()?;
     let config = ClientConfig::admin(&properties).context("--command-config")?;
     let node = arguments.find_node(&config).await?;
+    let legacy = legacy_of_cluster(arguments).await?;
     let login =
         KafkaLogin::new(properties.get("bootstrap.servers").cloned().unwrap_or_default(), config.security);
     properties.extend(node.map(|node| ("bootstrap.servers".to_owned(), node.to_string())));
@@ -113,7 +115,17 @@ async fn session(arguments: &Arguments) -> Result<Session, Stop> {
     };
     let mut session = Engine::new(limits).context("cannot start threads")?.session(source);
     session.set("TimeZone", arguments.value(&TIME_ZONE)?.unwrap_or_default()).map_err(failed)?;
+    if Legacy::QueryTypes.is_in(&legacy) {
+        session.set(Legacy::KEY, Legacy::QueryTypes.name()).map_err(failed)?;
+    }
     Ok(session)
+}
+
+/// The `ottla.legacy` of a broker, so that a query has the same types here as at the node's port.
+async fn legacy_of_cluster(arguments: &Arguments) -> Result<String, Stop> {
+    // Kafka before 2.8 lacks the request. After any other error the query fails, too, and names the cause.
+    let services = services_of(&arguments.admin().await?, &Target::Any).await.ok().flatten();
+    Ok(services.map(|services| services.legacy.to_string()).unwrap_or_default())
 }
 
 async fn write(

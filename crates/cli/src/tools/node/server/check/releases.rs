@@ -60,19 +60,39 @@ pub(super) fn check(written: &Written, config: &ServerConfig, has_proxy: bool, f
     for (_, legacy, change) in conflicts.into_iter().filter(|(applies, ..)| *applies) {
         conflict("9ccdbc39", legacy, change);
     }
-    if reads_stars {
-        conflict(
-            "4a38489d",
+
+    let later_conflicts = [
+        (
+            reads_stars,
             Legacy::WildcardStars,
             "a * between two letters or digits in the key of /stream is a star",
-        );
-    }
-    if has(&["sql", "query"]) && keys.console_masks.is_some() {
-        conflict(
-            "4a38489d",
+        ),
+        (
+            has(&["sql", "query"]) && keys.console_masks.is_some(),
             Legacy::ConsoleMasks,
             "queries hide the fields of ottla.console.masks, and streaming SQL refuses their topics",
-        );
+        ),
+        (
+            has(&["sql"]),
+            Legacy::StreamTypes,
+            "new streams and tables infer DECIMAL for whole numbers, so that age / 10 keeps its fraction; they read Debezium's times as \
+             times, and skip a record with a fraction in an INT or BIGINT column",
+        ),
+        (
+            has(&["query"]),
+            Legacy::QueryTypes,
+            "queries return nested values as jsonb instead of text, and return mixed forms of times or numbers, and Debezium's times, \
+             as times and numbers",
+        ),
+        (
+            has(&["connect"]) && !config.keeps(Legacy::ConnectorCreate),
+            Legacy::SourceDefaults,
+            "a new debezium-… connector sends a table again after a migration, and sets REPLICA IDENTITY FULL on a table of \
+             PostgreSQL that has no key",
+        ),
+    ];
+    for (_, legacy, change) in later_conflicts.into_iter().filter(|(applies, ..)| *applies) {
+        conflict("4a38489d", legacy, change);
     }
 
     let web_ports = ["registry", "sql", "connect", "rest", "console", "metrics"];
@@ -167,6 +187,9 @@ mod tests {
             ("rest", "literal-stars"),
             ("rest", "wildcard-stars"),
             ("console", "console-login"),
+            ("sql", "stream-types"),
+            ("query", "query-types"),
+            ("connect", "source-defaults"),
         ] {
             let file = format!("{ACLS}\nottla.{service}.listener=10.0.0.1:80\n");
             assert!(differences(&file).contains(&format!("; {legacy} in ottla.legacy keeps")), "{legacy}");

@@ -286,7 +286,8 @@ impl Platform {
 
         if let Some(broker) = node.monitor().broker() {
             let services = platform.services.iter().map(OpenService::port).collect();
-            broker.service_ports.get_or_init(|| ServicePorts { services });
+            let legacy = config.keys.platform.legacy.join(",").into();
+            broker.service_ports.get_or_init(|| ServicePorts { services, legacy });
         }
         Ok(platform)
     }

@@ -4,12 +4,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_config::Legacy;
 use ottla_console::{QuestionAnswer, Questions};
 use ottla_http::server::{Listener, Standby};
 use ottla_service::{Caller, ServiceContext};
 use ottla_sql_postgres::postgres::{Peers, QueryService};
 use ottla_sql_postgres::process::MemoryLimits;
-use ottla_sql_postgres::{Cell, Limits, QueryError, Question, Zone};
+use ottla_sql_postgres::{Cell, Limits, QueryError, Question, TypeRules, Zone};
 use tokio::sync::Notify;
 
 use super::{Need, Site};
@@ -49,6 +50,7 @@ pub(super) fn open(
         Peers { registry: peer("registry"), sql: peer("sql") },
         limits,
         memory.process_bytes,
+        if site.config.keeps(Legacy::QueryTypes) { TypeRules::Legacy } else { TypeRules::Current },
     );
     site.questions.get_or_init(|| Arc::new(ConsoleQuestions(service.clone())));
     Ok((listener.stand_by(service), Need::Nothing))

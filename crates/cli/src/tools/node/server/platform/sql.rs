@@ -5,7 +5,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use ottla_config::{Legacy, ServerConfig, Written};
-use ottla_connect::connector_config::{BuiltInCheck, ConnectorConfig};
+use ottla_connect::connector_config::ConnectorConfig;
 use ottla_connect::worker_variables::KnownVariables;
 use ottla_http::server::{Listener, Standby};
 use ottla_service::ServiceContext;
@@ -29,6 +29,9 @@ pub(super) fn open(
     }
     sql.memory = site.config.keys.platform.sql_memory.unsigned_abs();
     sql.is_named_by_machine = site.config.keeps(Legacy::SqlServerName);
+    if site.config.keeps(Legacy::StreamTypes) {
+        sql.properties.insert(Legacy::KEY.to_owned(), Legacy::StreamTypes.name().to_owned());
+    }
     let need = Need::Topic(sql.command_topic());
     // Without ACLs, only its address keeps other machines away from Connect.
     let would_expose_connect = site.local_peers.contains(&"connect")
@@ -38,10 +41,8 @@ pub(super) fn open(
     if would_expose_connect {
         server = server.with_closed_connect();
     } else if let Some(connect) = site.peer("connect") {
-        server = match site.config.keeps(Legacy::JavaConnectors) {
-            true => server.with_connect(connect, |name, all| complete_connector(name, all, WAS_BUILT_IN)),
-            false => server.with_connect(connect, |name, all| complete_connector(name, all, IS_BUILT_IN)),
-        };
+        let legacy = site.config.keys.platform.legacy.join(",");
+        server = server.with_connect(connect, complete_connector, legacy);
     }
     Ok((listener.stand_by(server), need))
 }
@@ -50,12 +51,15 @@ pub(super) fn open(
 fn complete_connector(
     name: &str,
     mut settings: Map<String, Value>,
-    is_built_in: BuiltInCheck,
+    legacy: &str,
 ) -> Result<Map<String, Value>, String> {
     let Some(Value::String(kind)) = settings.remove("connector.class") else { return Ok(settings) };
     let mut config = ConnectorConfig::of_kind(name, &kind);
     config.settings.extend(settings);
-    config.add_sink_defaults(is_built_in);
+    if Legacy::SourceDefaults.is_in(legacy) {
+        config.keep_earlier_source_defaults();
+    }
+    config.add_sink_defaults(if Legacy::JavaConnectors.is_in(legacy) { WAS_BUILT_IN } else { IS_BUILT_IN });
     config.complete(KnownVariables { servers: true, decimal_format: true }, "");
     config.check().map_err(|error| error.to_string())?;
     Ok(config.settings)

@@ -1,0 +1,93 @@
+//! Warns of a division that release 4a38489d computed in whole numbers, since it guessed `BIGINT` where today's guess is `DECIMAL`.
+
+use super::{Catalogue, Source};
+use crate::formats::Spelling;
+use crate::parser::ast::Query;
+use crate::parser::expression::{Expr, ExprKind, Operator};
+use crate::types::SqlType;
+
+/// Functions whose result is a whole number if their arguments are.
+const KEEP_WHOLE: [&str; 10] = [
+    "ABS",
+    "COALESCE",
+    "EARLIEST_BY_OFFSET",
+    "GREATEST",
+    "IFNULL",
+    "LATEST_BY_OFFSET",
+    "LEAST",
+    "MAX",
+    "MIN",
+    "SUM",
+];
+
+/// What the numbers of an expression are. Of several operands, the greatest counts.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Numbers {
+    Integers,
+    /// Decimals that were guessed from whole numbers.
+    Guessed,
+    Others,
+}
+
+/// The warning for the first such division of a query.
+pub fn division_warning(catalogue: &Catalogue, query: &Query) -> Option<String> {
+    let sources: Vec<&Source> =
+        query.sources().iter().filter_map(|name| Some(&**catalogue.sources.get(&name.text)?)).collect();
+    if sources.iter().all(|source| source.value.spelling.is_none()) {
+        return None;
+    }
+
+    let mut division = None;
+    for expression in query.clone().expressions_mut() {
+        expression.walk(&mut |part| {
+            if matches!(part.kind, ExprKind::Binary(Operator::Divide, ..))
+                && numbers(part, &sources) == Numbers::Guessed
+            {
+                division.get_or_insert_with(|| part.to_string());
+            }
+        });
+    }
+
+    Some(format!(
+        "{} keeps its fraction, since guessed whole numbers are DECIMAL. Cast the column to BIGINT or DOUBLE to choose the kind of \
+         division. Release 4a38489d guessed BIGINT, as streams and tables do that are created with stream-types in ottla.legacy",
+        division?
+    ))
+}
+
+fn numbers(expression: &Expr, sources: &[&Source]) -> Numbers {
+    let of = |operand: &Expr| numbers(operand, sources);
+    match &expression.kind {
+        ExprKind::Integer(_) | ExprKind::Cast(_, SqlType::Integer | SqlType::Bigint) => Numbers::Integers,
+        ExprKind::Negate(operand) => of(operand),
+        ExprKind::Binary(_, left, right) => of(left).max(of(right)),
+        ExprKind::Call { name, .. } if name == "COUNT" => Numbers::Integers,
+        ExprKind::Call { name, arguments } if KEEP_WHOLE.contains(&name.as_str()) => {
+            arguments.iter().map(of).max().unwrap_or(Numbers::Others)
+        }
+        _ => match member(expression, sources) {
+            Some((SqlType::Integer | SqlType::Bigint, _)) => Numbers::Integers,
+            Some((SqlType::Numeric, spelling)) if spelling.was_whole => Numbers::Guessed,
+            _ => Numbers::Others,
+        },
+    }
+}
+
+/// The type and the spelling of a guessed column, or of a part of one.
+fn member<'a>(expression: &Expr, sources: &[&'a Source]) -> Option<(&'a SqlType, &'a Spelling)> {
+    match &expression.kind {
+        ExprKind::Column { name, .. } => sources.iter().find_map(|source| {
+            let column = source.value.columns.iter().find(|column| column.name == *name)?;
+            Some((&column.sql_type, source.value.spelling.as_ref()?.field(name)))
+        }),
+        ExprKind::Field(of, name) => {
+            let (SqlType::Struct(fields), spelling) = member(of, sources)? else { return None };
+            Some((&fields.iter().find(|(field, _)| field == name)?.1, spelling.field(name)))
+        }
+        ExprKind::Index(of, _) => {
+            let (SqlType::Array(item), spelling) = member(of, sources)? else { return None };
+            Some((item, spelling))
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,62 @@
+//! The rows that a source connector sends a second time, when it repeats the snapshot of a table.
+//!
+//! A table takes them, since they replace the rows with their keys. Whatever adds up the records of a stream must skip them.
+
+use crate::parser::ast::SourceKind;
+use crate::plan::{Plan, Pull, Source, Step};
+
+/// The header of such a row.
+pub const REPEAT_HEADER: &[u8] = b"__ottla.repeat";
+
+/// All headers of a repeated snapshot. A sink replaces its table by the records that have them.
+pub const SNAPSHOT_HEADERS: [&[u8]; 3] = [REPEAT_HEADER, b"__ottla.snapshot", b"__ottla.skip"];
+
+/// What a query does with the repeated rows of its streams.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RepeatedRows {
+    /// Each record of the result comes from one record, and keeps its headers, so the readers of the result decide.
+    Forwarded,
+    /// A second copy of a row only brings the result up to date, as with `LATEST_BY_OFFSET`.
+    Applied,
+    Skipped,
+}
+
+impl RepeatedRows {
+    /// `writes_records` is false for a query whose client gets rows without headers.
+    pub fn of_plan(plan: &Plan, writes_records: bool) -> Self {
+        let operators = plan
+            .nodes
+            .iter()
+            .filter_map(|node| if let Step::Run(operator) = &node.step { Some(operator) } else { None });
+        let mut with_state = operators.filter(|operator| !operator.is_row_wise()).peekable();
+
+        match with_state.peek() {
+            _ if !plan.models.is_empty() => Self::Skipped,
+            None if writes_records => Self::Forwarded,
+            None => Self::Skipped,
+            Some(_) => {
+                if with_state.all(|operator| operator.is_idempotent()) {
+                    Self::Applied
+                } else {
+                    Self::Skipped
+                }
+            }
+        }
+    }
+
+    pub fn of_pull(query: &Pull) -> Self {
+        let groups = query.groups.as_ref().filter(|groups| groups.windows.is_none());
+        let is_idempotent =
+            groups.is_some_and(|groups| groups.aggregates.iter().all(|column| column.is_idempotent()));
+
+        if is_idempotent { Self::Applied } else { Self::Skipped }
+    }
+
+    /// Whether the query skips the record of this source that has these headers.
+    pub fn skips(self, source: &Source, headers: &[(Vec<u8>, Option<Vec<u8>>)]) -> bool {
+        self == Self::Skipped
+            && source.kind == SourceKind::Stream
+            && !source.counts_repeated_rows
+            && headers.iter().any(|(name, _)| name == REPEAT_HEADER)
+    }
+}
