@@ -93,8 +93,8 @@ fn play(bed: &TestBed, report: &mut Report, plans: &[(u64, Plan)], at_once: usiz
     });
     let total = *total.lock().expect("no seed panics");
     eprintln!("      {} seeds: {total}", plans.len());
-    // A connector that stops at each quirk would else pass without copying anything.
-    if plans.len() >= TALLIED_SEEDS_MIN {
+    // A connector that stops at each quirk would else pass without copying anything. The plans of one seed share their quirks.
+    if plans.chunk_by(|one, other| one.0 == other.0).count() >= TALLIED_SEEDS_MIN {
         report.check("most tables are equal", || {
             ensure!(total.equal > total.named + total.stopped, "{total}");
             Ok(())
