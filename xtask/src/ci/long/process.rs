@@ -70,9 +70,17 @@ impl Workspace {
         let log = self.dir.join(shard.name.replace('/', "-")).with_added_extension("log");
         let output = File::create(&log)?;
 
-        // `timeout` ends the shard's whole process group, also when this process ends first.
+        // `timeout` ends the shard's whole process group, also when this process ends first. Linux divides the CPU among sessions, so
+        // with `setsid` a shard that has hundreds of busy threads does not starve the others.
         let mut command = Command::new("setpriv");
-        command.args(["--pdeathsig", "TERM", "timeout", "--kill-after=10", &limit.as_secs().to_string()]);
+        command.args([
+            "--pdeathsig",
+            "TERM",
+            "setsid",
+            "timeout",
+            "--kill-after=10",
+            &limit.as_secs().to_string(),
+        ]);
         self.add_program(&mut command, &shard.program)?;
         command.args(shard.arguments(seed)).envs(shard.variables.iter().cloned()).current_dir(shell::root());
         command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);

@@ -48,7 +48,7 @@ pub(super) fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     producers[0].makes_progress(100)?;
     target.follow(&source, "old", "")?;
 
-    let rounds = bed.pick(8, 1);
+    let rounds = bed.rounds(8, 1);
     let is_promoted = report.check(&format!("kills: the mirror copies through {rounds} kills"), || {
         for round in 0..rounds {
             producers.iter_mut().try_for_each(|producer| producer.makes_progress(100))?;
