@@ -24,8 +24,9 @@ from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 RELEASE, OLD, NEW, SIGNAL, DIR = int(sys.argv[1]), sys.argv[2], sys.argv[3], signal.Signals[sys.argv[4]], Path(sys.argv[5])
 SERVICES = ["registry", "sql", "console", "metrics", "connect", "webhook", "rest", "mqtt", "query"]
-PORTS = dict(zip(["node", "source", "login", *SERVICES], map(int, sys.argv[6:]), strict=True))
+PORTS = dict(zip(["node", "source", "postgres", "login", *SERVICES], map(int, sys.argv[6:]), strict=True))
 AT = {name: f"127.0.0.1:{port}" for name, port in PORTS.items()}
+BINARIES = {1: OLD, 2: NEW}
 CLIENT = {"bootstrap.servers": AT["node"], "log_level": 0}
 
 
@@ -42,9 +43,9 @@ def expect(read: Callable[[], object], expected: object) -> None:
         time.sleep(0.3)
 
 
-def tool(line: str, text: str = "", node: str = "node") -> str:
+def tool(line: str, text: str = "", node: str = "node", binary: str = OLD) -> str:
     name, *words = line.split()
-    done = subprocess.run([OLD, name, "--bootstrap-server", AT[node], *words], input=text, capture_output=True, text=True, timeout=90)
+    done = subprocess.run([binary, name, "--bootstrap-server", AT[node], *words], input=text, capture_output=True, text=True, timeout=90)
     if done.returncode:
         raise OSError(f"{line}: {done.stdout}{done.stderr}")
     return done.stdout
@@ -78,6 +79,8 @@ def steps(step: int) -> list[str]:
 @contextmanager
 def running(binary: str, name: str, settings: list[str], end: signal.Signals) -> Iterator[None]:
     command = [binary, "start", "--dir", str(DIR / name), "--port", str(PORTS[name]), *(f"--override={setting}" for setting in settings)]
+    if RELEASE >= KINDS[tiers] and name == "node":
+        command += ["--remote", str(DIR / "store")]
     with open(DIR / f"{name}.log", "a") as log, subprocess.Popen(command, stdout=log, stderr=log) as node:
         try:
             expect(lambda: bool(tool("broker-api-versions", node=name)), True)
@@ -173,15 +176,19 @@ CREATE STREAM visited WITH (VALUE_FORMAT='DELIMITED') AS SELECT s.k, n, page FRO
 """ + "".join(f"CREATE TABLE by_{kind} AS SELECT k, SUM(price) total FROM sales WINDOW {kind} ({size}) GROUP BY k;" for kind, size in WINDOWS.items())
 
 
-def sql(step: int) -> None:
-    def run(text: str) -> Any:
-        return http("sql", "/ksql", {"ksql": text, "streamsProperties": {"auto.offset.reset": "earliest"}})
+def statements(text: str) -> Any:
+    return http("sql", "/ksql", {"ksql": text, "streamsProperties": {"auto.offset.reset": "earliest"}})
 
-    expect(lambda: len(run("SHOW QUERIES;")[0]["queries"]), STATEMENTS.count("AS SELECT") * (step - 1))
+
+def sql(step: int) -> None:
+    def own_queries() -> int:
+        return sum(query["queryString"].strip() in STATEMENTS for query in statements("SHOW QUERIES;")[0]["queries"])
+
+    expect(own_queries, STATEMENTS.count("AS SELECT") * (step - 1))
     if step == 1:
-        run(STATEMENTS)
-    run(f"INSERT INTO sales (ROWTIME, k, n, price, fee) VALUES ({HOUR + step}, 'a', {step}, -{step}.25, 0.50);")
-    run(f"INSERT INTO shops VALUES ('a', 'a', {step});")
+        statements(STATEMENTS)
+    statements(f"INSERT INTO sales (ROWTIME, k, n, price, fee) VALUES ({HOUR + step}, 'a', {step}, -{step}.25, 0.50);")
+    statements(f"INSERT INTO shops VALUES ('a', 'a', {step});")
     total = AGGREGATES["SUM(price)"][step - 1]
     for query, rows in {
         "* FROM totals WHERE k = 'a'": [["a", *(results[step - 1] for results in AGGREGATES.values())]],
@@ -201,7 +208,7 @@ def sql(step: int) -> None:
 def connectors(step: int) -> None:
     with open(DIR / "in", "a") as source:
         print(step, file=source)
-    expect(lambda: len(http("connect", "/connectors")), 2 * (step - 1))
+    expect(lambda: len({"in", "out"} & set(http("connect", "/connectors"))), 2 * (step - 1))
     if step == 1:
         for name, kind, key in [("in", "FileStreamSource", "topic"), ("out", "FileStreamSink", "topics")]:
             http("connect", "/connectors", {"name": name, "config": {"connector.class": kind, "file": str(DIR / name), key: "lines"}})
@@ -277,10 +284,141 @@ def metrics(step: int) -> None:
         expect(lambda: set((DIR / "metrics").read_text().split()) - names(), set())
 
 
+def tiers(step: int) -> None:
+    if step == 1:
+        settings = ["remote.storage.enable=true", "retention.ms=-1", "local.retention.ms=1", "segment.bytes=1048576"]
+        tool("topics --create --topic cold " + " ".join(f"--config {setting}" for setting in settings))
+    tool("produce cold", "".join(f"{step}-{number}-{'x' * 100_000}\n" for number in range(30)))
+
+    # The first records of this step are then only in the store.
+    expect(lambda: int(tool("get-offsets --topic cold --time earliest-local").split(":")[2]) > 30 * (step - 1), True)
+    expect(lambda: [value.rstrip("x") for value in values("cold")], [f"{n}-{number}-" for n in steps(step) for number in range(30)])
+
+
+def erasure_orders(step: int) -> None:
+    """The backup has the erased records, so only the stored orders keep them out of a restore."""
+    if step == 1:
+        tool("topics --create --topic people")
+    tool("produce people --key-separator :", f"gone-{step}:private\nstays:{step}\n")
+    tool(f"backup {DIR / 'backup'} --topics people|cold", binary=BINARIES[step])
+
+    tool(f"forget --topics people --key gone-{step} --yes")
+    expect(lambda: values("people"), steps(step))
+    expect(lambda: tool("forget status --wait").count("Order:"), step)
+
+
+def backups(step: int) -> None:
+    tool(f"backup {DIR / 'backup'} --topics people|cold", binary=BINARIES[step])
+    if step == 1:
+        return
+
+    tool(f"backup verify {DIR / 'backup'}", binary=NEW)
+    for name, run, expected in [("first", "--run 1", ["1"]), ("last", "", ["1", "2"])]:
+        tool(f"restore {DIR / 'backup'} --topics people --rename people=people-{name} {run}", binary=NEW)
+        expect(lambda: values(f"people-{name}"), expected)
+
+
+def boards(step: int) -> None:
+    origin = {"Origin": f"http://{AT['console']}"}
+    if step == 1:
+        http("console", "/api/boards", {"title": "Sales"}, origin)
+    tile = {"title": str(step), "sql": "SELECT COUNT(*) FROM sales;", "view": "number", "seconds": 5}
+    http("console", "/api/boards/sales/tiles", tile, origin)
+
+    stored = http("console", "/api/boards/sales")["tiles"]
+    assert [{name: own[name] for name in tile} for own in stored] == [{**tile, "title": n} for n in steps(step)], stored
+
+
+def histories(step: int) -> None:
+    if step == 1:
+        statements("""
+            CREATE TABLE rates (k STRING PRIMARY KEY, rate INT) WITH (KAFKA_TOPIC='rates', PARTITIONS=1, VALUE_FORMAT='JSON', HISTORY='30 DAYS');
+            CREATE STREAM bills (k STRING KEY, n INT) WITH (KAFKA_TOPIC='bills', PARTITIONS=1, VALUE_FORMAT='JSON');
+            CREATE STREAM rated WITH (VALUE_FORMAT='DELIMITED') AS
+              SELECT b.k, rate FROM bills b JOIN rates FOR SYSTEM_TIME AS OF b.ROWTIME r ON b.k = r.k;
+        """)
+        for rate in [2, 1]:
+            statements(f"INSERT INTO rates (ROWTIME, k, rate) VALUES ({HOUR - 10 * rate}, 'a', {rate});")
+
+    # The second bill needs the older version, which only the join's state has.
+    statements(f"INSERT INTO bills (ROWTIME, k, n) VALUES ({HOUR - 10 * step + 1}, 'a', 0);")
+    expect(lambda: values("RATED"), steps(step))
+
+
+def psql(database: str, text: str) -> list[str]:
+    """Asks a database of PostgreSQL, or the node's port for queries."""
+    login = f"anonymous@{AT['query']}" if database == "ottla" else f"postgres:secret@{AT['postgres']}"
+    done = subprocess.run(["psql", "-XAtq", f"postgres://{login}/{database}", "-c", text], capture_output=True, text=True, timeout=90)
+    if done.returncode:
+        raise OSError(f"{text}: {done.stderr}")
+    return done.stdout.splitlines()
+
+
+def pipelines(step: int) -> None:
+    if step == 1:
+        psql("shop", "create database copy")
+        psql("shop", "create table items (id int primary key, kind text, price numeric(6, 2))")
+        psql("shop", "insert into items values (1, 'a', 1.25), (2, 'a', 7), (3, 'b', 2.5)")
+        server = f"postgres://postgres:secret@{AT['postgres']}"
+        tool(f"pipeline create shop --from {server}/shop --to {server}/copy --worker http://{AT['connect']}")
+    else:
+        psql("shop", "delete from items where id = 2; insert into items values (4, 'b', 0.5)")
+    expect(lambda: psql("copy", "select * from shop_public_items order by id"), psql("shop", "select * from items order by id"))
+
+    psql("shop", f"alter table items add column step{step} int default {step}")
+    expect(lambda: psql("copy", "select * from shop_public_items order by id"), psql("shop", "select * from items order by id"))
+
+
+# Each has another kind of state. The deletion in the second step needs all of it.
+VIEWS = {
+    "kinds": "select kind, count(*), sum(price), max(price), count(distinct price) as prices from {items} group by kind",
+    "pairs": "select a.id, b.id as other from {items} a left join {items} b on a.kind = b.kind and a.id < b.id",
+    "dearest": "select id, price from {items} order by price desc limit 2",
+    "running": "select id, sum(price) over (order by id) from {items}",
+}
+
+
+def views(step: int) -> None:
+    for name, query in VIEWS.items():
+        if step == 1:
+            psql("ottla", f"create materialized view {name} as " + query.format(items="latest('shop.public.items')"))
+        expect(lambda: sorted(psql("ottla", f"select * from {name}")), sorted(psql("shop", query.format(items="items"))))
+
+
+def teams(step: int) -> None:
+    login = DIR / "member.properties"
+    if step == 1:
+        tool("configs --user member --alter --add-config SCRAM-SHA-256=[password=secret]")
+        tool("team create pay --prefix pay. --user member --partitions 2")
+        login.write_text(
+            "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\n"
+            'sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="member" password="secret";\n'
+        )
+
+    def creates(topic: str) -> bool:
+        try:
+            return bool(tool(f"topics --create --topic {topic} --command-config {login}", node="login"))
+        except OSError:
+            return False
+
+    expect(lambda: creates(f"pay.{step}"), True)
+    assert not creates("other") and not creates("pay.large --partitions 2")
+    expect(lambda: sorted(set(re.findall(r"pay\.(\d)", "".join(values("_ottla_audit"))))), steps(step))
+
+
+def encrypted_secrets(step: int) -> None:
+    """The webhook and the pipeline have worked with their secrets, which no file may show."""
+    stored = b"".join(path.read_bytes() for pattern in ["*connect*", "*webhook*"] for path in (DIR / "node").glob(f"{pattern}/*.log"))
+    assert b"shop-sink" in stored and b':"secret"' not in stored, step
+
+
 # Each kind with the first release that has it. A promotion ends the metrics of its mirror.
 KINDS: dict[Callable[[int], None], int] = {
     transactions: 1, groups: 1, configs: 1, share_groups: 2, users: 2, schemas: 2, sql: 2,
-    connectors: 3, webhooks: 3, mqtt_sessions: 3, mirrors: 3, console: 3, metrics: 1, promotion: 3,
+    connectors: 3, webhooks: 3, mqtt_sessions: 3, mirrors: 3, console: 3,
+    tiers: 4, erasure_orders: 4, backups: 4, boards: 4, histories: 4,
+    pipelines: 5, views: 5, teams: 5, encrypted_secrets: 5,
+    metrics: 1, promotion: 3,
 }
 
 
@@ -297,6 +435,12 @@ def main() -> None:
             "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
             "super.users=User:ANONYMOUS;User:device",
         ]
+    if RELEASE >= KINDS[tiers]:
+        settings += ["log.retention.check.interval.ms=1000", "log.initial.task.delay.ms=0", "remote.log.manager.task.interval.ms=1000"]
+    if RELEASE >= KINDS[encrypted_secrets]:
+        subprocess.run([OLD, "secrets", "add-key", DIR / "keys"], check=True)
+        settings += [f"ottla.secrets.key.file={DIR / 'keys'}", "ottla.audit.enable=true"]
+
     with running(NEW, "source", [f"ottla.{service}.listener=" for service in SERVICES], signal.SIGKILL):
         for step, binary, end in [(1, OLD, SIGNAL), (2, NEW, signal.SIGTERM)]:
             with running(binary, "node", settings, end):

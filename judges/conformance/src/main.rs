@@ -100,6 +100,9 @@ struct Options {
     /// Record the output of Apache Kafka's tools instead of comparing it with the transcripts
     #[arg(long)]
     record: bool,
+    /// For `released-programs`: records the results of this commit, and adds it to the releases.
+    #[arg(long, value_name = "COMMIT")]
+    record_release: Option<String>,
     /// The directory for downloads and data, which stay there
     #[arg(long, default_value = "target/conformance")]
     work: PathBuf,

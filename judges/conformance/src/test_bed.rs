@@ -34,6 +34,8 @@ pub(crate) struct TestBed {
     pub(crate) subject: Product,
     /// Whether to record transcripts instead of comparing them.
     pub(crate) record: bool,
+    /// The commit whose results are to be recorded.
+    pub(crate) record_release: Option<String>,
     pub(crate) kcat: Kcat,
     /// Whether to run only the quick parts.
     pub(crate) quick: bool,
@@ -99,6 +101,7 @@ impl TestBed {
             pair,
             subject,
             record,
+            record_release: options.record_release.clone(),
             kcat,
             quick,
             absent,

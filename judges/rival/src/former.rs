@@ -34,6 +34,10 @@ pub fn build_commit(commit: &str, binary: &Path) -> anyhow::Result<()> {
     run(Command::new("tar").arg("-xf").arg(&archive).current_dir(&source))?;
     let mut cargo = online("cargo");
     cargo.args(["build", "--locked", "--package", "ottla-cli", "--target-dir", "target"]);
+    // Release 4a38489d has queries only with this feature.
+    if fs::read_to_string(source.join("crates/cli/Cargo.toml"))?.contains("\nfull = ") {
+        cargo.args(["--features", "full"]);
+    }
     run(cargo.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false").current_dir(&source))?;
     fs::rename(source.join("target/debug/ottla"), binary)?;
     Ok(fs::remove_dir_all(source)?)

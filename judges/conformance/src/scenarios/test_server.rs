@@ -42,7 +42,7 @@ const RECIPES: &[Recipe] = &[
 fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     let dir = bed.work().join("recipes");
     renew(&dir)?;
-    let path = path_with_ottla(bed, &dir.join("bin"))?;
+    let path = path_with_ottla(&bed.pair.ottla, &dir.join("bin"))?;
     for (language, files, program) in RECIPES {
         report.check(language, || {
             let dir = dir.join(language);
@@ -68,8 +68,7 @@ fn file_of_page(name: &str) -> anyhow::Result<String> {
 }
 
 /// The variable `PATH` with a directory in front in which the tested binary is called `ottla`.
-pub(super) fn path_with_ottla(bed: &TestBed, bin: &Path) -> anyhow::Result<OsString> {
-    let ottla = &bed.pair.ottla;
+pub(super) fn path_with_ottla(ottla: &Path, bin: &Path) -> anyhow::Result<OsString> {
     let ottla = ottla.canonicalize().with_context(|| format!("there is no binary {}", ottla.display()))?;
     renew(bin)?;
     symlink(ottla, bin.join("ottla"))?;

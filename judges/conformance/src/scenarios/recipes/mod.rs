@@ -2,7 +2,7 @@
 //! the default ports.
 
 mod page;
-mod servers;
+pub(super) mod servers;
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -32,10 +32,10 @@ pub(super) const SCENARIO: Scenario = Scenario {
     run,
 };
 
-const PAGES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/recipes");
+pub(super) const PAGES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/recipes");
 
 /// Each page, with what starts the servers that it asks for, and how long a step may take.
-const RECIPES: &[(&str, Setup, Duration)] = &[
+pub(super) const RECIPES: &[(&str, Setup, Duration)] = &[
     ("fraud-alert", servers::none, PATIENCE),
     ("stock-as-of", servers::none, PATIENCE),
     ("page-views", servers::none, PATIENCE),
@@ -49,18 +49,25 @@ const RECIPES: &[(&str, Setup, Duration)] = &[
 /// The name for the commands of earlier releases, which run after the recipes.
 const RELEASED: &str = "released-commands";
 
-const PATIENCE: Duration = Duration::from_secs(120);
+pub(super) const PATIENCE: Duration = Duration::from_secs(120);
 
 /// The ports that the commands of the pages use.
-const PORTS: [u16; 9] = [5432, 8081, 8083, 8088, 8123, 9000, 9092, 9200, servers::HUB_PORT];
+const PORTS: [u16; 12] =
+    [5432, 5433, 8080, 8081, 8082, 8083, 8088, 8123, 9000, 9092, 9200, servers::HUB_PORT];
 
-fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
+pub(super) fn ensure_free_ports() -> anyhow::Result<()> {
     for port in PORTS {
         // The commands must not change a developer's own node or database.
         let is_free = TcpStream::connect(("localhost", port)).is_err();
         ensure!(is_free, "port {port} is in use; with --jobs 1 the scenario has a network of its own");
     }
-    let path = path_with_ottla(bed, &bed.work().join("bin"))?;
+    Ok(())
+}
+
+fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
+    ensure_free_ports()?;
+
+    let path = path_with_ottla(&bed.pair.ottla, &bed.work().join("bin"))?;
     let released: (&str, Setup, Duration) = (RELEASED, servers::none, PATIENCE);
     for &(name, setup, patience) in RECIPES
         .iter()
@@ -73,7 +80,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
                 Terminal { dir: bed.work().join("nodes").join(name), path: path.clone(), patience };
             renew(&terminal.dir)?;
             let _servers = setup(bed, &terminal.dir)?;
-            let _node = terminal.start_node(&steps[0])?;
+            let _node = terminal.start_node(&steps[0].command)?;
             steps[1..].iter().try_for_each(|step| match step.place {
                 Place::Shell => terminal.run(step),
                 Place::Console => terminal.watch(step),
@@ -91,14 +98,14 @@ fn steps_of(name: &str) -> anyhow::Result<Vec<Step>> {
 }
 
 /// Where the reader types.
-struct Terminal {
-    dir: PathBuf,
-    path: OsString,
-    patience: Duration,
+pub(super) struct Terminal {
+    pub(super) dir: PathBuf,
+    pub(super) path: OsString,
+    pub(super) patience: Duration,
 }
 
 impl Terminal {
-    fn shell(&self, command: &str) -> Command {
+    pub(super) fn shell(&self, command: &str) -> Command {
         let mut shell = Command::new("bash");
         shell
             .args(["-e", "-c", command])
@@ -110,9 +117,9 @@ impl Terminal {
         shell
     }
 
-    fn start_node(&self, step: &Step) -> anyhow::Result<Server> {
+    pub(super) fn start_node(&self, command: &str) -> anyhow::Result<Server> {
         let log = self.dir.join("node.log");
-        let node = Server::start(self.shell(&format!("exec {}", step.command)), 9092, &log)?;
+        let node = Server::start(self.shell(&format!("exec {command}")), 9092, &log)?;
         until(|| Ok(fs::read_to_string(&log)?.contains("Ready")))?;
         Ok(node)
     }

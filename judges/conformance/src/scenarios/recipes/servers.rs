@@ -28,12 +28,12 @@ const OTHER_USER: u32 = 65534;
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/python/recipes");
 
 /// Starts servers with their logs in a folder.
-pub(super) type Setup = fn(&TestBed, &Path) -> anyhow::Result<Servers>;
+pub(crate) type Setup = fn(&TestBed, &Path) -> anyhow::Result<Servers>;
 
 /// They run until this is dropped.
 type Servers = Box<dyn Any>;
 
-pub(super) fn none(_: &TestBed, _: &Path) -> anyhow::Result<Servers> {
+pub(crate) fn none(_: &TestBed, _: &Path) -> anyhow::Result<Servers> {
     Ok(Box::new(()))
 }
 
@@ -46,6 +46,14 @@ pub(super) fn bucket(bed: &TestBed, _: &Path) -> anyhow::Result<Servers> {
     create.arg(format!("{}/archive", store.bucket().endpoint()));
     execute_ok(create, "")?;
     Ok(Box::new((Forwarder::open(9000, store.bucket().port)?, store)))
+}
+
+/// PostgreSQL as it is after its installation.
+pub(crate) fn postgres(_: &TestBed, _: &Path) -> anyhow::Result<Servers> {
+    let postgres = Database::start(Kind::Postgres)?;
+    postgres.run("\\connect postgres\ndrop database shop with (force);")?;
+
+    Ok(Box::new((Forwarder::open(5432, postgres.client().port())?, postgres)))
 }
 
 pub(super) fn databases(bed: &TestBed, dir: &Path) -> anyhow::Result<Servers> {
