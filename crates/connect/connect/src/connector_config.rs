@@ -3,6 +3,7 @@
 use ottla_connect_core::settings_that_keep_nulls;
 use ottla_connect_data::topics::Settings;
 use ottla_connect_formats::AUTO_CONVERTER;
+use ottla_debezium::anew::SINKS_ONLY;
 use ottla_java::Properties;
 use serde_json::{Map, Value};
 
@@ -10,7 +11,9 @@ use crate::file_converters::converters;
 use crate::java::catalog;
 use crate::settings::DECIMAL_FORMAT;
 use crate::short_names::mysql::EXACT_UNSIGNED;
-use crate::short_names::{COMPRESSION, COPIES_ANEW, LARGE_ROWS, postgres, sinks, snapshot_mode, tables};
+use crate::short_names::{
+    COMPRESSION, COPIES_ANEW, LARGE_ROWS, postgres, repeats_only_for_sinks, sinks, tables,
+};
 use crate::worker_variables::{KnownVariables, SERVERS};
 
 const CLASS: &str = "connector.class";
@@ -221,8 +224,10 @@ impl ConnectorConfig {
             known.decimal_format || text(self.settings.get(VALUE_DECIMALS)) == DECIMAL_FORMAT;
         defaults.retain(|(key, _)| writes_decimals || *key != EXACT_UNSIGNED.0);
         defaults.retain(|(key, _)| postgres::suits(key, &self.settings));
+        if defaults.iter().any(|(key, _)| key == COPIES_ANEW.0) && repeats_only_for_sinks(&self.settings) {
+            defaults.push((SINKS_ONLY.name.to_owned(), "true".to_owned()));
+        }
         for (key, value) in defaults {
-            let value = if key == COPIES_ANEW.0 { snapshot_mode(&self.settings).to_owned() } else { value };
             self.settings.entry(key).or_insert_with(|| value.into());
         }
         if self.keeps_nulls {
@@ -598,7 +603,7 @@ mod tests {
         let unwrapped = "transforms.row.type=io.debezium.transforms.ExtractNewRecordState";
         for (words, is_legacy, mode) in [
             (&[][..], false, "auto"),
-            (&[unwrapped], false, "sinks"),
+            (&[unwrapped], false, "auto true"),
             (&[unwrapped, "ottla.snapshot.anew=auto"], false, "auto"),
             (&[], true, ""),
             (&[unwrapped, "ottla.pipeline=shop"], true, "auto"),
@@ -610,7 +615,8 @@ mod tests {
             }
             config.complete(KnownVariables { servers: true, decimal_format: true }, "");
 
-            assert_eq!(text(config.settings.get(COPIES_ANEW.0)), mode, "{words:?}");
+            let values = [COPIES_ANEW.0, SINKS_ONLY.name].map(|key| text(config.settings.get(key)));
+            assert_eq!(values.join(" ").trim(), mode, "{words:?}");
         }
     }
 }

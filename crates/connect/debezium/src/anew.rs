@@ -15,18 +15,21 @@ choices! {
         "ask" => Ask,
         /// The connector copies it.
         "auto" => Auto,
-        /// As `Auto` for a table that a sink connector stores, and else as `Ask`.
-        "sinks" => Sinks,
     }
 }
 
 #[rustfmt::skip]
-pub const MODE: ConfigKey = ConfigKey::new("ottla.snapshot.anew", ConfigType::String, "What happens if a migration or a sink needs a new copy of a table. auto: the connector reads it again, with marks by which sinks replace their table. ask: the same, once you run ottla connector snapshot. sinks: auto for tables that a sink connector stores, and ask for the others. off: a warning names the table.").with_default("off").valid_if(Validator::OneOfAnyCase(AnewMode::NAMES));
+pub const MODE: ConfigKey = ConfigKey::new("ottla.snapshot.anew", ConfigType::String, "What happens if a migration or a sink needs a new copy of a table. auto: the connector reads it again, with marks by which sinks replace their table. ask: the same, once you run ottla connector snapshot. off: a warning names the table.").with_default("off").valid_if(Validator::OneOfAnyCase(AnewMode::NAMES));
+#[rustfmt::skip]
+pub const SINKS_ONLY: ConfigKey = ConfigKey::new("ottla.snapshot.sinks.only", ConfigType::Boolean, "Whether ottla.snapshot.anew=auto applies only to tables that a sink connector of this cluster stores. The other tables wait for ottla connector snapshot.").with_default("false").importance(Importance::Low);
 #[rustfmt::skip]
 pub const PER_HOUR: ConfigKey = ConfigKey::new("ottla.snapshot.anew.per.hour", ConfigType::Int, "How often in an hour the connector copies one table by itself. A long copy counts more, so that a table is read for at most a tenth of the time.").with_default("10").valid_if(Validator::AtLeast(1)).importance(Importance::Low);
 
 /// The runtime sets this for the task that takes the snapshots of `ottla connector verify`.
 pub const VERIFICATION: &str = "ottla.snapshot.verification";
+
+/// The cause of a copy after `ottla connector snapshot`.
+pub(crate) const USER_ORDER: &str = "a user has asked for it";
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -61,6 +64,8 @@ pub struct AnewSettings {
     pub announces: bool,
     /// Whether the source is part of a pipeline, whose purpose the copies are.
     pub is_pipeline: bool,
+    /// Whether the mode is `Auto`, and [`SINKS_ONLY`] limits it.
+    pub is_for_sinks: bool,
 }
 
 impl AnewSettings {
@@ -75,6 +80,7 @@ impl AnewSettings {
             mode: if obstacle.is_some() { AnewMode::Off } else { mode },
             obstacle: obstacle.map(|(key, _)| key.clone()),
             is_verification: settings.contains_key(VERIFICATION),
+            is_for_sinks: mode == AnewMode::Auto && text(SINKS_ONLY.name).eq_ignore_ascii_case("true"),
             is_pipeline: !text(PIPELINE).is_empty(),
             per_hour: text(PER_HOUR.name).parse().unwrap_or(10).max(1),
             announces: has_schemas(settings)
@@ -85,11 +91,6 @@ impl AnewSettings {
 
     pub fn is_on(&self) -> bool {
         self.mode != AnewMode::Off
-    }
-
-    /// Whether the connector may copy a table without an order.
-    pub const fn is_automatic(&self) -> bool {
-        matches!(self.mode, AnewMode::Auto | AnewMode::Sinks)
     }
 
     /// Whether keys, columns and topics are those of a connector that copies its tables anew.
@@ -147,6 +148,8 @@ pub struct Need {
     pub has_surplus: bool,
     /// Whether the topic has never had the table's rows, so that they are no repetitions.
     pub(crate) is_first_read: bool,
+    /// Whether an attempt at this first read has sent some rows. It is not known which.
+    pub(crate) was_interrupted: bool,
 }
 
 /// The later ones outrank the earlier.
@@ -172,7 +175,11 @@ impl Need {
 
     /// For a table whose rows the topic has never had.
     pub fn first_read(cause: impl Into<String>) -> Self {
-        Self { is_first_read: true, ..Self::new(NeedKind::Order, cause) }
+        Self::new(NeedKind::Order, cause).with_first_read(true)
+    }
+
+    pub fn with_first_read(self, is_first_read: bool) -> Self {
+        Self { is_first_read, ..self }
     }
 
     pub fn with_surplus(self, has_surplus: bool) -> Self {
@@ -180,16 +187,22 @@ impl Need {
     }
 
     fn json(&self) -> Json {
-        json!([self.kind as u8, self.cause, self.has_surplus, self.is_first_read])
+        json!([self.kind as u8, self.cause, self.has_surplus, self.is_first_read, self.was_interrupted])
     }
 
     fn read(json: &Json) -> Option<Self> {
         let kind = *KINDS.get(usize::try_from(json[0].as_u64()?).ok()?)?;
+        let cause = json[1].as_str()?.to_owned();
+        // Release 8fb4b272 stored three fields. Its orders were those of users, and first reads.
+        let is_first_read =
+            json[3].as_bool().unwrap_or_else(|| kind == NeedKind::Order && cause != USER_ORDER);
+
         Some(Self {
             kind,
-            cause: json[1].as_str()?.to_owned(),
+            cause,
             has_surplus: json[2] == true,
-            is_first_read: json[3] == true,
+            is_first_read,
+            was_interrupted: json[4] == true,
         })
     }
 }
@@ -231,7 +244,7 @@ pub(crate) struct Copies {
     used: BTreeMap<String, i64>,
     /// For tables that were read in one statement: what that has seen, in the words of the database.
     pub(crate) seen: BTreeMap<String, String>,
-    /// In the mode `sinks`: the needed tables that a sink stores. This is not part of the offset.
+    /// With [`SINKS_ONLY`]: the needed tables that a sink stores. This is not part of the offset.
     pub(crate) with_sinks: BTreeSet<String>,
 }
 
@@ -241,8 +254,9 @@ impl Copies {
         let known = self.needed.get(table);
         let has_surplus = need.has_surplus || known.is_some_and(|known| known.has_surplus);
         let is_first_read = need.is_first_read || known.is_some_and(|known| known.is_first_read);
+        let was_interrupted = need.was_interrupted || known.is_some_and(|known| known.was_interrupted);
         let strongest = known.filter(|known| known.kind >= need.kind).cloned().unwrap_or(need);
-        let merged = Need { has_surplus, is_first_read, ..strongest };
+        let merged = Need { has_surplus, is_first_read, was_interrupted, ..strongest };
 
         known != Some(&merged) && {
             self.needed.insert(table.to_owned(), merged);
@@ -254,7 +268,11 @@ impl Copies {
     pub(crate) fn wait(&self, table: &str, need: &Need, settings: &AnewSettings, now: i64) -> Option<i64> {
         match need.kind {
             NeedKind::Order | NeedKind::Announcement => Some(0),
-            _ if settings.mode != AnewMode::Auto && !self.with_sinks.contains(table) => None,
+            _ if settings.mode != AnewMode::Auto
+                || settings.is_for_sinks && !need.is_first_read && !self.with_sinks.contains(table) =>
+            {
+                None
+            }
             _ => {
                 Some(self.used.get(table).map_or(0, |used| used + settings.cost_ms() - HOUR_MS - now).max(0))
             }
@@ -394,6 +412,16 @@ mod tests {
         assert_eq!(copies.begin(&settings, 1), None);
         assert!(begins(&mut copies, &settings, NeedKind::Order, 1));
         assert!(copies.running.unwrap().need.has_surplus);
+    }
+
+    #[test]
+    fn first_read_that_an_earlier_release_has_stored_stays_one() {
+        let stored = [
+            json!([3, "t is captured only from now on", false]),
+            json!([3, USER_ORDER, false]),
+            json!([2, "t was altered", false]),
+        ];
+        assert_eq!(stored.map(|need| Need::read(&need).unwrap().is_first_read), [true, false, false]);
     }
 
     #[test]

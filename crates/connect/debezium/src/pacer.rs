@@ -3,9 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_connect_core::{REPEAT_HEADER, Topics, Warnings};
+use ottla_connect_core::{Topics, Warnings};
 
-use crate::anew::AnewMode;
 use crate::{EventSettings, Requests, Timestamp};
 
 /// The time between two looks. Each costs more than an event.
@@ -18,6 +17,8 @@ pub struct CopyPacer {
     warnings: Warnings,
     /// The cluster, if its sinks decide which tables are copied.
     topics: Option<Arc<dyn Topics>>,
+    /// The id of the copy that the last look has seen.
+    announced: Option<i64>,
     due: Timestamp,
     was_reading: bool,
     was_busy: bool,
@@ -34,11 +35,12 @@ impl CopyPacer {
             tracing::info!(connector, "ottla.snapshot.anew has no effect beside {key}");
         }
 
-        let topics = topics.filter(|_| events.anew.mode == AnewMode::Sinks);
+        let topics = topics.filter(|_| events.anew.is_for_sinks);
         Self {
             connector: connector.to_owned(),
             warnings: warnings.clone(),
             topics,
+            announced: None,
             due: Timestamp(0),
             was_reading: false,
             was_busy: false,
@@ -67,10 +69,10 @@ impl CopyPacer {
                 && let Some(table) = requests.due()
             {
                 self.warnings.end_incidents(format!("unread:{}", table.name));
-                self.announce(requests, events);
             }
             self.was_reading = requests.due().is_some();
         }
+        self.announce(requests, events);
         if is_due {
             requests.show(events, &self.connector, &self.warnings, now);
             (self.due, self.was_busy) = (Timestamp(now.0 + PAUSE.as_micros() as i64), requests.is_busy());
@@ -78,18 +80,15 @@ impl CopyPacer {
         wait.min(PAUSE)
     }
 
-    /// Tells the user that the copy which has just begun sends rows a second time.
-    fn announce(&self, requests: &Requests, events: &EventSettings) {
-        let Some((table, cause)) = requests.unordered_repetition().filter(|_| !events.anew.is_pipeline)
-        else {
+    /// Warns once of each copy that sends rows a second time.
+    fn announce(&mut self, requests: &Requests, events: &EventSettings) {
+        let id = requests.copy().map(|(id, _)| id);
+        if std::mem::replace(&mut self.announced, id) == id || events.anew.is_pipeline {
             return;
-        };
+        }
 
-        let text = format!(
-            "{} gets all rows of its table again, since {cause}. Ottla's SQL counts them once; other consumers that count \
-             records must skip those with the header {REPEAT_HEADER}. With ottla.snapshot.anew=ask, a table waits for your order",
-            events.topic_of(table)
-        );
-        self.warnings.incident(format!("repeated:{table}"), text);
+        if let Some((table, text)) = requests.repetition_warning(events) {
+            self.warnings.incident(format!("repeated:{table}"), text);
+        }
     }
 }

@@ -3,18 +3,19 @@
 //! A table takes them, since they replace the rows with their keys. Whatever adds up the records of a stream must skip them.
 
 use crate::parser::ast::SourceKind;
-use crate::plan::{Plan, Pull, Source, Step};
+use crate::plan::{Plan, Source, Step};
 
 /// The header of such a row.
 pub const REPEAT_HEADER: &[u8] = b"__ottla.repeat";
 
-/// All headers of a repeated snapshot. A sink replaces its table by the records that have them.
-pub const SNAPSHOT_HEADERS: [&[u8]; 3] = [REPEAT_HEADER, b"__ottla.snapshot", b"__ottla.skip"];
+/// A sink replaces its table by the records with these headers. The results of those records need not be the whole result of a query:
+/// it may filter or multiply them, and other queries may write to the same topic.
+const MARKS: [&[u8]; 2] = [b"__ottla.snapshot", b"__ottla.skip"];
 
 /// What a query does with the repeated rows of its streams.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RepeatedRows {
-    /// Each record of the result comes from one record, and keeps its headers, so the readers of the result decide.
+    /// Each record of the result comes from one record, and keeps its header, so the readers of the result decide.
     Forwarded,
     /// A second copy of a row only brings the result up to date, as with `LATEST_BY_OFFSET`.
     Applied,
@@ -34,6 +35,8 @@ impl RepeatedRows {
             _ if !plan.models.is_empty() => Self::Skipped,
             None if writes_records => Self::Forwarded,
             None => Self::Skipped,
+            // A snapshot has the order of the table's key, so the latest row of any other group would change.
+            Some(_) if !plan.repartitions.is_empty() => Self::Skipped,
             Some(_) => {
                 if with_state.all(|operator| operator.is_idempotent()) {
                     Self::Applied
@@ -44,12 +47,9 @@ impl RepeatedRows {
         }
     }
 
-    pub fn of_pull(query: &Pull) -> Self {
-        let groups = query.groups.as_ref().filter(|groups| groups.windows.is_none());
-        let is_idempotent =
-            groups.is_some_and(|groups| groups.aggregates.iter().all(|column| column.is_idempotent()));
-
-        if is_idempotent { Self::Applied } else { Self::Skipped }
+    /// Whether the results of a record get its header with this name.
+    pub fn keeps_header(self, name: &[u8]) -> bool {
+        !MARKS.contains(&name) && (name != REPEAT_HEADER || self == Self::Forwarded)
     }
 
     /// Whether the query skips the record of this source that has these headers.

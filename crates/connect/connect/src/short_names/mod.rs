@@ -13,15 +13,15 @@ use serde_json::{Map, Value};
 /// For the sources of changes. Debezium ignores it.
 pub(crate) const COPIES_ANEW: (&str, &str) = ("ottla.snapshot.anew", "auto");
 
-/// The value of [`COPIES_ANEW`] for these settings. A record without the envelope lacks `"op": "r"`, so consumers would take a repeated
-/// row for a new one.
-pub(crate) fn snapshot_mode(settings: &Map<String, Value>) -> &'static str {
+/// Whether the default [`COPIES_ANEW`] is to apply only for sinks. A record without the envelope lacks `"op": "r"`, so consumers would take
+/// a repeated row for a new one.
+pub(crate) fn repeats_only_for_sinks(settings: &Map<String, Value>) -> bool {
     let unwraps = |(key, class): (&String, &Value)| {
         let class = class.as_str().unwrap_or_default().trim();
         key.starts_with("transforms.") && UNWRAPPING.iter().any(|name| class.ends_with(name))
     };
 
-    if settings.iter().any(unwraps) && !settings.contains_key(PIPELINE) { "sinks" } else { COPIES_ANEW.1 }
+    settings.iter().any(unwraps) && !settings.contains_key(PIPELINE) && !settings.contains_key(COPIES_ANEW.0)
 }
 
 const UNWRAPPING: [&str; 2] = ["ExtractNewRecordState", "ExtractNewDocumentState"];

@@ -367,7 +367,11 @@ impl Inventory {
             if ["rename", "replaced"].contains(&kind) {
                 self.settings.warnings.end_incidents(format!("drop:{name}"));
             }
-            return self.needs.push((name, need.with_surplus(matches!(remedy, Remedy::Refill))));
+            let has_new_topic = kind == "rename" && !self.gone.contains(&(database.clone(), table.clone()));
+            return self.needs.push((
+                name,
+                need.with_first_read(has_new_topic).with_surplus(matches!(remedy, Remedy::Refill)),
+            ));
         }
         let read =
             format!("read the table again with 'ottla connector snapshot {} {name}'", self.settings.name);

@@ -146,6 +146,11 @@ impl Memory {
         (next, gaps)
     }
 
+    /// Whether the table was captured, under any name.
+    pub(super) fn knows(&self, table: Oid) -> bool {
+        self.tables.contains_key(&table.0)
+    }
+
     /// The text to store.
     pub(super) fn write(&self) -> String {
         let written = |has_tables: bool, has_columns: bool| {

@@ -6,6 +6,8 @@
 
 use std::collections::HashMap;
 
+use ottla_debezium::anew::AnewMode;
+
 use super::catalog::{is_true, text};
 use super::pgoutput::Identity;
 use super::settings::{PublicationMode, Settings};
@@ -273,7 +275,7 @@ pub(super) fn without_identity<'a>(
         && settings.publication_mode == PublicationMode::Filtered
         && settings.publication != SHARED
         && !server.is_standby;
-    if !settings.events.anew.is_automatic()
+    if settings.events.anew.mode != AnewMode::Auto
         || settings.is_read_only
         || !(will_keep || is_kept(survey, settings, server))
     {

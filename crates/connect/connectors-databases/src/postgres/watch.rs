@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use ottla_connect_core::{TaskError, Warnings};
-use ottla_debezium::anew::{AnewMode, Need, NeedKind};
+use ottla_debezium::anew::{Need, NeedKind};
 
 use super::catalog::{self, oid};
 use super::conditions::conditions;
@@ -135,10 +135,14 @@ impl PostgresSource {
             _ if !has_effect && events.anew.announces => Need::default(),
             _ if !has_effect => return true,
             // A plain snapshot sends each row once, and a sink has nothing to replace yet.
-            "late" if events.anew.mode == AnewMode::Sinks && self.settings.is_consistent() && has_key => {
+            "late" if events.anew.is_for_sinks && self.settings.is_consistent() && has_key => {
                 return false;
             }
             "late" => Need::first_read(&gap.cause),
+            // The first inserts into a table that was created again come before its publication, so only this copy has them.
+            "replaced" if !self.watch.memory.knows(gap.table) => {
+                Need::new(NeedKind::Migration, &gap.cause).with_surplus(true).with_first_read(true)
+            }
             kind => Need::new(NeedKind::Migration, &gap.cause)
                 .with_surplus(gap.harm == Harm::Surplus || kind == "key"),
         };

@@ -56,6 +56,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     common("snapshot.include.collection.list"),
     common("ottla.snapshot.anew"),
     common("ottla.snapshot.anew.per.hour"),
+    common("ottla.snapshot.sinks.only"),
     common("tombstones.on.delete"),
     common("skipped.operations"),
     common("extended.headers.enabled"),

@@ -3,7 +3,7 @@
 use ottla_connect_core::{CopyMark, Warnings, rounded_rows};
 
 use super::{RequestedTable, Requests};
-use crate::anew::{AnewSettings, Need, NeedKind, Stage};
+use crate::anew::{AnewSettings, Need, NeedKind, Running, Stage};
 use crate::{EventSettings, Timestamp};
 
 impl Requests {
@@ -20,6 +20,7 @@ impl Requests {
             if need.kind == NeedKind::Migration || is_announcement {
                 need.has_surplus |= running.need.has_surplus;
                 need.is_first_read |= running.need.is_first_read;
+                need.was_interrupted |= running.need.was_interrupted || running.has_first;
                 need.kind = need.kind.max(running.need.kind);
                 self.end_table();
                 has_changed = true;
@@ -35,16 +36,34 @@ impl Requests {
         !self.tables.is_empty() || !self.copies.needed.is_empty()
     }
 
-    /// Notes which of the waiting tables a sink stores, for the mode `sinks`.
+    /// Notes which of the waiting tables a sink stores.
     pub(crate) fn find_sinks(&mut self, has_sink: impl Fn(&str) -> bool) {
         self.copies.with_sinks = self.copies.needed.keys().filter(|table| has_sink(table)).cloned().collect();
     }
 
-    /// The table and the cause of the running copy, if it repeats rows although no user has asked for that.
-    pub(crate) fn unordered_repetition(&self) -> Option<(&str, &str)> {
-        let running = self.copies.running.as_ref()?;
-        matches!(running.need.kind, NeedKind::Rows | NeedKind::Migration)
-            .then_some((&running.table, &running.need.cause))
+    /// The table of the running copy and a warning, if its consumers get rows twice although no user has asked for that.
+    pub(crate) fn repetition_warning(&self, events: &EventSettings) -> Option<(&str, String)> {
+        let Running { table, need, .. } = self.copies.running.as_ref()?;
+        let is_unordered = matches!(need.kind, NeedKind::Rows | NeedKind::Migration);
+
+        let effect = match need.is_first_read {
+            true if need.was_interrupted || need.has_surplus => {
+                "The topic may have some of them already, and no header says which. Streams of SQL and other consumers count these twice"
+            }
+            false if is_unordered => {
+                "They have the header __ottla.repeat, and consumers that count records must skip them. Streams of SQL do, and so miss \
+                 rows that only this snapshot has. Tables and latest() apply them"
+            }
+            _ => return None,
+        };
+        Some((
+            table,
+            format!(
+                "{} gets all rows of its table again, since {}. {effect}",
+                events.topic_of(table),
+                need.cause
+            ),
+        ))
     }
 
     /// Begins the next copy if one may begin, and returns whether it has.
@@ -80,6 +99,7 @@ impl Requests {
     /// The table is read in one statement, which cannot go on where an earlier one broke off.
     pub fn restart_copy(&mut self, now: Timestamp) {
         if let Some(running) = &mut self.copies.running {
+            running.need.was_interrupted |= running.has_first;
             (running.id, running.has_first, running.rows) = (now.millis().max(running.id + 1), false, 0);
             running.is_one_statement = true;
         }
@@ -159,7 +179,7 @@ impl Requests {
                 _ if need.kind == NeedKind::Announcement => continue,
                 Some(0) => "",
                 Some(_) => "It waits, since ottla.snapshot.anew.per.hour is reached. To copy it now, run",
-                None if events.anew.is_automatic() => {
+                None if events.anew.is_for_sinks => {
                     "The table is not sent again, since consumers would take its rows for new ones. To send it anyway, run"
                 }
                 None => "To copy it anew, run",
@@ -292,7 +312,7 @@ mod tests {
 
     #[test]
     fn table_waits_until_a_sink_stores_it() {
-        let settings = test_settings(&[("ottla.snapshot.anew", "sinks")]);
+        let settings = test_settings(&[("ottla.snapshot.sinks.only", "true")]);
         let mut requests = Requests::default();
         requests.need("public.t", Need::new(NeedKind::Migration, "public.t was altered"));
 
@@ -301,6 +321,26 @@ mod tests {
 
         requests.find_sinks(|table| table == "public.t");
         assert!(requests.begin_copy(&settings, Timestamp(0)));
-        assert_eq!(requests.unordered_repetition(), Some(("public.t", "public.t was altered")));
+        assert!(
+            requests
+                .repetition_warning(&test_events(&[]))
+                .unwrap()
+                .1
+                .contains("since public.t was altered. They have")
+        );
+    }
+
+    #[test]
+    fn first_read_is_announced_only_if_it_begins_again() {
+        let mut requests = Requests::default();
+        requests.need("public.t", Need::first_read("public.t is new"));
+        requests.begin_copy(&test_settings(&[]), Timestamp(0));
+
+        requests.restart_copy(Timestamp(0));
+        mark(&mut requests, "r");
+        assert_eq!(requests.repetition_warning(&test_events(&[])), None);
+
+        requests.restart_copy(Timestamp(0));
+        assert!(requests.repetition_warning(&test_events(&[])).unwrap().1.ends_with("count these twice"));
     }
 }

@@ -81,7 +81,11 @@ impl Requests {
         for (name, key) in &plan.tables[place..] {
             if key.is_empty() {
                 let cause = format!("{name} has no key, and the first snapshot broke off");
-                self.copies.add(name, Need::first_read(cause).with_surplus(*name == plan.tables[place].0));
+                let was_interrupted = *name == plan.tables[place].0;
+                self.copies.add(
+                    name,
+                    Need { was_interrupted, ..Need::first_read(cause).with_surplus(was_interrupted) },
+                );
             } else {
                 self.tables
                     .push_back(RequestedTable { name: name.as_str().into(), ..RequestedTable::default() });

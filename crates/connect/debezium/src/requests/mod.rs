@@ -12,7 +12,7 @@ use serde_json::{Value as Json, json};
 use self::first::FirstSnapshot;
 pub use self::first::SnapshotPlan;
 use super::EventSettings;
-use super::anew::{Copies, Need, NeedKind, Stage};
+use super::anew::{Copies, Need, NeedKind, Stage, USER_ORDER};
 use super::filter::Patterns;
 use super::signal::{RawSignal, Signal, SnapshotOrder};
 
@@ -201,7 +201,7 @@ impl Requests {
             is_whole && events.has_own_topic(&table.name, captured.iter().map(String::as_str))
         };
         for table in added.extract_if(.., is_copy) {
-            self.need(&table.name, Need::new(NeedKind::Order, "a user has asked for it"));
+            self.need(&table.name, Need::new(NeedKind::Order, USER_ORDER));
         }
         if !added.is_empty() {
             self.id = id.into();

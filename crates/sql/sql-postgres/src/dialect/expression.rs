@@ -424,7 +424,7 @@ impl Binder<'_> {
                 }
                 context.apply(
                     "||",
-                    vec![context.cast(left, &DataType::Utf8)?, context.cast(right, &DataType::Utf8)?],
+                    vec![context.implicit_text(left, "||")?, context.implicit_text(right, "||")?],
                 )
             }
             _ => context.apply(&name, vec![left, right]),

@@ -63,7 +63,11 @@ pub(super) fn validate(
             check_models(engine, &query, target)?;
             check_same_models(&catalogue, select, &query.sink.source, target.at)?;
             let change = KafkaChange::PrepareQuery { query, replaces_query: false };
-            Ok(Some(source_command(SourceKind::Stream, target, "create", change)))
+            let warnings = Vec::from_iter(division_warning(&catalogue, select));
+            Ok(Some(ValidStatement {
+                warnings,
+                ..source_command(SourceKind::Stream, target, "create", change)
+            }))
         }
         Statement::CreateType { name, sql_type, if_not_exists } => {
             validate_create_type(&catalogue, name, sql_type, *if_not_exists)

@@ -10,7 +10,7 @@ use ottla_sql::operators::{Context, Failure, FlatMap, Key, Operator, Problem, Pr
 use ottla_sql::parser::ast::SourceKind;
 use ottla_sql::plan::{Input, Plan, Port, Record, Source, Step, decode, encode_key};
 use ottla_sql::size::{EXPLODED_BYTES_MAX, TOO_LARGE, bytes_of};
-use ottla_sql::snapshots::{RepeatedRows, SNAPSHOT_HEADERS};
+use ottla_sql::snapshots::RepeatedRows;
 use ottla_sql::state::codec::{read_record, record};
 use ottla_sql::state::{Committed, KeyValues, TaskState};
 use ottla_sql::types::Value;
@@ -370,10 +370,7 @@ impl Task {
         for reader in 0..self.queues[input].readers.len() {
             self.process(self.queues[input].readers[reader], &queued)?;
         }
-        if self.repeated_rows != RepeatedRows::Forwarded {
-            // The results of these records are no snapshot of the query's result.
-            queued.headers.retain(|(name, _)| !SNAPSHOT_HEADERS.contains(&&name[..]));
-        }
+        queued.headers.retain(|(name, _)| self.repeated_rows.keeps_header(name));
         if !queued.headers.is_empty() {
             for output in &mut self.outputs[first..] {
                 output.headers.clone_from(&queued.headers);

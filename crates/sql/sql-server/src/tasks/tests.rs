@@ -761,11 +761,15 @@ fn repeated_row_counts_once() {
         outputs("STREAM", "", "CREATE TABLE t AS SELECT k, LATEST_BY_OFFSET(n, 2) FROM s GROUP BY k;")
             .is_empty()
     );
+    assert!(
+        outputs("STREAM", "", "CREATE TABLE t AS SELECT n, LATEST_BY_OFFSET(k) FROM s GROUP BY n;")
+            .is_empty()
+    );
     assert_eq!(outputs("STREAM", ", REPEATED_ROWS=TRUE", sum), [1]);
     assert_eq!(
         outputs("STREAM", "", "CREATE TABLE t AS SELECT k, LATEST_BY_OFFSET(n) FROM s GROUP BY k;"),
         [1]
     );
     assert_eq!(outputs("TABLE", "", "CREATE TABLE t AS SELECT k, SUM(n) FROM s GROUP BY k;"), [1]);
-    assert_eq!(outputs("STREAM", "", "CREATE STREAM t AS SELECT * FROM s WHERE n > 0 PARTITION BY n;"), [3]);
+    assert_eq!(outputs("STREAM", "", "CREATE STREAM t AS SELECT * FROM s WHERE n > 0 PARTITION BY n;"), [2]);
 }

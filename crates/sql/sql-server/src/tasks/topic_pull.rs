@@ -141,7 +141,6 @@ pub(super) struct TopicReader {
     /// In a table with a history that is read as of a time: the time of the version of each key.
     version_times: HashMap<Vec<u8>, i64>,
     needs_order: bool,
-    repeated_rows: RepeatedRows,
     /// The partitions that may have more records.
     unfinished: BTreeSet<i32>,
     /// Those of them without waiting rows. Their next row may be the earliest.
@@ -158,7 +157,6 @@ impl TopicReader {
         Self {
             summary: Summary::new(Arc::clone(&query), budget),
             needs_order: query.needs_order(),
-            repeated_rows: RepeatedRows::of_pull(&query),
             query,
             partitions: BTreeMap::new(),
             table: HashMap::new(),
@@ -174,7 +172,7 @@ impl TopicReader {
     /// Adds the next record of a partition. As in other queries, one that cannot be read is skipped.
     pub(super) fn add(&mut self, record: &QueuedRecord) -> Result<(), PullError> {
         self.partitions.entry(record.partition).or_default().records += 1;
-        if self.repeated_rows.skips(&self.query.source, &record.headers) {
+        if RepeatedRows::Skipped.skips(&self.query.source, &record.headers) {
             return Ok(());
         }
 

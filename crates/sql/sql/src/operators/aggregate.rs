@@ -40,7 +40,7 @@ impl Column {
     }
 
     /// Whether a second copy of a row leaves its result the same. With a count, the functions `…_BY_OFFSET` return a list.
-    pub(crate) fn is_idempotent(&self) -> bool {
+    fn is_idempotent(&self) -> bool {
         match self.function.name {
             "LATEST_BY_OFFSET" | "EARLIEST_BY_OFFSET" => {
                 self.arguments.len() == 1 || !matches!(self.result, SqlType::Array(_))

@@ -51,6 +51,10 @@ impl Operator for JoinCondition {
         false
     }
 
+    fn is_row_wise(&self) -> bool {
+        true
+    }
+
     fn describe(&self) -> String {
         format!("MATCH {}", self.text)
     }

@@ -33,9 +33,6 @@ enum Numbers {
 pub fn division_warning(catalogue: &Catalogue, query: &Query) -> Option<String> {
     let sources: Vec<&Source> =
         query.sources().iter().filter_map(|name| Some(&**catalogue.sources.get(&name.text)?)).collect();
-    if sources.iter().all(|source| source.value.spelling.is_none()) {
-        return None;
-    }
 
     let mut division = None;
     for expression in query.clone().expressions_mut() {
@@ -67,22 +64,29 @@ fn numbers(expression: &Expr, sources: &[&Source]) -> Numbers {
         }
         _ => match member(expression, sources) {
             Some((SqlType::Integer | SqlType::Bigint, _)) => Numbers::Integers,
-            Some((SqlType::Numeric, spelling)) if spelling.was_whole => Numbers::Guessed,
+            Some((SqlType::Numeric, spelling)) if spelling.is_none_or(|spelling| spelling.was_whole) => {
+                Numbers::Guessed
+            }
             _ => Numbers::Others,
         },
     }
 }
 
-/// The type and the spelling of a guessed column, or of a part of one.
-fn member<'a>(expression: &Expr, sources: &[&'a Source]) -> Option<(&'a SqlType, &'a Spelling)> {
+/// The type and the spelling of a guessed column, or of a part of one. The result of a query does not know what its numbers were.
+fn member<'a>(expression: &Expr, sources: &[&'a Source]) -> Option<(&'a SqlType, Option<&'a Spelling>)> {
     match &expression.kind {
         ExprKind::Column { name, .. } => sources.iter().find_map(|source| {
             let column = source.value.columns.iter().find(|column| column.name == *name)?;
-            Some((&column.sql_type, source.value.spelling.as_ref()?.field(name)))
+            let spelling =
+                if source.is_result { None } else { Some(source.value.spelling.as_ref()?.field(name)) };
+            Some((&column.sql_type, spelling))
         }),
         ExprKind::Field(of, name) => {
             let (SqlType::Struct(fields), spelling) = member(of, sources)? else { return None };
-            Some((&fields.iter().find(|(field, _)| field == name)?.1, spelling.field(name)))
+            Some((
+                &fields.iter().find(|(field, _)| field == name)?.1,
+                spelling.map(|spelling| spelling.field(name)),
+            ))
         }
         ExprKind::Index(of, _) => {
             let (SqlType::Array(item), spelling) = member(of, sources)? else { return None };

@@ -7,6 +7,7 @@ use ottla_cli_frame::{Arguments, Console, Stop};
 use ottla_client::admin::{CreateTopicsOptions, DescribeClusterOptions, NewTopic};
 use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use ottla_connect::rest::escape;
+use ottla_debezium::anew::AnewSettings;
 use ottla_debezium::{signal_problems, signal_topic};
 use ottla_wire::ErrorCode;
 use serde_json::{Value, json};
@@ -67,6 +68,17 @@ pub(super) async fn snapshot(
     let delivery = producer.send(&record).await.map_err(|error| Stop::Failed(error.into()))?;
     let sent = delivery.done().await.map_err(|error| Stop::Failed(error.into()))?;
     producer.close(CLOSE_TIMEOUT).await;
+
+    let settings = connector["config"].as_object().into_iter().flatten();
+    let settings =
+        settings.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect();
+    if !(is_built_in && AnewSettings::read(&settings).is_on()) {
+        tracing::warn!(
+            "{name}: its rows get no header __ottla.repeat, so streams of SQL count those twice that their topic has had. The header \
+             needs the built-in connector with ottla.snapshot.anew=ask or auto, and no transform that routes or filters"
+        );
+    }
+
     let problems = match is_built_in {
         true if runs(&status) => problems(worker, name, sent.offset.0).await,
         true => None,

@@ -13,8 +13,8 @@ use std::time::Duration;
 use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerRecord};
 use ottla_connect_core::{
-    COPY_HEADER, CopyMark, CopyRoute, CopyStep, Destination, SKIP_HEADER, Sealing, TaskError, Trouble,
-    TroubleKind, copy_step, rounded_rows,
+    COPY_HEADER, CopyMark, CopyRoute, CopyStep, Destination, REPEAT_HEADER, SKIP_HEADER, Sealing, TaskError,
+    Trouble, TroubleKind, copy_step, rounded_rows,
 };
 use ottla_connect_data::topics::{CopyState, Filling, StatusRecord};
 use ottla_connect_data::{ByteString, SinkRecord};
@@ -168,6 +168,12 @@ impl Writing {
     pub(super) async fn admit(&mut self, raw: &ConsumerRecord<'_>) -> Result<Option<bool>, TaskError> {
         let (mark, offset) = (mark_of(raw), raw.offset().0);
         let is_skipped = raw.headers().any(|(key, _)| key == SKIP_HEADER.as_bytes());
+        // A query of SQL passes a repeated row on without its mark. If it has no key either, it would replace nothing.
+        let is_repeat = || raw.headers().any(|(key, _)| key == REPEAT_HEADER.as_bytes());
+        if mark.is_none() && raw.key().is_none() && is_repeat() && self.sink.keeps_rows() {
+            return Ok(Some(false));
+        }
+
         let Some(copy) = self.copies.topics.get_mut(raw.topic()) else {
             let keeps_rows = self.sink.keeps_rows();
             // The rows of a table without a key come twice.

@@ -94,6 +94,11 @@ pub(super) fn check(written: &Written, config: &ServerConfig, has_proxy: bool, f
     for (_, legacy, change) in later_conflicts.into_iter().filter(|(applies, ..)| *applies) {
         conflict("4a38489d", legacy, change);
     }
+    if has(&["connect"]) && !config.keeps(Legacy::ConnectorCreate) && !config.keeps(Legacy::SourceDefaults) {
+        let change = "a new debezium-… connector with ExtractNewRecordState sends a table again only if a sink stores it, and otherwise \
+                      warns; its setting ottla.snapshot.anew=auto keeps the old meaning";
+        findings.differ(format!("unlike in release 8fb4b272, {change}"));
+    }
 
     let web_ports = ["registry", "sql", "connect", "rest", "console", "metrics"];
     let others = [
