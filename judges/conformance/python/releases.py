@@ -219,7 +219,9 @@ def connectors(step: int) -> None:
 
 def webhooks(step: int) -> None:
     if step == 1:
-        tool("webhook create github --topic pushes", "secret\n")
+        # Only the node can encrypt the secret.
+        worker = f"--worker http://{AT['connect']}" if RELEASE >= KINDS[encrypted_secrets] else ""
+        tool(f"webhook create github --topic pushes {worker}", "secret\n")
     # The sender repeats the first event.
     for event in steps(step):
         signature = hmac.new(b"secret", event.encode(), hashlib.sha256).hexdigest()
@@ -314,7 +316,7 @@ def backups(step: int) -> None:
 
     tool(f"backup verify {DIR / 'backup'}", binary=NEW)
     for name, run, expected in [("first", "--run 1", ["1"]), ("last", "", ["1", "2"])]:
-        tool(f"restore {DIR / 'backup'} --topics people --rename people=people-{name} {run}", binary=NEW)
+        tool(f"restore {DIR / 'backup'} --topics people --rename people=people-{name} --yes {run}", binary=NEW)
         expect(lambda: values(f"people-{name}"), expected)
 
 

@@ -33,6 +33,7 @@ mod operating;
 mod pipelines;
 mod platform;
 mod programs;
+mod python_types;
 mod questions;
 mod recipes;
 mod registries;
@@ -111,6 +112,7 @@ pub(crate) const SCENARIOS: &[Entry] = &[
     entry(residency::SCENARIO, Gate, &[], 20),
     entry(forget::SCENARIO, Gate, &[Java], 30),
     entry(console::TYPES, Gate, &[], 5),
+    entry(python_types::SCENARIO, Gate, &[], 10),
     entry(suites::JAVA, Changed(&[Protocol, Kafka]), &[], 90),
     entry(transactions::SCENARIO, Changed(&[Protocol, Kafka]), &[Java, Python, Kcat], 30),
     entry(verifiable::SCENARIO, Changed(&[Protocol, Kafka]), &[Java], 30),

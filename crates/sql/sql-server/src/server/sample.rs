@@ -100,6 +100,9 @@ pub(super) async fn add_columns(
     command.spelling = Some(Spelling::merged([guess.spelling()].into_iter().chain(known)));
     let mut text =
         format!(", with columns guessed from {} records:\n  {}", guess.records, columns.join(",\n  "));
+    if guess.has_legacy_types && value.iter().any(|column| column.sql_type.to_string().contains("BIGINT")) {
+        text += "\nBIGINT cuts off fractions. If later records may have some, declare the columns, with DOUBLE or DECIMAL.";
+    }
     text.extend(guess.doubts().map(|doubts| format!("\n{doubts}")));
     if !left_out.is_empty() {
         text += &format!(

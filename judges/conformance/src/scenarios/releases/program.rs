@@ -36,10 +36,12 @@ pub(super) fn all(commit: &str) -> anyhow::Result<Vec<(String, String)>> {
     Ok(programs)
 }
 
-/// The text of the release's page with this name. Pages move between folders.
+/// The text of the release's page with this name. A page that moves into a folder may leave a link behind.
 pub(super) fn page_of(commit: &str, name: &str) -> anyhow::Result<String> {
     let pages = pages(commit)?;
-    let path = pages.lines().find(|path| path.ends_with(&format!("/{name}")));
+    let named =
+        pages.lines().filter(|path| path.ends_with(&format!("/{name}")) && !path.contains("/internals/"));
+    let path = named.max_by_key(|path| path.len());
     let path = path.with_context(|| format!("{commit} has no page {name}; correct the program"))?;
 
     git(&["show", &format!("{commit}:{path}")])

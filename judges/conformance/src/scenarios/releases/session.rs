@@ -122,13 +122,21 @@ impl Session {
         if step.command == "ottla" {
             let option =
                 if legacy.is_empty() { String::new() } else { format!("--override ottla.legacy={legacy}") };
-            self.node = Some(self.terminal.start_node(&format!("ottla {option}"))?);
-            return Ok(Vec::new());
+            let started = self.terminal.start_node(&format!("ottla {option}"));
+
+            // A node that refuses the values is a difference, and the further ones show what it breaks.
+            let result = Vec::from_iter(started.is_err().then(|| format!("[ottla {option} does not start]")));
+            self.node = Some(started.or_else(|_| self.terminal.start_node("ottla"))?);
+            return Ok(result);
         }
 
         let mut shell = self.terminal.shell(&step.command);
         shell.env("BASH_ENV", format!("{FOLDER}/functions.sh"));
         let output = execute(shell, "", self.terminal.patience)?;
+        if step.command.starts_with("ottla configs --alter") {
+            // As in Kafka, the broker applies a change after the controller has acknowledged it.
+            thread::sleep(Duration::from_secs(2));
+        }
         if !step.only_reads {
             self.written = Instant::now();
         }

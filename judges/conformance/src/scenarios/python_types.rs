@@ -1,0 +1,45 @@
+//! Runs the linter and the type checker on the Python programs that have types.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use super::Scenario;
+use crate::clients::virtual_environment;
+use crate::process::execute;
+use crate::report::Report;
+use crate::test_bed::TestBed;
+
+pub(super) const SCENARIO: Scenario = Scenario {
+    name: "python-types",
+    about: "ruff and mypy accept the typed Python programs",
+    is_of_our_tools: true,
+    run,
+};
+
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/python");
+
+/// A new program is added here.
+const PROGRAMS: [&str; 2] = ["releases.py", "rolling_upgrade.py"];
+
+const CHECKS: [(&str, &str); 2] = [
+    ("ruff", "check --isolated --no-cache --select=E4,E7,E9,F,W,UP"),
+    ("mypy", "--strict --ignore-missing-imports --cache-dir=/dev/null"),
+];
+
+const TIMEOUT: Duration = Duration::from_secs(300);
+
+fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
+    let python = virtual_environment(
+        &bed.work().join("lint-venv"),
+        &Path::new(FOLDER).join("lint_requirements.txt"),
+        &[],
+    )?;
+
+    for (tool, options) in CHECKS {
+        let mut check = Command::new(&python);
+        check.args(["-P", "-m", tool]).args(options.split(' ')).args(PROGRAMS).current_dir(FOLDER);
+        report.check(tool, || execute(check, "", TIMEOUT)?.ok().map(drop));
+    }
+    Ok(())
+}
