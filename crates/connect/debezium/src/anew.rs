@@ -229,8 +229,8 @@ pub(crate) struct Running {
     pub(crate) stage: Stage,
     pub(crate) has_first: bool,
     pub(crate) rows: u64,
-    /// Whether one statement reads the table. A copy in chunks instead reads one row twice, to carry the last mark.
-    pub(crate) is_one_statement: bool,
+    /// Whether its next row is read a second time, since no other event could carry the last mark.
+    pub(crate) rereads_row: bool,
     /// Up to when its time counts against the limit.
     charged: i64,
 }
@@ -308,7 +308,7 @@ impl Copies {
             stage,
             has_first: false,
             rows: 0,
-            is_one_statement: false,
+            rereads_row: false,
             charged: now,
         });
         Some(table)
@@ -336,7 +336,7 @@ impl Copies {
                 stage: *STAGES.get(usize::try_from(json[3].as_u64()?).ok()?)?,
                 has_first: json[4] == true,
                 rows: json[5].as_u64()?,
-                is_one_statement: false,
+                rereads_row: false,
                 charged: json[2].as_i64()?,
             })
         };
@@ -367,7 +367,7 @@ impl Running {
 
     /// Whether the topic has had the row that the copy reads next.
     pub(crate) fn repeats_row(&self) -> bool {
-        !self.need.is_first_read || self.stage == Stage::Closing && !self.is_one_statement
+        !self.need.is_first_read || self.rereads_row
     }
 }
 

@@ -138,7 +138,10 @@ impl<R> ClosedChunk<R> {
             (Some(Stage::Closing), _) if !self.has_rows => return Some(ChunkEvent::Empty),
             (Some(Stage::Closing), _) if requests.is_announcement() => requests.end_table(),
             // If the row was deleted meanwhile, another one is read.
-            (Some(Stage::Closing), row) => return row.map(|row| ChunkEvent::Row(row.row)),
+            (Some(Stage::Closing), row) => {
+                requests.reread_row();
+                return row.map(|row| ChunkEvent::Row(row.row));
+            }
             (_, None) => requests.end_chunk(self.end.take()),
             (_, Some(row)) => {
                 self.is_done = self.rows.is_empty();

@@ -82,7 +82,7 @@ pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start)
             () = task.stopped() => return Ok(()),
         },
         positions: SinkPositions::default(),
-        copies: Copies::default(),
+        copies: Copies::new(&settings),
         memory: Memory::new(&task.worker.memory),
         kept: KeptRecords::default(),
         clients: clients.clone(),

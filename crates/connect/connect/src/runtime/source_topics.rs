@@ -18,6 +18,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use super::clients::{Clients, create_topic};
+use super::copies::appends;
 use super::rights::Owner;
 use super::sink::subscription;
 use super::task::Task;
@@ -31,9 +32,6 @@ const RIGHTS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// So many records wait in memory.
 const WAITING: usize = 16;
-
-/// Parts of the class names of sinks that pass each record on. A repeated row is a duplicate there, and corrects nothing.
-const EVENT_SINKS: [&str; 7] = ["azureblob", "filestream", "gcs", "http", "pubsub", "s3", "webhook"];
 
 /// The topics of the worker's cluster.
 #[derive(Clone)]
@@ -67,11 +65,6 @@ impl ClusterTopics {
     }
 }
 
-fn stores_rows_of(settings: &Settings, topic: &str) -> bool {
-    let class = settings.get("connector.class").map(|class| class.to_ascii_lowercase()).unwrap_or_default();
-    !EVENT_SINKS.iter().any(|part| class.contains(part)) && subscription(settings)(topic)
-}
-
 impl fmt::Debug for ClusterTopics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("ClusterTopics")
@@ -82,7 +75,7 @@ impl Topics for ClusterTopics {
     fn has_sink(&self, topic: &str) -> bool {
         let known = self.worker.state.read();
         let mut connectors = known.connectors.names().filter_map(|name| known.connectors.get(name));
-        connectors.any(|connector| stores_rows_of(&connector.settings, topic))
+        connectors.any(|connector| !appends(&connector.settings) && subscription(&connector.settings)(topic))
     }
 
     fn follow(&self, topic: &str, next: Option<i64>) -> Work<'static, Box<dyn TopicReader>> {
@@ -204,28 +197,5 @@ async fn follow(topic: &FollowedTopic, records: &mpsc::Sender<TopicRecord>) {
                 return;
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_sinks_that_store_the_topic_need_its_snapshots() {
-        let stores = |class: &str, key: &str, topics: &str| {
-            let settings = [("connector.class", class), (key, topics)]
-                .map(|(key, value)| (key.to_owned(), value.to_owned()));
-            stores_rows_of(&settings.into_iter().collect(), "shop.orders")
-        };
-
-        assert!(
-            stores("JdbcSinkConnector", "topics", "a, shop.orders")
-                && stores("Redis", "topics.regex", "shop.*")
-        );
-        assert!(
-            !stores("JdbcSinkConnector", "topics.regex", "shop")
-                && !stores("HttpSink", "topics", "shop.orders")
-        );
     }
 }

@@ -146,9 +146,11 @@ impl Memory {
         (next, gaps)
     }
 
-    /// Whether the table was captured, under any name.
-    pub(super) fn knows(&self, table: Oid) -> bool {
-        self.tables.contains_key(&table.0)
+    /// Whether a rename has brought this table to its name, or taken the earlier one away. Migrations swap in a copy that way.
+    pub(super) fn is_swapped(&self, table: Oid, name: &str, survey: &Survey) -> bool {
+        self.tables
+            .iter()
+            .any(|(id, shape)| *id == table.0 || shape.name == name && survey.tables.contains_key(&Oid(*id)))
     }
 
     /// The text to store.

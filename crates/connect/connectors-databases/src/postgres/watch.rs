@@ -140,7 +140,7 @@ impl PostgresSource {
             }
             "late" => Need::first_read(&gap.cause),
             // The first inserts into a table that was created again come before its publication, so only this copy has them.
-            "replaced" if !self.watch.memory.knows(gap.table) => {
+            "replaced" if !self.watch.memory.is_swapped(gap.table, &name, survey) => {
                 Need::new(NeedKind::Migration, &gap.cause).with_surplus(true).with_first_read(true)
             }
             kind => Need::new(NeedKind::Migration, &gap.cause)

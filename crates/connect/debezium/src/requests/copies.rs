@@ -101,9 +101,16 @@ impl Requests {
         if let Some(running) = &mut self.copies.running {
             running.need.was_interrupted |= running.has_first;
             (running.id, running.has_first, running.rows) = (now.millis().max(running.id + 1), false, 0);
-            running.is_one_statement = true;
+            running.rereads_row = false;
         }
         self.set_stage(Stage::Reading);
+    }
+
+    /// The copy has sent all rows, and sends one of them again for the last mark.
+    pub(crate) fn reread_row(&mut self) {
+        if let Some(running) = &mut self.copies.running {
+            running.rereads_row = true;
+        }
     }
 
     pub(super) fn set_stage(&mut self, stage: Stage) {
@@ -208,11 +215,14 @@ impl Requests {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use ottla_connect_data::SourceOffset;
 
     use super::*;
     use crate::anew::test_settings;
     use crate::test_events;
+    use crate::window::{ChunkRow, OpenChunk};
 
     fn begun(kind: NeedKind) -> Requests {
         let mut requests = Requests::default();
@@ -286,28 +296,34 @@ mod tests {
 
     #[test]
     fn only_rows_that_the_topic_has_had_are_repetitions() {
-        let repeats = |need: Need, is_one_statement: bool| {
+        // A chunk is given by its rows, and by whether it is the last one.
+        let repeats = |need: Need, chunks: &[(&[&str], bool)]| {
             let mut requests = Requests::default();
             requests.need("public.t", need);
-            requests.need("public.t", Need::new(NeedKind::Migration, "public.t was altered"));
             requests.begin_copy(&test_settings(&[]), Timestamp(0));
-            if is_one_statement {
-                requests.restart_copy(Timestamp(0))
-            } else {
-                requests.open_copy()
-            }
+            requests.open_copy();
+            requests.begin_table(Vec::new());
+            assert!(!requests.mark(|| "public.t".to_owned(), "c").unwrap().is_repeat);
 
-            let is_repeat = |requests: &mut Requests, operation| {
-                requests.mark(|| "public.t".to_owned(), operation).unwrap().is_repeat
-            };
-            let [read, inserted] = ["r", "c"].map(|operation| is_repeat(&mut requests, operation));
-            requests.end_chunk(None);
-            [read, inserted, is_repeat(&mut requests, "r")]
+            let mut repeats = Vec::new();
+            for (keys, is_last) in chunks {
+                let row =
+                    |key: &&str| ChunkRow { key: vec![(*key).into()], place: vec![(*key).into()], row: () };
+                let chunk = OpenChunk::new(Arc::new(()), &requests, keys.iter().map(row).collect(), *is_last);
+                let mut chunk = chunk.close(&requests).unwrap();
+                while chunk.next_event(&mut requests).is_some() {
+                    repeats.push(requests.mark(|| "public.t".to_owned(), "r").unwrap().is_repeat);
+                }
+            }
+            repeats
         };
 
-        assert_eq!(repeats(Need::new(NeedKind::Order, ""), false), [true, false, true]);
-        assert_eq!(repeats(Need::first_read(""), false), [false, false, true]);
-        assert_eq!(repeats(Need::first_read(""), true), [false, false, false]);
+        assert_eq!(repeats(Need::new(NeedKind::Order, ""), &[(&["a", "b"], true)]), [true, true]);
+        assert_eq!(repeats(Need::first_read(""), &[(&["a", "b"], true)]), [false, false]);
+        assert_eq!(
+            repeats(Need::first_read(""), &[(&["a", "b"], false), (&[], true), (&["a"], false)]),
+            [false, false, true]
+        );
     }
 
     #[test]

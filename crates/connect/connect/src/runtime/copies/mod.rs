@@ -3,6 +3,7 @@
 //! Where a copy begins or ends, its partition stops until all earlier records are written and committed. So no record meets the
 //! wrong table after a crash, and the topic of states says which table the next one is for.
 
+mod appending;
 mod holds;
 mod source;
 mod verify;
@@ -16,11 +17,12 @@ use ottla_connect_core::{
     COPY_HEADER, CopyMark, CopyRoute, CopyStep, Destination, REPEAT_HEADER, SKIP_HEADER, Sealing, TaskError,
     Trouble, TroubleKind, copy_step, rounded_rows,
 };
-use ottla_connect_data::topics::{CopyState, Filling, StatusRecord};
+use ottla_connect_data::topics::{CopyState, Filling, Settings, StatusRecord};
 use ottla_connect_data::{ByteString, SinkRecord};
 use ottla_record::Offset;
 use tokio::time::Instant;
 
+pub(super) use self::appending::appends;
 use self::holds::{FAILURES_BEFORE_COPY, Holds};
 use self::source::CopySource;
 pub(super) use self::verify::Verifications;
@@ -46,6 +48,8 @@ pub(super) struct Copies {
     /// The topics with one partition, if the sink keeps copies of tables.
     topics: BTreeMap<ByteString, TopicCopy>,
     holds: Holds,
+    /// See [`appends`].
+    appends: bool,
     /// Whether the status has something to say of tables.
     is_shown: bool,
 }
@@ -102,6 +106,10 @@ fn place((topic, index): &Partition) -> TopicPartition {
 }
 
 impl Copies {
+    pub(super) fn new(settings: &Settings) -> Self {
+        Self { appends: appends(settings), ..Self::default() }
+    }
+
     /// Whether the partition must not be read now.
     pub(super) fn is_held(&self, partition: &Partition) -> bool {
         self.holds.is_held(partition)
@@ -168,9 +176,9 @@ impl Writing {
     pub(super) async fn admit(&mut self, raw: &ConsumerRecord<'_>) -> Result<Option<bool>, TaskError> {
         let (mark, offset) = (mark_of(raw), raw.offset().0);
         let is_skipped = raw.headers().any(|(key, _)| key == SKIP_HEADER.as_bytes());
-        // A query of SQL passes a repeated row on without its mark. If it has no key either, it would replace nothing.
+        // A query of SQL passes a repeated row on without its mark. It is of use only where it replaces a row by its key.
         let is_repeat = || raw.headers().any(|(key, _)| key == REPEAT_HEADER.as_bytes());
-        if mark.is_none() && raw.key().is_none() && is_repeat() && self.sink.keeps_rows() {
+        if mark.is_none() && (self.copies.appends || raw.key().is_none()) && is_repeat() {
             return Ok(Some(false));
         }
 
