@@ -60,3 +60,12 @@ impl RepeatedRows {
             && headers.iter().any(|(name, _)| name == REPEAT_HEADER)
     }
 }
+
+/// The warning of a query that skips repeated rows, but cannot have read all of their originals.
+pub fn unread_originals(source: &Source) -> String {
+    format!(
+        "{} has rows of a repeated snapshot, which are skipped, although the query has not read the records before them; to count \
+         them, read the topic as a TABLE, or as a STREAM WITH (REPEATED_ROWS=TRUE)",
+        source.name
+    )
+}

@@ -189,7 +189,7 @@ impl Binder<'_> {
             }
             ("string_agg", [value, separator]) => {
                 let [value, separator] =
-                    [value, separator].map(|text| context.cast(text.clone(), &DataType::Utf8));
+                    [value, separator].map(|text| context.implicit_text(text.clone(), name));
                 self.joined_texts(value?, separator?, options)
             }
             _ => {

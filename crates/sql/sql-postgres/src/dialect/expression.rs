@@ -387,7 +387,7 @@ impl Binder<'_> {
                 )))
             }
             "~~" | "~~*" | "!~~" | "!~~*" => {
-                context.check_time_pattern(&left, &right);
+                context.check_pattern(&left, &right);
                 let pattern = context.cast(right, &DataType::Utf8)?.expr;
                 let is_negated = name.starts_with('!');
                 context.test_text(left, is_negated, |text| {

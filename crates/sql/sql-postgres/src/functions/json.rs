@@ -16,6 +16,7 @@ use super::types::shown;
 use super::{Context, Definition, count, text};
 use crate::cells::Cell;
 use crate::error::{QueryError, Result, code};
+use crate::settings::TypeRules;
 
 /// A number with a larger exponent keeps it when it is shown.
 const EXPONENT_MAX: i64 = 1000;
@@ -23,15 +24,15 @@ const EXPONENT_MAX: i64 = 1000;
 pub(super) const FUNCTIONS: &[Definition] = &[
     ("->(jsonb, text) jsonb", |a, _| Ok(as_json(members::member(a[0].str(), a[1].str())))),
     ("->(jsonb, int) jsonb", |a, _| Ok(as_json(item_or_scalar(a[0].str(), a[1].int())))),
-    ("->>(jsonb, text) text", |a, _| Ok(as_text(members::member(a[0].str(), a[1].str())))),
-    ("->>(jsonb, int) text", |a, _| Ok(as_text(item_or_scalar(a[0].str(), a[1].int())))),
+    ("->>(jsonb, text) text", |a, context| Ok(text_reader(context)(members::member(a[0].str(), a[1].str())))),
+    ("->>(jsonb, int) text", |a, context| Ok(text_reader(context)(item_or_scalar(a[0].str(), a[1].int())))),
     ("#>(jsonb, _text) jsonb", |a, _| Ok(as_json(at_path(a[0].str(), a[1].items())))),
-    ("#>>(jsonb, _text) text", |a, _| Ok(as_text(at_path(a[0].str(), a[1].items())))),
+    ("#>>(jsonb, _text) text", |a, context| Ok(text_reader(context)(at_path(a[0].str(), a[1].items())))),
     ("jsonb_extract_path|json_extract_path(jsonb, text...) jsonb", |a, _| {
         Ok(as_json(at_path(a[0].str(), &a[1..])))
     }),
-    ("jsonb_extract_path_text|json_extract_path_text(jsonb, text...) text", |a, _| {
-        Ok(as_text(at_path(a[0].str(), &a[1..])))
+    ("jsonb_extract_path_text|json_extract_path_text(jsonb, text...) text", |a, context| {
+        Ok(text_reader(context)(at_path(a[0].str(), &a[1..])))
     }),
     ("?(jsonb, text) bool", |a, _| of_tree(&a[0], |json| Ok(Cell::Bool(has_key(&json, &a[1]))))),
     ("jsonb_exists(jsonb, text) bool", |a, _| of_tree(&a[0], |json| Ok(Cell::Bool(has_key(&json, &a[1]))))),
@@ -72,15 +73,15 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         items(a[0].str()).map_or(Ok(Cell::Null), |items| count(items.len()))
     }),
     ("jsonb_array_elements|json_array_elements(jsonb) setof jsonb", |a, _| Ok(item_list(&a[0], as_json))),
-    ("jsonb_array_elements_text|json_array_elements_text(jsonb) setof text", |a, _| {
-        Ok(item_list(&a[0], as_text))
+    ("jsonb_array_elements_text|json_array_elements_text(jsonb) setof text", |a, context| {
+        Ok(item_list(&a[0], text_reader(context)))
     }),
     ("jsonb_object_keys|json_object_keys(jsonb) setof text", |a, _| {
         Ok(Cell::List(sorted_members(a[0].str()).into_iter().map(|(name, _)| Cell::Text(name)).collect()))
     }),
     ("jsonb_each|json_each(jsonb) setof {key text, value jsonb}", |a, _| Ok(member_list(&a[0], as_json))),
-    ("jsonb_each_text|json_each_text(jsonb) setof {key text, value text}", |a, _| {
-        Ok(member_list(&a[0], as_text))
+    ("jsonb_each_text|json_each_text(jsonb) setof {key text, value text}", |a, context| {
+        Ok(member_list(&a[0], text_reader(context)))
     }),
     ("to_jsonb|to_json|row_to_json|array_to_json(any) jsonb", |a, context| written(&to_json(&a[0], context))),
     ("jsonb_build_array|json_build_array(any...) !jsonb", |a, context| {
@@ -282,6 +283,17 @@ fn as_text(json: Option<&str>) -> Cell<'_> {
         _ => Some(normalized(json)),
     });
     text.map_or(Cell::Null, Cell::Text)
+}
+
+/// With legacy types, the text of an object or an array has the spelling of its record.
+fn text_reader(context: &Context) -> fn(Option<&str>) -> Cell<'_> {
+    match context.settings.type_rules() {
+        TypeRules::Current => as_text,
+        TypeRules::Legacy => |json| match json {
+            Some(nested) if nested.starts_with(['{', '[']) => Cell::Text(nested.into()),
+            other => as_text(other),
+        },
+    }
 }
 
 fn items(json: &str) -> Option<Vec<&RawValue>> {

@@ -3,6 +3,7 @@
 //! A value has two spellings: that of its record, such as `{"b":1,"a":2}`, and PostgreSQL's, `{"a": 2, "b": 1}`. Programs exist for both.
 
 use datafusion::arrow::datatypes::DataType;
+use datafusion::logical_expr::Expr;
 
 use super::call::strict;
 use super::{Context, Typed, json, missing, text};
@@ -63,15 +64,22 @@ impl Context {
         }
     }
 
-    /// Warns of a pattern for the ISO 8601 text of a time, which PostgreSQL's text of it never matches.
-    pub(crate) fn check_time_pattern(&self, value: &Typed, pattern: &Typed) {
-        if matches!(value.data_type, DataType::Timestamp(..))
-            && pattern.literal_text().is_some_and(|text| text.contains(['T', 'Z']))
-        {
-            self.notices.add(format!(
-                "LIKE gets a time as 2026-12-22 10:00:00+00, without T and Z; compare it with times, or match _value ->> 'name'. {REMEDY}"
-            ));
-        }
+    /// Warns of a pattern for the spelling of a record, where the value has PostgreSQL's and so never matches.
+    pub(crate) fn check_pattern(&self, value: &Typed, pattern: &Typed) {
+        let pattern = pattern.literal_text().unwrap_or_default();
+        let is_compact = pattern.split("\":").skip(1).any(|rest| !rest.starts_with([' ', '%', '_']));
+        let is_cast = matches!(&value.expr, Expr::ScalarFunction(call) if call.name() == "cast");
+
+        let advice = match value.data_type {
+            DataType::Timestamp(..) if pattern.contains(['T', 'Z']) => {
+                "a time as 2026-12-22 10:00:00+00, without T and Z; compare it with times, or match _value ->> 'name'"
+            }
+            DataType::Utf8 if is_cast && is_compact => {
+                "the text of jsonb with a space after each colon; without the cast, both spellings match"
+            }
+            _ => return,
+        };
+        self.notices.add(format!("LIKE gets {advice}. {REMEDY}"));
     }
 
     /// Turns `jsonb` into text beside a literal that is no JSON, as in `address <> ''`.

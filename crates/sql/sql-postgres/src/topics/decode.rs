@@ -371,6 +371,12 @@ pub(crate) fn is_repeated(record: &ConsumerRecord<'_>) -> bool {
     record.headers().any(|(name, _)| name == REPEAT_HEADER)
 }
 
+pub(super) fn repeated_rows_notice(topic: &str) -> String {
+    format!(
+        "the rows that a connector has sent to {topic} a second time are left out; latest('{topic}') and history('{topic}') have them"
+    )
+}
+
 /// Bytes that are no text of PostgreSQL are written as it writes bytes.
 fn text(bytes: &[u8]) -> Cow<'_, str> {
     if let Ok(text) = std::str::from_utf8(bytes)

@@ -91,6 +91,7 @@ pub(super) struct Layout {
     /// Streaming SQL reads and writes names in upper case, whatever case their members have.
     pub(super) ignores_case: bool,
     pub(super) lacks_keys: bool,
+    pub(super) may_lack_originals: bool,
     pub(super) record_bytes: usize,
     /// Why columns may be missing.
     pub(super) problems: Vec<String>,
@@ -133,6 +134,7 @@ impl Layout {
             truncations: fields.truncations.clone(),
             ignores_case: declared.is_some(),
             lacks_keys: sample.lacks_keys,
+            may_lack_originals: sample.may_lack_originals,
             record_bytes: sample.record_bytes,
             problems: sample.problem.iter().cloned().collect(),
             misordered: Vec::new(),

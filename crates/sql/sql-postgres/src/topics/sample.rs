@@ -17,6 +17,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::cluster::{Cluster, Offsets, Topic};
+use super::decode::is_repeated;
 use super::guess::add_value;
 use super::layout::Layout;
 use super::read::RangeReader;
@@ -62,6 +63,8 @@ pub(super) struct Sample {
     pub(super) has_key_schemas: bool,
     /// Whether it has records, and none of them a key.
     pub(super) lacks_keys: bool,
+    /// Whether it has rows of a repeated snapshot, and retention or compaction has removed records.
+    pub(super) may_lack_originals: bool,
     /// The mean size of its values.
     pub(super) record_bytes: usize,
     /// Why the schemas of values are not known.
@@ -106,6 +109,7 @@ struct Sampler {
     changed_fields: Fields,
     /// The kinds of a value's fields, and those of its changed row.
     typings: Typings<[Kinds; 2]>,
+    has_repeated_rows: bool,
     records: usize,
     keys: usize,
     keys_with_schema: usize,
@@ -175,6 +179,7 @@ async fn take(cluster: &Arc<Cluster>, topic: &Arc<Topic>, rules: TypeRules) -> R
 
     let mut sampler = Sampler::new(rules);
     let mut has_asked = false;
+    let mut is_cut = topic.offsets.values().any(|range| range.start > 0);
     let [mut key_schemas, mut schemas] =
         [(); 2].map(|()| WriterSchemas::new(cluster.source.registry.clone(), None));
     for offsets in [first, last] {
@@ -194,6 +199,7 @@ async fn take(cluster: &Arc<Cluster>, topic: &Arc<Topic>, rules: TypeRules) -> R
             }
             reader.within(&records).for_each(|record| sampler.add(&record, &key_schemas, &schemas));
         }
+        is_cut |= reader.has_met_gap();
     }
     if sampler.values == 0 {
         schemas.reader = schemas.latest(&topic.name).await;
@@ -215,6 +221,7 @@ async fn take(cluster: &Arc<Cluster>, topic: &Arc<Topic>, rules: TypeRules) -> R
             .then_some(sampler.changed_fields),
         has_key_schemas: sampler.keys > 0 && sampler.keys == sampler.keys_with_schema,
         lacks_keys: sampler.records > 0 && sampler.keys == 0,
+        may_lack_originals: is_cut && sampler.has_repeated_rows,
         record_bytes: sampler.bytes / sampler.values.max(1),
         reader: schemas.reader,
         ..sampler.sample
@@ -299,6 +306,7 @@ impl Sampler {
 
     fn add(&mut self, record: &ConsumerRecord<'_>, key_schemas: &WriterSchemas, schemas: &WriterSchemas) {
         self.records += 1;
+        self.has_repeated_rows |= is_repeated(record);
         self.keys += usize::from(record.key().is_some());
         let decoded_key = key_schemas.json(record, Part::Key);
         self.keys_with_schema += usize::from(decoded_key.is_some());

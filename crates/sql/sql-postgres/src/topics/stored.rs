@@ -312,6 +312,7 @@ impl StoredLayout {
             truncations: BTreeSet::new(),
             ignores_case: self.ignores_case,
             lacks_keys: false,
+            may_lack_originals: false,
             record_bytes: 0,
             problems: Vec::new(),
             misordered: Vec::new(),

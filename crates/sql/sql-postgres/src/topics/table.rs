@@ -27,7 +27,7 @@ use futures_util::{TryStreamExt, stream};
 
 use super::View;
 use super::cluster::{Cluster, Offsets, Topic};
-use super::decode::{Decoder, is_repeated};
+use super::decode::{Decoder, is_repeated, repeated_rows_notice};
 use super::layout::{Column, Extras, Layout, Origin};
 use super::read::RangeReader;
 use super::schemas::WriterSchemas;
@@ -110,15 +110,13 @@ impl TopicTable {
     }
 
     /// The user needs to know of skipped rows only if their originals may be gone, or if the query looks at single records.
-    fn warn_of_repeated_rows(&self) {
-        let is_cut = self.topic.offsets.values().any(|range| range.start > 0);
-        if is_cut
-            || self.columns.iter().any(|column| matches!(column.origin, Origin::Offset | Origin::Headers))
-        {
-            let name = &self.topic.name;
-            self.notices.add(format!(
-                "the rows that a connector has sent to {name} a second time are left out; latest('{name}') and history('{name}') have them"
-            ));
+    fn warn_of_repeated_rows(&self, has_met_gap: bool) {
+        let is_cut = has_met_gap || self.topic.offsets.values().any(|range| range.start > 0);
+        let names_records =
+            self.columns.iter().any(|column| matches!(column.origin, Origin::Offset | Origin::Headers));
+
+        if is_cut || names_records {
+            self.notices.add(repeated_rows_notice(&self.topic.name));
         }
     }
 
@@ -372,7 +370,7 @@ impl Reader {
                 }
             }
             if has_repeated_row {
-                table.warn_of_repeated_rows();
+                table.warn_of_repeated_rows(reader.has_met_gap() || table.layout.may_lack_originals);
             }
         } else if let Some(truncations) = decoder.new_truncations() {
             // A question that has sent no rows yet begins again by itself.

@@ -7,6 +7,7 @@ use ottla_sql::views::{QUERY_PREFIX, ViewSource};
 use serde_json::Value;
 
 use super::cluster::Topic;
+use super::decode::repeated_rows_notice;
 use super::layout::Layout;
 use super::sample::Sample;
 use super::table::TopicTable;
@@ -136,6 +137,9 @@ impl Moment {
         let (topic, records, state) = self.topic(topic, declaration).await?;
         let layout = if is_latest { state } else { records };
         layout.problems.iter().for_each(|problem| self.notices.add(format!("{}: {problem}", topic.name)));
+        if layout.may_lack_originals && view == View::Named && !is_latest {
+            self.notices.add(repeated_rows_notice(&topic.name));
+        }
         let truncations = layout.truncations.iter().copied().collect::<Truncations>().iter().collect();
         let layout = StoredLayout::new(&layout, extras, topic.size() == 0, &self.zone).to_json();
         Ok(ViewSource { written, topic: topic.name.clone(), is_latest, layout, view: None, truncations })

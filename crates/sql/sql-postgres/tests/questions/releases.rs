@@ -59,3 +59,13 @@ async fn conflict_names_the_setting_that_resolves_it() {
         ["length int4 | ?column? bool | code text | no text", "21 | t | 7 | 9"]
     );
 }
+
+#[tokio::test]
+async fn cast_that_cannot_match_has_a_warning() {
+    let answer = people()
+        .await
+        .answer(r#"select count(*) from shop.stock where address::text like '%"no":9%'"#)
+        .await
+        .unwrap();
+    assert!(answer[2].contains("without the cast"), "{answer:?}");
+}

@@ -10,7 +10,7 @@ use ottla_sql::operators::{Context, Failure, FlatMap, Key, Operator, Problem, Pr
 use ottla_sql::parser::ast::SourceKind;
 use ottla_sql::plan::{Input, Plan, Port, Record, Source, Step, decode, encode_key};
 use ottla_sql::size::{EXPLODED_BYTES_MAX, TOO_LARGE, bytes_of};
-use ottla_sql::snapshots::RepeatedRows;
+use ottla_sql::snapshots::{RepeatedRows, unread_originals};
 use ottla_sql::state::codec::{read_record, record};
 use ottla_sql::state::{Committed, KeyValues, TaskState};
 use ottla_sql::types::Value;
@@ -163,6 +163,8 @@ pub(crate) struct Task {
     plan: Arc<Plan>,
     plan_output: PlanOutput,
     repeated_rows: RepeatedRows,
+    /// Whether this run has processed a record, or continues one that has.
+    has_begun: bool,
     partition: i32,
     pub(crate) state: TaskState,
     /// The stream time of each node.
@@ -235,6 +237,7 @@ impl Task {
         Self {
             queues: readers.map(queue).collect(),
             repeated_rows: RepeatedRows::of_plan(&plan, matches!(plan_output, PlanOutput::Records(_))),
+            has_begun: false,
             plan_output,
             partition: partition.number,
             state: TaskState::new(plan.stores.clone(), entries),
@@ -275,6 +278,7 @@ impl Task {
     /// Reads stream times from [`times_text`](Self::times_text). Times never decrease.
     pub(crate) fn load_times(&mut self, text: &str) {
         let Some(times) = text.strip_prefix("1:") else { return };
+        self.has_begun = true;
         for (time, text) in self.times.iter_mut().zip(times.split(',')) {
             *time = text.parse().map_or(*time, |kept: i64| kept.max(*time));
         }
@@ -421,12 +425,11 @@ impl Task {
 
     /// Runs the plan on a record of one input. A record that cannot be decoded, or whose time the result cannot have, is skipped.
     fn process(&mut self, input: usize, queued: &QueuedRecord) -> Result<(), Failure> {
-        if self
-            .plan
-            .inputs
-            .get(input)
-            .is_some_and(|input| self.repeated_rows.skips(&input.source, &queued.headers))
+        let is_first = !std::mem::replace(&mut self.has_begun, true);
+        if let Some(Input { source, .. }) = self.plan.inputs.get(input)
+            && self.repeated_rows.skips(source, &queued.headers)
         {
+            self.problems.extend(is_first.then(|| Problem::new(unread_originals(source))));
             return Ok(());
         }
 

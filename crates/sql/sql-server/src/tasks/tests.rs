@@ -752,6 +752,11 @@ fn repeated_row_counts_once() {
             },
         );
         while task.step(i64::MAX).unwrap().is_some() {}
+        assert_eq!(
+            task.problems.len(),
+            usize::from(task.outputs.is_empty()),
+            "the first record has no original"
+        );
         task.outputs.iter().map(|output| output.headers.len()).collect::<Vec<_>>()
     };
     let sum = "CREATE TABLE t AS SELECT k, SUM(n), MAX(n) FROM s GROUP BY k;";

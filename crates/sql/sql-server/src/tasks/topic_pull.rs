@@ -14,7 +14,7 @@ use ottla_sql::operators::Row;
 use ottla_sql::parser::ast::SourceKind;
 use ottla_sql::plan::Pull;
 use ottla_sql::size::bytes_of;
-use ottla_sql::snapshots::RepeatedRows;
+use ottla_sql::snapshots::{RepeatedRows, unread_originals};
 use ottla_sql::topics::{has_all_offsets, list_offsets, offsets_since, partitions_of};
 use ottla_sql::types::Value;
 
@@ -79,6 +79,7 @@ impl TopicPull {
             }
         }
         warnings.extend(reader.warning());
+        warnings.extend(reader.begins_with_repeat.then(|| unread_originals(source)));
         Ok((reader.finish()?, warnings))
     }
 
@@ -147,6 +148,8 @@ pub(super) struct TopicReader {
     awaited: BTreeSet<i32>,
     /// The time of the first waiting row of each partition.
     fronts: BinaryHeap<Reverse<(i64, i32)>>,
+    /// Whether the first record of a partition was a repeated row.
+    begins_with_repeat: bool,
     skipped: u64,
     first_skipped: Option<String>,
 }
@@ -164,6 +167,7 @@ impl TopicReader {
             awaited: unfinished.clone(),
             unfinished,
             fronts: BinaryHeap::new(),
+            begins_with_repeat: false,
             skipped: 0,
             first_skipped: None,
         }
@@ -173,6 +177,7 @@ impl TopicReader {
     pub(super) fn add(&mut self, record: &QueuedRecord) -> Result<(), PullError> {
         self.partitions.entry(record.partition).or_default().records += 1;
         if RepeatedRows::Skipped.skips(&self.query.source, &record.headers) {
+            self.begins_with_repeat |= self.partitions[&record.partition].records == 1;
             return Ok(());
         }
 

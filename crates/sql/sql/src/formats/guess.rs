@@ -172,14 +172,15 @@ impl Guess {
 
     /// How the values write their names and times.
     pub fn spelling(&self) -> Spelling {
-        spelling(&self.value, None)
+        let spelling = spelling(&self.value, None);
+        if self.has_legacy_types { spelling.ordered_as_text() } else { spelling }
     }
 
     /// What the user must know of the columns that are texts although they may hold numbers or times.
     pub fn doubts(&self) -> Option<String> {
         let mut doubts = Vec::new();
         add_doubts(&self.value, "", &mut doubts);
-        (!doubts.is_empty()).then(|| {
+        (!doubts.is_empty() && !self.has_legacy_types).then(|| {
             format!(
                 "{}. Such a column is a STRING whose numbers and times are ordered by value; to compute with it, cast it or declare the columns.",
                 doubts.join("; ")

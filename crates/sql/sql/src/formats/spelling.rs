@@ -50,6 +50,12 @@ impl Spelling {
         merged
     }
 
+    /// The same names, with texts that compare by their bytes.
+    pub(super) fn ordered_as_text(self) -> Self {
+        let fields = self.fields.into_iter().map(|(name, field)| (name, field.ordered_as_text())).collect();
+        Self { is_by_value: false, fields, ..self }
+    }
+
     /// The spelling for the result of a query, which has the names of its own columns; `None` if no text goes by value.
     pub(crate) fn of_result(&self) -> Option<Self> {
         let fields = self.fields.iter().filter_map(|(name, field)| Some((name.clone(), field.of_result()?)));

@@ -182,4 +182,5 @@ fn legacy_guess_has_no_decimals() {
 
     let types: Vec<_> = guess.columns(false).value.into_iter().map(|column| column.sql_type).collect();
     assert_eq!(types, [SqlType::Bigint, SqlType::Double, SqlType::Varchar, SqlType::Varchar]);
+    assert_eq!(guess.spelling().fields_by_value().count(), 0);
 }

@@ -75,8 +75,8 @@ pub(super) fn check(written: &Written, config: &ServerConfig, has_proxy: bool, f
         (
             has(&["sql"]),
             Legacy::StreamTypes,
-            "new streams and tables infer DECIMAL for whole numbers, so that age / 10 keeps its fraction; they read Debezium's times as \
-             times, and skip a record with a fraction in an INT or BIGINT column",
+            "new streams and tables infer DECIMAL for whole numbers, so that age / 10 keeps its fraction; they read the times of registered \
+             schemas as times, order guessed texts by value, and skip a record with a fraction in an INT or BIGINT column",
         ),
         (
             has(&["query"]),
