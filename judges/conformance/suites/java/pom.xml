@@ -14,6 +14,7 @@
 <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-group-coordinator</artifactId><version>${k}</version><classifier>test-fixtures</classifier></dependency>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-coordinator-common</artifactId><version>${k}</version><classifier>test-fixtures</classifier></dependency>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>connect-runtime</artifactId><version>${k}</version><classifier>test-fixtures</classifier></dependency>
+<dependency><groupId>org.bouncycastle</groupId><artifactId>bcpkix-jdk18on</artifactId><version>1.87</version></dependency>
 </dependencies></profile></profiles>
 <dependencies>
 <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>${k}</version></dependency>

@@ -288,6 +288,7 @@ public class ExternalCluster implements ClusterInstance {
         p.put("server.max.startup.time.ms", "600000");
         if (controller) sasl(p, config.controllerSecurityProtocol());
         if (broker) sasl(p, config.brokerSecurityProtocol());
+        if (config.brokerSecurityProtocol() == SecurityProtocol.SSL) Certificates.NODE.forEach(p::putIfAbsent);
         List<String> dirs = new ArrayList<>();
         for (int i = 0; i < (broker ? config.numDisksPerBroker() : 1); i++) dirs.add(nodeDir.resolve("data" + i).toString());
         p.put("log.dirs", String.join(",", dirs));
@@ -360,9 +361,14 @@ public class ExternalCluster implements ClusterInstance {
         throw new UnsupportedOperationException("an external node cannot be restarted with other settings");
     }
 
-    /** Part of the interface from 4.4 on. No listed test has a listener with TLS. */
+    /** Part of the interface from 4.4 on. */
     public Map<String, Object> setClientSslConfig(Map<String, Object> configs) {
-        return configs;
+        Map<String, Object> all = new TreeMap<>(configs);
+        if (config.brokerSecurityProtocol() == SecurityProtocol.SSL) {
+            all.putAll(Certificates.CLIENT);
+            all.put("security.protocol", "SSL");
+        }
+        return all;
     }
 
     public void format() throws Exception {
