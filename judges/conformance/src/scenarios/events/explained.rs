@@ -3,6 +3,7 @@
 use anyhow::{Context, ensure};
 use regex::Regex;
 
+use super::script::Script;
 use ottla_rival::Kind;
 
 /// The database, an expression for the topic with the path, and the reason.
@@ -21,6 +22,11 @@ const EXPLAINED: &[(Kind, &str, &str)] = &[
         Kind::Postgres,
         r"messages_3\.transaction value\.payload\.data_collections.*",
         "Debezium counts each message for itself, under its address in Java's memory",
+    ),
+    (
+        Kind::Postgres,
+        r"decimals_.*\.rounded(_must|_default)?(\.default|\.parameters\.(scale|connect\.decimal\.precision))?",
+        "Debezium reads the scale -2 as 2046; ours are the same numbers with the scale 0",
     ),
     (
         Kind::MariaDb,
@@ -64,12 +70,15 @@ const EXPLAINED: &[(Kind, &str, &str)] = &[
 pub(super) struct Explained(Vec<(Regex, bool)>);
 
 impl Explained {
-    pub(super) fn new(kind: Kind) -> anyhow::Result<Self> {
+    /// Only the differences whose expressions begin with the name of one of these scripts must occur.
+    pub(super) fn new(kind: Kind, scripts: &[Script]) -> anyhow::Result<Self> {
         let own = EXPLAINED.iter().filter(|(of, ..)| *of == kind);
         let expression = |(_, path, _): &(Kind, &str, &str)| {
             let expression =
                 Regex::new(&format!("^(?:{path})$")).with_context(|| format!("{path} is no expression"))?;
-            Ok((expression, false))
+            let topic = path.split(['.', ' ', '\\']).next().unwrap_or_default();
+            let name = topic.rsplit_once('_').map_or(topic, |(name, _)| name);
+            Ok((expression, scripts.iter().all(|script| script.name != name)))
         };
         Ok(Self(own.map(expression).collect::<anyhow::Result<_>>()?))
     }

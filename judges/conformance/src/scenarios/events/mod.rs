@@ -1,6 +1,6 @@
 //! Our events beside Debezium's: both connectors read the same database, and their topics must be equal.
 //!
-//! Each scenario is a file in the folder `events`. What stands before its marker is read as a snapshot, the rest as changes. All
+//! Each scenario is a file in the folder `events`. What stands before its marker is read as a snapshot, the rest as changes. Several
 //! scenarios of a database run at once, because starting Java takes longest.
 //!
 //! Then come [`PARTS`] in which something happens to the connectors: they move to Debezium and back, nodes and databases are killed,
@@ -58,14 +58,16 @@ type Part = fn(&TestBed, &mut Report, Kind) -> anyhow::Result<()>;
 /// How many connectors start at the same time. A worker that starts more does not answer for so long that it counts as hung.
 const AT_ONCE: usize = 8;
 
+/// Each connector reads the log of all scripts beside it, so the work grows with the square of their number.
+const SCRIPTS_AT_ONCE: usize = 12;
+
 fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     for kind in [Kind::Postgres, Kind::MariaDb] {
         let scripts = Script::all(kind, bed.only.as_deref())?;
-        if scripts.is_empty() || !bed.is_next_in_slice() {
-            continue;
-        }
-        if let Err(error) = compare(bed, report, kind, &scripts) {
-            report.check(&format!("{}: to its end", script::folder(kind)), || Err(error));
+        for scripts in scripts.chunks(SCRIPTS_AT_ONCE).filter(|_| bed.is_next_in_slice()) {
+            if let Err(error) = compare(bed, report, kind, scripts) {
+                report.check(&format!("{}: to its end", script::folder(kind)), || Err(error));
+            }
         }
     }
     for (name, kind, part) in PARTS {
@@ -105,7 +107,7 @@ fn compare(bed: &TestBed, report: &mut Report, kind: Kind, scripts: &[Script]) -
         ran.with_context(|| format!("the second part of {}", script.name))?;
     }
     let written = pair.read(&connectors)?;
-    let mut explained = Explained::new(kind)?;
+    let mut explained = Explained::new(kind, scripts)?;
     for connector in &connectors {
         let what = format!("{}: {}", script::folder(kind), connector.title());
         report.check(&what, || check(&pair, &written, connector, &mut explained));
