@@ -17,7 +17,7 @@ const MARKS: [&[u8]; 2] = [b"__ottla.snapshot", b"__ottla.skip"];
 pub enum RepeatedRows {
     /// Each record of the result comes from one record, and keeps its header, so the readers of the result decide.
     Forwarded,
-    /// A second copy of a row only brings the result up to date, as with `LATEST_BY_OFFSET`.
+    /// They are processed like other rows: the stream asks for that, or they only update the result, as with `LATEST_BY_OFFSET`.
     Applied,
     Skipped,
 }
@@ -33,6 +33,8 @@ impl RepeatedRows {
 
         match with_state.peek() {
             _ if !plan.models.is_empty() => Self::Skipped,
+            // The readers of the result are to count them, too.
+            None if plan.inputs.iter().any(|input| input.source.counts_repeated_rows) => Self::Applied,
             None if writes_records => Self::Forwarded,
             None => Self::Skipped,
             // A snapshot has the order of the table's key, so the latest row of any other group would change.

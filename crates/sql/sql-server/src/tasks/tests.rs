@@ -775,6 +775,7 @@ fn repeated_row_counts_once() {
         outputs("STREAM", "", "CREATE TABLE t AS SELECT k, LATEST_BY_OFFSET(n) FROM s GROUP BY k;"),
         [1]
     );
+    assert_eq!(outputs("STREAM", ", REPEATED_ROWS=TRUE", "CREATE STREAM t AS SELECT * FROM s;"), [1]);
     assert_eq!(outputs("TABLE", "", "CREATE TABLE t AS SELECT k, SUM(n) FROM s GROUP BY k;"), [1]);
     assert_eq!(outputs("STREAM", "", "CREATE STREAM t AS SELECT * FROM s WHERE n > 0 PARTITION BY n;"), [2]);
 }

@@ -17,9 +17,25 @@ pub(in super::super) fn appends(settings: &Settings) -> bool {
         || text("key.ignore") == "true"
 }
 
+/// Whether a sink finds the row of a record that has no key.
+pub(super) fn takes_key_from_value(settings: &Settings) -> bool {
+    let signs = ["record_value", "valuetokey", "valuestrategy", "qdrant"];
+    settings.iter().any(|(key, value)| {
+        key.ends_with("id-columns") || signs.iter().any(|sign| value.to_ascii_lowercase().contains(sign))
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn key_may_come_from_the_value() {
+        let takes = |mode: &str| {
+            takes_key_from_value(&[("primary.key.mode".to_owned(), mode.to_owned())].into_iter().collect())
+        };
+        assert!(takes("record_value") && !takes("record_key"));
+    }
 
     #[test]
     fn sink_appends_unless_it_writes_by_key() {

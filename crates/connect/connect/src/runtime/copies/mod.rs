@@ -23,6 +23,7 @@ use ottla_record::Offset;
 use tokio::time::Instant;
 
 pub(super) use self::appending::appends;
+use self::appending::takes_key_from_value;
 use self::holds::{FAILURES_BEFORE_COPY, Holds};
 use self::source::CopySource;
 pub(super) use self::verify::Verifications;
@@ -50,6 +51,7 @@ pub(super) struct Copies {
     holds: Holds,
     /// See [`appends`].
     appends: bool,
+    takes_key_from_value: bool,
     /// Whether the status has something to say of tables.
     is_shown: bool,
 }
@@ -107,7 +109,11 @@ fn place((topic, index): &Partition) -> TopicPartition {
 
 impl Copies {
     pub(super) fn new(settings: &Settings) -> Self {
-        Self { appends: appends(settings), ..Self::default() }
+        Self {
+            appends: appends(settings),
+            takes_key_from_value: takes_key_from_value(settings),
+            ..Self::default()
+        }
     }
 
     /// Whether the partition must not be read now.
@@ -178,7 +184,8 @@ impl Writing {
         let is_skipped = raw.headers().any(|(key, _)| key == SKIP_HEADER.as_bytes());
         // A query of SQL passes a repeated row on without its mark. It is of use only where it replaces a row by its key.
         let is_repeat = || raw.headers().any(|(key, _)| key == REPEAT_HEADER.as_bytes());
-        if mark.is_none() && (self.copies.appends || raw.key().is_none()) && is_repeat() {
+        let replaces_row = !self.copies.appends && (raw.key().is_some() || self.copies.takes_key_from_value);
+        if mark.is_none() && !replaces_row && is_repeat() {
             return Ok(Some(false));
         }
 
