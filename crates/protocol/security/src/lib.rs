@@ -15,6 +15,7 @@ mod audit;
 mod bearer;
 mod caller;
 mod kerberos_rules;
+mod persistent;
 mod principal;
 mod principal_rules;
 mod quota;

@@ -142,8 +142,15 @@ pub(super) struct AccessPublisher(pub(super) Option<Arc<AccessControl>>);
 impl MetadataPublisher for AccessPublisher {
     fn apply(&mut self, delta: &MetadataDelta) {
         let Some(access) = &self.0 else { return };
-        if !access.has_rules() || delta.acls_changed() || delta.features_changed() {
-            access.set_rules(AccessRules::new(delta.image.effective_acls()));
+
+        let authorizer = access.authorizer();
+        match authorizer.rules() {
+            None => access.set_rules(AccessRules::new(delta.image.effective_acls())),
+            // Only this publisher sets the ACLs, so they are those of the previous image.
+            Some(rules) if delta.acls_changed() || delta.features_changed() => {
+                access.set_rules(delta.apply_to_acls(rules))
+            }
+            Some(_) => {}
         }
     }
 }

@@ -52,17 +52,12 @@ impl AccessControl {
         Ok(Some(Self { authorizer: ArcSwap::from_pointee(authorizer), audit: Arc::clone(audit), directory }))
     }
 
-    /// Whether the ACLs are loaded. Until then, only super users are authorized.
-    pub fn has_rules(&self) -> bool {
-        self.authorizer.load().rules().is_some()
-    }
-
-    /// Replaces the ACLs.
+    /// Replaces the ACLs. Until the first call, only super users are authorized.
     pub fn set_rules(&self, rules: AccessRules) {
         let rules = Arc::new(rules);
         let before = self.authorizer.rcu(|authorizer| authorizer.with_rules(Arc::clone(&rules)));
         if let Some(directory) = &self.directory
-            && before.rules().is_none_or(|before| before.groups() != rules.groups())
+            && before.rules().is_none_or(|before| !before.has_same_groups(&rules))
         {
             directory.wake();
         }

@@ -205,7 +205,6 @@ impl Controller {
         let registered = |broker: &i32| image.cluster().brokers.contains_key(broker);
         self.registered_at.retain(|broker, _| registered(broker));
         self.image = image;
-        self.mutations.changed();
     }
 
     /// Replays a record of the log.
@@ -267,10 +266,6 @@ impl Controller {
             R::BrokerRegistrationChange(broker) => {
                 self.image.replay(record)?;
                 self.refresh_session(broker.broker_id);
-            }
-            R::ClientQuota(_) => {
-                self.image.replay(record)?;
-                self.mutations.changed();
             }
             other => self.image.replay(other)?,
         }

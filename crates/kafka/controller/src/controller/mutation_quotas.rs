@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use ottla_record::Timestamp;
-use ottla_security::{ClientQuotas, MutationTokens, Quota, QuotaBucket, QuotaKind, Windows};
+use ottla_security::{MutationTokens, Quota, QuotaBucket, QuotaKind, Windows};
 use ottla_wire::ErrorCode;
 
 use super::Controller;
@@ -25,11 +25,9 @@ pub struct MutationClient<'a> {
     pub knows_refusal: bool,
 }
 
-/// The quotas and their current accounts.
+/// The current accounts of the quotas.
 pub(super) struct MutationQuotas {
     windows: Windows,
-    /// `None` after a change, until they are used again.
-    limits: Option<ClientQuotas>,
     accounts: HashMap<QuotaBucket, Account>,
     remembered_max: usize,
     /// The account of the current request.
@@ -52,16 +50,11 @@ struct CurrentRequest {
 impl MutationQuotas {
     pub(super) fn new(windows: Windows) -> Self {
         let accounts = HashMap::new();
-        Self { windows, limits: None, accounts, remembered_max: REMEMBERED_MIN, current: None }
-    }
-
-    /// Discards the cached quotas after a change.
-    pub(super) fn changed(&mut self) {
-        self.limits = None;
+        Self { windows, accounts, remembered_max: REMEMBERED_MIN, current: None }
     }
 
     fn begin(&mut self, now: Duration, client: &MutationClient<'_>, image: &ClientQuotasImage) {
-        let limits = self.limits.get_or_insert_with(|| image.to_quotas());
+        let limits = image.to_quotas();
         let quota = limits.find(QuotaKind::ControllerMutation, client.user, client.client_id);
         let knows_refusal = client.knows_refusal;
         self.current = quota.map(|quota| CurrentRequest { now, quota, knows_refusal, wait: Duration::ZERO });

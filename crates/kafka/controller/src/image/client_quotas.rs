@@ -1,6 +1,7 @@
 //! Quotas of users, client ids and IP addresses.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use ottla_security::{ClientQuotas, QuotaEntity, QuotaKey, QuotaKind};
 use ottla_wire::api::describe_client_quotas::{
@@ -17,33 +18,26 @@ use crate::outcome::VersionedRecord;
 pub type ClientQuotaEntity = BTreeMap<KafkaString, Option<KafkaString>>;
 
 /// All quotas.
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default)]
 pub struct ClientQuotasImage {
     /// The quotas by entity and key.
     pub entities: SharedMap<ClientQuotaEntity, BTreeMap<KafkaString, f64>>,
+    /// Derived from `entities`, record by record.
+    limits: ClientQuotas,
+    /// The connection rates by canonical address. Of several spellings of an address, the last in sort order applies.
+    connection_rates: SharedMap<Option<IpAddr>, BTreeMap<ClientQuotaEntity, f64>>,
+}
+
+impl PartialEq for ClientQuotasImage {
+    fn eq(&self, other: &Self) -> bool {
+        self.entities == other.entities
+    }
 }
 
 impl ClientQuotasImage {
-    /// The quotas for throttling clients. Those that this release does not know are left out.
+    /// The quotas for throttling clients, in constant time. Those that this release does not know are left out.
     pub fn to_quotas(&self) -> ClientQuotas {
-        let mut quotas = ClientQuotas::new();
-        for (entity, values) in &self.entities {
-            for (key, &value) in values {
-                if let Some(address) = entity.get("ip") {
-                    let address = address.as_ref().map(|address| address.parse()).transpose();
-                    if let (ClientQuotas::CONNECTION_RATE_KEY, Ok(address)) = (key.as_str(), address) {
-                        quotas.set_connection_rate(address, value);
-                    }
-                    continue;
-                }
-                let parts = entity.iter().map(|(part, name)| (part.as_str(), name.as_deref()));
-                if let (Some(entity), Some(kind)) = (QuotaEntity::from_parts(parts), QuotaKind::from_key(key))
-                {
-                    quotas.set(QuotaKey { entity, kind }, value);
-                }
-            }
-        }
-        quotas
+        self.limits.clone()
     }
 
     /// The quotas whose entities match a DescribeClientQuotas request.
@@ -74,7 +68,8 @@ impl ClientQuotasImage {
         }
     }
 
-    pub(super) fn replay(&mut self, record: &ClientQuotaRecord) {
+    /// Returns the entity of the record.
+    pub(super) fn replay(&mut self, record: &ClientQuotaRecord) -> ClientQuotaEntity {
         let part = |part: &EntityData| {
             (part.entity_type.detach(), part.entity_name.as_ref().map(KafkaString::detach))
         };
@@ -88,7 +83,50 @@ impl ClientQuotasImage {
         if quotas.is_empty() {
             self.entities.remove(&entity);
         } else {
-            self.entities.insert(entity, quotas);
+            self.entities.insert(entity.clone(), quotas);
+        }
+
+        self.update_limit(&entity, &record.key, (!record.remove).then_some(record.value));
+        entity
+    }
+
+    fn update_limit(&mut self, entity: &ClientQuotaEntity, key: &str, value: Option<f64>) {
+        if let Some(address) = entity.get("ip") {
+            let address = address.as_ref().map(|address| address.parse::<IpAddr>()).transpose();
+            if let (ClientQuotas::CONNECTION_RATE_KEY, Ok(address)) = (key, address) {
+                self.update_connection_rate(entity, address.map(|address| address.to_canonical()), value);
+            }
+            return;
+        }
+
+        let parts = entity.iter().map(|(part, name)| (part.as_str(), name.as_deref()));
+        let Some(entity) = QuotaEntity::from_parts(parts) else { return };
+        let Some(kind) = QuotaKind::from_key(key) else { return };
+
+        match value {
+            Some(value) => self.limits.set(QuotaKey { entity, kind }, value),
+            None => self.limits.remove(&QuotaKey { entity, kind }),
+        }
+    }
+
+    fn update_connection_rate(
+        &mut self,
+        entity: &ClientQuotaEntity,
+        address: Option<IpAddr>,
+        value: Option<f64>,
+    ) {
+        let mut spellings = self.connection_rates.get(&address).cloned().unwrap_or_default();
+        match value {
+            Some(value) => spellings.insert(entity.clone(), value),
+            None => spellings.remove(entity),
+        };
+
+        if let Some((_, &rate)) = spellings.last_key_value() {
+            self.limits.set_connection_rate(address, rate);
+            self.connection_rates.insert(address, spellings);
+        } else {
+            self.limits.remove_connection_rate(address);
+            self.connection_rates.remove(&address);
         }
     }
 

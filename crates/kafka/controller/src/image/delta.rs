@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use ottla_security::AccessRules;
 use ottla_wire::{KafkaString, Uuid};
 
 use super::MetadataImage;
+use super::client_quotas::ClientQuotaEntity;
 use super::cluster::BrokerRegistration;
 use super::configurations::ConfigResource;
 use super::partition::PartitionRegistration;
@@ -19,8 +21,8 @@ pub(super) struct Touched {
     pub(super) configs: BTreeSet<ConfigResource>,
     pub(super) brokers: BTreeSet<i32>,
     pub(super) features: bool,
-    pub(super) client_quotas: bool,
-    pub(super) security: bool,
+    pub(super) client_quotas: BTreeSet<ClientQuotaEntity>,
+    pub(super) acls: BTreeSet<Uuid>,
 }
 
 impl Touched {
@@ -41,8 +43,12 @@ impl Touched {
                 .collect(),
             brokers: both.iter().flat_map(|image| image.cluster.brokers.keys()).copied().collect(),
             features: true,
-            client_quotas: true,
-            security: true,
+            client_quotas: both
+                .iter()
+                .flat_map(|image| image.client_quotas.entities.keys())
+                .cloned()
+                .collect(),
+            acls: both.iter().flat_map(|image| image.acls.entries.keys()).copied().collect(),
         }
     }
 
@@ -52,15 +58,15 @@ impl Touched {
 
     /// Adds the parts that later records have changed.
     pub(super) fn add(&mut self, later: Self) {
-        let Self { topics, configs, brokers, features, client_quotas, security } = later;
+        let Self { topics, configs, brokers, features, client_quotas, acls } = later;
         for (topic, partitions) in topics {
             self.topics.entry(topic).or_default().extend(partitions);
         }
         self.configs.extend(configs);
         self.brokers.extend(brokers);
         self.features |= features;
-        self.client_quotas |= client_quotas;
-        self.security |= security;
+        self.client_quotas.extend(client_quotas);
+        self.acls.extend(acls);
     }
 }
 
@@ -215,12 +221,33 @@ impl MetadataDelta {
 
     /// Whether quotas changed.
     pub fn client_quotas_changed(&self) -> bool {
-        self.touched.client_quotas && self.previous.client_quotas != self.image.client_quotas
+        let before = &self.previous.client_quotas.entities;
+        let after = &self.image.client_quotas.entities;
+
+        self.touched.client_quotas.iter().any(|entity| before.get(entity) != after.get(entity))
     }
 
     /// Whether ACLs changed.
     pub fn acls_changed(&self) -> bool {
-        self.touched.security && self.previous.acls != self.image.acls
+        self.changed_acls().next().is_some()
+    }
+
+    /// The [effective ACLs](MetadataImage::effective_acls) of the later image, given those of the earlier one.
+    pub fn apply_to_acls(&self, rules: &AccessRules) -> AccessRules {
+        if self.previous.has_acl_address_ranges() != self.image.has_acl_address_ranges() {
+            return AccessRules::new(self.image.effective_acls());
+        }
+
+        let effective = |image: &MetadataImage, id| Some(image.effective_acl(image.acls.rule(id)?));
+        let removed = self.changed_acls().filter_map(|id| effective(&self.previous, id));
+        let added = self.changed_acls().filter_map(|id| effective(&self.image, id));
+
+        rules.changed(removed, added)
+    }
+
+    fn changed_acls(&self) -> impl Iterator<Item = Uuid> {
+        let differs = |id: &Uuid| self.previous.acls.entries.get(id) != self.image.acls.entries.get(id);
+        self.touched.acls.iter().copied().filter(differs)
     }
 
     fn touched_topics<'a>(&'a self, image: &'a MetadataImage) -> impl Iterator<Item = &'a Arc<TopicImage>> {

@@ -4,6 +4,8 @@
 //! changed, so a record costs about the same in a cluster of any size. [`MetadataLoader`] creates
 //! images from a log, including its transactions. A [`MetadataDelta`] contains the differences between two images.
 
+#[cfg(test)]
+mod access_tests;
 mod acls;
 mod client_quotas;
 mod cluster;
@@ -228,8 +230,7 @@ impl MetadataImage {
                 touched.features = true;
             }
             R::ClientQuota(record) => {
-                Arc::make_mut(&mut self.client_quotas).replay(record);
-                touched.client_quotas = true;
+                touched.client_quotas.insert(Arc::make_mut(&mut self.client_quotas).replay(record));
             }
             R::ProducerIds(record) => self.next_producer_id = record.next_producer_id,
             R::AccessControlEntry(_)
@@ -237,10 +238,7 @@ impl MetadataImage {
             | R::UserScramCredential(_)
             | R::RemoveUserScramCredential(_)
             | R::DelegationToken(_)
-            | R::RemoveDelegationToken(_) => {
-                self.replay_security(record)?;
-                touched.security = true;
-            }
+            | R::RemoveDelegationToken(_) => self.replay_security(record, touched)?,
             R::NoOp(_) | R::ZkMigrationState(_) => {}
             R::BeginTransaction(_) | R::EndTransaction(_) | R::AbortTransaction(_) => {
                 return Err(ReplayError::MisplacedTransaction);
@@ -252,13 +250,19 @@ impl MetadataImage {
     /// The ACLs as a node applies them. Releases before 4.4 store address ranges and let them match no client. That stays
     /// so until `metadata.version` is raised, so that all nodes decide alike and a new binary changes no rights.
     pub fn effective_acls(&self) -> impl Iterator<Item = AccessRule> {
-        let has_ranges =
-            self.features().metadata_version().is_some_and(MetadataVersion::has_acl_address_ranges);
-        self.acls().rules().map(move |rule| match !has_ranges && AddressRange::is_meant_by(&rule.host) {
+        self.acls().rules().map(|rule| self.effective_acl(rule))
+    }
+
+    fn has_acl_address_ranges(&self) -> bool {
+        self.features().metadata_version().is_some_and(MetadataVersion::has_acl_address_ranges)
+    }
+
+    fn effective_acl(&self, rule: AccessRule) -> AccessRule {
+        match AddressRange::is_meant_by(&rule.host) && !self.has_acl_address_ranges() {
             // It still counts as an ACL of its resource, for `allow.everyone.if.no.acl.found`.
             true => AccessRule { host: ottla_wire::KafkaString::EMPTY, ..rule },
             false => rule,
-        })
+        }
     }
 
     fn replay_cluster(&mut self, record: &MetadataRecord, touched: &mut Touched) -> Result<(), ReplayError> {
@@ -331,11 +335,17 @@ impl MetadataImage {
         Ok(())
     }
 
-    fn replay_security(&mut self, record: &MetadataRecord) -> Result<(), ReplayError> {
+    fn replay_security(&mut self, record: &MetadataRecord, touched: &mut Touched) -> Result<(), ReplayError> {
         use MetadataRecord as R;
         match record {
-            R::AccessControlEntry(record) => Arc::make_mut(&mut self.acls).replay(record),
-            R::RemoveAccessControlEntry(record) => Arc::make_mut(&mut self.acls).replay_remove(record)?,
+            R::AccessControlEntry(record) => {
+                Arc::make_mut(&mut self.acls).replay(record);
+                touched.acls.insert(record.id);
+            }
+            R::RemoveAccessControlEntry(record) => {
+                Arc::make_mut(&mut self.acls).replay_remove(record)?;
+                touched.acls.insert(record.id);
+            }
             R::UserScramCredential(record) => Arc::make_mut(&mut self.scram).replay(record),
             R::RemoveUserScramCredential(record) => Arc::make_mut(&mut self.scram).replay_remove(record),
             R::DelegationToken(record) => Arc::make_mut(&mut self.delegation_tokens).replay(record),

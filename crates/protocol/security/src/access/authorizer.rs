@@ -1,5 +1,6 @@
 //! Decides whether a client may do something.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -7,7 +8,7 @@ use hashbrown::HashSet;
 
 use super::groups::{DirectoryGroups, Groups};
 use super::operation::{AclOperation, Operations};
-use super::{AccessRule, AccessRules, PatternType, Permission, ResourceType, ServiceResource};
+use super::{AccessRule, AccessRules, Permission, ResourceType, ServiceResource};
 use crate::{AUDIT_TOPIC, MalformedPrincipal, Principal};
 
 /// A name without ACLs. It is the one that Kafka uses here, so an ACL for it has the same effect.
@@ -66,13 +67,14 @@ impl Authorizer {
     /// The same authorizer with other ACLs.
     #[must_use]
     pub fn with_rules(&self, rules: Arc<AccessRules>) -> Self {
-        Self { rules: Some(rules), ..self.clone() }.with_directory(self.directory.clone())
+        let groups = self.groups.with_memberships(rules.memberships());
+        Self { rules: Some(rules), groups: Arc::new(groups), ..self.clone() }
     }
 
     /// The same authorizer with the groups of a directory. While they are unknown, a denial for any group counts for all users.
     #[must_use]
     pub fn with_directory(&self, directory: Option<Arc<DirectoryGroups>>) -> Self {
-        let groups = Groups::new(self.rules.as_ref().map_or(&[], |rules| rules.all()), directory.as_deref());
+        let groups = self.groups.with_directory(directory.as_deref());
         Self { directory, groups: Arc::new(groups), ..self.clone() }
     }
 
@@ -105,24 +107,22 @@ impl Authorizer {
         if self.is_super_user(user) {
             return Ok(());
         }
-        let (own, of_team): (HashSet<_>, HashSet<_>) =
-            (self.groups.names(user).collect(), self.groups.names(team).collect());
+
+        let own: HashSet<_> = self.groups.names(user).collect();
+        let of_team: HashSet<_> = self.groups.names(team).chain([AccessRule::ALL_USERS]).collect();
         let Some(rules) = self.rules.as_ref().filter(|_| own.contains(team.as_str())) else {
             return Err(format!("{user} is no member of the team {}", team.name()));
         };
-        let is_of_team = |rule: &AccessRule| {
-            of_team.contains(rule.principal.as_str()) || rule.principal == AccessRule::ALL_USERS
-        };
+
         let is_evaded = |denial: &&AccessRule| {
-            let allows = |rule: &AccessRule| {
-                rule.permission == Permission::Allow && is_of_team(rule) && rule.overlaps(denial)
-            };
+            let allows = |rule: &AccessRule| rule.permission == Permission::Allow && rule.overlaps(denial);
             denial.permission == Permission::Deny
-                && own.contains(denial.principal.as_str())
-                && !is_of_team(denial)
-                && rules.all().iter().any(allows)
+                && of_team.iter().flat_map(|name| rules.of(name)).any(allows)
         };
-        match rules.all().iter().find(is_evaded) {
+
+        // Sorted, so that each node reports the same principal.
+        let only_own: BTreeSet<_> = own.difference(&of_team).collect();
+        match only_own.into_iter().flat_map(|name| rules.of(name)).find(is_evaded) {
             Some(denial) => Err(format!(
                 "{user} cannot act as the team {}, since an ACL for {} denies a part of its rights",
                 team.name(),
@@ -163,13 +163,7 @@ impl Authorizer {
 
     /// Whether an ACL for any user has the name of a topic, or a prefix of it.
     pub fn names_topic(&self, topic: &str) -> bool {
-        self.rules.iter().flat_map(|rules| rules.all()).any(|rule| {
-            rule.resource_type == ResourceType::Topic
-                && match rule.pattern_type {
-                    PatternType::Literal => rule.resource_name == topic,
-                    PatternType::Prefixed => topic.starts_with(rule.resource_name.as_str()),
-                }
-        })
+        self.rules.as_ref().is_some_and(|rules| rules.names_topic(topic))
     }
 
     /// The same authorizer for a node whose services keep their state in these resources. A record there says as which user a

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use super::AddressRange;
 use super::operation::{AclOperation, Operations};
 use super::rule::{AccessRule, Permission};
+use crate::persistent::{Change, Map, Vacancy};
 
 /// Allowed and denied operations.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -31,43 +32,67 @@ impl Verdict {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Grants {
     /// For all hosts.
-    anywhere: Verdict,
-    /// For single addresses, sorted.
-    hosts: Vec<(IpAddr, Verdict)>,
+    anywhere: HostGrants,
+    /// For single addresses.
+    hosts: Map<IpAddr, HostGrants>,
     ranges: Vec<(AddressRange, Verdict)>,
 }
 
 impl Grants {
-    /// Adds an ACL. One whose host is neither an IP address nor a range is ignored, as it never matches a client.
-    pub(super) fn add(&mut self, rule: &AccessRule) {
+    /// Adds or removes an ACL. One whose host is neither an IP address nor a range is ignored, as it never matches a client.
+    pub(super) fn apply(&mut self, rule: &AccessRule, change: Change) {
+        let mut verdict = Verdict::default();
+        verdict.add_rule(rule.operation, rule.permission);
+
         if rule.host.as_str() == AccessRule::WILDCARD {
-            self.anywhere.add_rule(rule.operation, rule.permission);
-            return;
+            self.anywhere.apply(verdict, change);
+        } else if let Ok(range) = rule.host.parse() {
+            change.list(&mut self.ranges, (range, verdict));
+        } else if let Ok(host) = rule.host.parse::<IpAddr>() {
+            self.hosts.update(host.to_canonical(), |grants| grants.apply(verdict, change));
         }
-        if let Ok(range) = rule.host.parse() {
-            let mut verdict = Verdict::default();
-            verdict.add_rule(rule.operation, rule.permission);
-            self.ranges.push((range, verdict));
-            return;
-        }
-        let Ok(host) = rule.host.parse::<IpAddr>() else { return };
-        let host = host.to_canonical();
-        let index = self.hosts.binary_search_by_key(&host, |&(host, _)| host).unwrap_or_else(|index| {
-            self.hosts.insert(index, (host, Verdict::default()));
-            index
-        });
-        self.hosts[index].1.add_rule(rule.operation, rule.permission);
     }
 
     /// The operations that are allowed and denied for a client with this address.
     pub(super) fn verdict(&self, host: IpAddr) -> Verdict {
-        let mut verdict = self.anywhere;
-        if let Ok(index) = self.hosts.binary_search_by_key(&host, |&(host, _)| host) {
-            verdict.add(self.hosts[index].1);
+        let mut verdict = self.anywhere.sum;
+        if let Some(grants) = self.hosts.get(&host) {
+            verdict.add(grants.sum);
         }
         for (_, of_range) in self.ranges.iter().filter(|(range, _)| range.contains(host)) {
             verdict.add(*of_range);
         }
         verdict
+    }
+}
+
+impl Vacancy for Grants {
+    fn is_vacant(&self) -> bool {
+        self.anywhere.is_vacant() && self.hosts.is_empty() && self.ranges.is_empty()
+    }
+}
+
+/// The ACLs of [`Grants`] that have the same host.
+#[derive(Debug, Clone, Default)]
+struct HostGrants {
+    sum: Verdict,
+    /// One for each ACL. They overlap, so a removed one cannot be subtracted from the sum.
+    parts: Vec<Verdict>,
+}
+
+impl HostGrants {
+    fn apply(&mut self, verdict: Verdict, change: Change) {
+        change.list(&mut self.parts, verdict);
+
+        self.sum = Verdict::default();
+        for part in &self.parts {
+            self.sum.add(*part);
+        }
+    }
+}
+
+impl Vacancy for HostGrants {
+    fn is_vacant(&self) -> bool {
+        self.parts.is_empty()
     }
 }

@@ -4,11 +4,13 @@
 //! means nothing to Apache Kafka, so snapshots, backups and mirrors carry members as they are, and only administrators change them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use hashbrown::HashMap;
 
 use super::{AccessRule, AclOperation, PatternType, Permission, ResourceType};
 use crate::Principal;
+use crate::persistent::{Change, Counts, Map};
 
 impl AccessRule {
     /// The ACL that puts a user, or another group, into a group.
@@ -36,44 +38,96 @@ impl AccessRule {
 /// The users of a directory's groups, by their plain names.
 pub type DirectoryGroups = BTreeMap<String, BTreeSet<String>>;
 
-/// The groups of each member, with those that they are in themselves. All are in the form `Group:NAME`, and sorted.
-#[derive(Debug, Default)]
-pub(super) struct Groups(HashMap<Box<str>, Box<[Box<str>]>>);
+/// The memberships that ACLs define. Groups are in the form `Group:NAME`.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Memberships {
+    /// The groups that each member is directly in.
+    groups: Map<Box<str>, Counts<Box<str>>>,
+    /// The direct members of each group.
+    members: Map<Box<str>, Counts<Box<str>>>,
+    /// The groups of each member, with those that they are in themselves, sorted.
+    resolved: Map<Box<str>, Box<[Box<str>]>>,
+    /// Members that have changed since the last [`resolve`](Self::resolve).
+    changed: Vec<Box<str>>,
+}
+
+impl Memberships {
+    pub(super) fn apply(&mut self, rule: &AccessRule, change: Change) {
+        let member = rule.principal.as_str();
+        let group = rule.resource_name.as_str();
+
+        self.groups.update(member.into(), |groups| groups.count(group.into(), change));
+        self.members.update(group.into(), |members| members.count(member.into(), change));
+        self.changed.push(member.into());
+    }
+
+    /// Makes the changes take effect, also for the members of a group that has joined or left another.
+    pub(super) fn resolve(&mut self) {
+        let changed = std::mem::take(&mut self.changed);
+
+        for member in reachable(&self.members, changed.iter().map(|member| &**member)) {
+            match self.groups.get(member) {
+                Some(direct) => {
+                    let all = reachable(&self.groups, direct.keys().map(|group| &**group));
+                    self.resolved.insert(member.into(), all.into_iter().map(Box::from).collect());
+                }
+                None => self.resolved.remove(&member.into()),
+            }
+        }
+    }
+}
+
+/// The start and all names that edges lead to from there. There may be cycles.
+fn reachable<'a>(
+    edges: &'a Map<Box<str>, Counts<Box<str>>>,
+    start: impl Iterator<Item = &'a str>,
+) -> BTreeSet<&'a str> {
+    let mut found = BTreeSet::new();
+    let mut waiting: Vec<_> = start.collect();
+
+    while let Some(name) = waiting.pop() {
+        if found.insert(name)
+            && let Some(next) = edges.get(name)
+        {
+            waiting.extend(next.keys().map(|name| &**name));
+        }
+    }
+
+    found
+}
+
+/// The groups of each member. The two sources are kept apart, so that a change of one does not rebuild the other.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Groups {
+    of_rules: Map<Box<str>, Box<[Box<str>]>>,
+    of_directory: Arc<HashMap<Box<str>, Vec<Box<str>>>>,
+}
 
 impl Groups {
-    pub(super) fn new(rules: &[AccessRule], directory: Option<&DirectoryGroups>) -> Self {
-        let mut direct = BTreeMap::<Box<str>, Vec<Box<str>>>::new();
-        for rule in rules.iter().filter(|rule| rule.is_membership()) {
-            direct
-                .entry(rule.principal.as_str().into())
-                .or_default()
-                .push(rule.resource_name.as_str().into());
-        }
+    pub(super) fn with_memberships(&self, memberships: &Memberships) -> Self {
+        Self { of_rules: memberships.resolved.clone(), of_directory: Arc::clone(&self.of_directory) }
+    }
+
+    pub(super) fn with_directory(&self, directory: Option<&DirectoryGroups>) -> Self {
+        let mut by_user = HashMap::<Box<str>, Vec<Box<str>>>::new();
         for (group, users) in directory.into_iter().flatten() {
             for user in users {
-                direct
-                    .entry(Principal::user(user).as_str().into())
-                    .or_default()
-                    .push(Principal::group(group).as_str().into());
+                let groups = by_user.entry(Principal::user(user).as_str().into()).or_default();
+                groups.push(Principal::group(group).as_str().into());
             }
         }
-        let all_of = |own: &Vec<Box<str>>| {
-            let (mut all, mut waiting) = (BTreeSet::new(), own.iter().collect::<Vec<_>>());
-            while let Some(group) = waiting.pop() {
-                if all.insert(group.clone()) {
-                    waiting.extend(direct.get(group).into_iter().flatten());
-                }
-            }
-            all.into_iter().collect()
-        };
-        Self(direct.iter().map(|(member, own)| (member.clone(), all_of(own))).collect())
+
+        Self { of_rules: self.of_rules.clone(), of_directory: Arc::new(by_user) }
     }
 
     /// The principal itself, and all its groups. One may come twice.
     pub(super) fn names<'a>(&'a self, principal: &'a Principal) -> impl Iterator<Item = &'a str> + Clone {
-        let own = [principal.as_str()].into_iter().chain(principal.groups());
-        own.flat_map(|name| {
-            [name].into_iter().chain(self.0.get(name).into_iter().flatten().map(|group| &**group))
+        let of_directory = self.of_directory.get(principal.as_str()).map_or(&[][..], Vec::as_slice);
+        let own = [principal.as_str()].into_iter().chain(of_directory.iter().map(|group| &**group));
+
+        own.chain(principal.groups()).flat_map(|name| {
+            let groups = self.of_rules.get(name).map_or(&[][..], |groups| groups);
+            std::iter::once(name).chain(groups.iter().map(|group| &**group))
         })
     }
 }
@@ -81,7 +135,6 @@ impl Groups {
 #[cfg(test)]
 mod tests {
     use std::net::{IpAddr, Ipv4Addr};
-    use std::sync::Arc;
 
     use super::*;
     use crate::{AUDIT_TOPIC, AccessRules, Authorizer};

@@ -74,7 +74,78 @@ fn rule() -> impl Strategy<Value = AccessRule> {
     })
 }
 
+/// Also ACLs for groups, subjects and address ranges, and memberships with cycles.
+fn any_rule() -> impl Strategy<Value = AccessRule> {
+    let principal = || select(vec!["User:a", "User:b", "Group:x", "Group:y", "Group:z"]);
+    let host = select(vec!["*", "1.1.1.1", "::ffff:1.1.1.1", "1.1.0.0/16", ""]);
+    let prefix = select(vec!["", AccessRule::SUBJECT]);
+
+    let varied = (rule(), principal(), host, prefix).prop_map(|(rule, principal, host, prefix)| AccessRule {
+        resource_name: format!("{prefix}{}", rule.resource_name).into(),
+        principal: principal.into(),
+        host: host.into(),
+        ..rule
+    });
+    let membership = (principal(), "[xyz]").prop_map(|(member, group)| {
+        AccessRule::membership(&member.parse().unwrap(), &Principal::group(&group))
+    });
+
+    prop_oneof![rule(), varied, membership]
+}
+
+/// All that callers can observe of these ACLs.
+fn decisions(rules: &AccessRules) -> Vec<String> {
+    let authorizer = Authorizer::new("", true).unwrap().with_rules(Arc::new(rules.clone()));
+    let host = IpAddr::V4(Ipv4Addr::new(1, 1, 1, 1));
+    let mut found = vec![format!("{} {:?}", rules.len(), rules.groups())];
+
+    for user in ["a", "b"].map(Principal::user) {
+        let groups: Vec<_> = authorizer.groups_of(&user).collect();
+        let acting = authorizer.check_acting(&user, &Principal::group("x"));
+        let writes = authorizer.allows_any(&user, host, AclOperation::Write, ResourceType::Topic);
+        found.push(format!("{user} {groups:?} {acting:?} {writes}"));
+
+        for name in ["a", "ab", "abcd", "b", "ba", "c"] {
+            let topic = authorizer.authorized_operations(&user, host, ResourceType::Topic, name);
+            let subject = authorizer.on_subject(&user, host, AclOperation::Describe, name);
+            found.push(format!("{name} {topic:?} {subject:?} {}", authorizer.names_topic(name)));
+        }
+    }
+
+    found
+}
+
 proptest! {
+    #[test]
+    fn incremental_changes_equal_a_rebuild(
+        pool in prop::collection::vec(any_rule(), 12),
+        steps in prop::collection::vec(
+            (prop::collection::vec(0..12_usize, 0..4), prop::collection::vec(0..12_usize, 0..3)),
+            0..20,
+        ),
+    ) {
+        let pick = |indexes: &[usize]| indexes.iter().map(|&index| pool[index].clone()).collect::<Vec<_>>();
+        let mut all = Vec::new();
+        let mut rules = AccessRules::default();
+
+        for (removed, added) in steps {
+            for rule in pick(&removed) {
+                if let Some(index) = all.iter().position(|other| *other == rule) {
+                    all.remove(index);
+                }
+            }
+            all.extend(pick(&added));
+
+            let before = decisions(&rules);
+            let next = rules.changed(pick(&removed), pick(&added));
+
+            prop_assert_eq!(decisions(&next), decisions(&AccessRules::new(all.clone())));
+            prop_assert_eq!(decisions(&rules), before, "the earlier version has changed");
+            prop_assert_eq!(next.has_same_groups(&rules), next.groups() == rules.groups());
+            rules = next;
+        }
+    }
+
     #[test]
     fn decisions_match_the_reference(
         rules in prop::collection::vec(rule(), 0..12),

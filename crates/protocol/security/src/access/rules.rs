@@ -1,45 +1,55 @@
 //! All ACLs of a cluster, indexed for lookup.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
-
-use hashbrown::{HashMap, HashSet};
-use ottla_wire::KafkaString;
+use std::sync::Arc;
 
 use super::grants::{Grants, Verdict};
+use super::groups::Memberships;
 use super::operation::{AclOperation, Operations};
 use super::prefixes::Prefixes;
 use super::rule::AccessRule;
 use super::{PatternType, ResourceType};
+use crate::Principal;
+use crate::persistent::{Change, Counts, Map, Vacancy};
 
 /// All ACLs of a cluster. Immutable: each decision sees either all of a change or none of it.
+///
+/// [`changed`](Self::changed) returns the next version, which shares all that the change does not touch.
 #[derive(Debug, Clone, Default)]
 pub struct AccessRules {
     /// Indexed by [`index`].
     by_type: [TypeRules; ResourceType::ALL.len()],
     /// The ACLs for topics whose names begin with [`AccessRule::SUBJECT`], without that.
     subjects: TypeRules,
-    all: Vec<AccessRule>,
+    /// The metadata may contain the same ACL under several ids, so each is counted.
+    by_principal: Map<Box<str>, Counts<AccessRule>>,
+    len: usize,
+    /// The principals that are groups.
+    groups: Counts<Box<str>>,
+    /// Replaced when `groups` gains or loses a key, so that most versions compare in constant time.
+    groups_version: Arc<()>,
+    memberships: Memberships,
 }
 
 /// The ACLs for one type of resource.
 #[derive(Debug, Clone, Default)]
 struct TypeRules {
     /// By principal, such as `User:alice`.
-    principals: HashMap<Box<str>, Patterns>,
+    principals: Map<Box<str>, Patterns>,
     /// ACLs of `User:*`.
     all_users: Patterns,
     /// Names that any principal has an ACL for.
-    literals: HashSet<Box<str>>,
-    prefixes: Prefixes<()>,
-    /// Whether any principal has an ACL for all names.
-    has_wildcard: bool,
+    literals: Counts<Box<str>>,
+    prefixes: Prefixes<usize>,
+    /// The number of ACLs for all names.
+    wildcards: usize,
 }
 
 /// The ACLs of one principal, by pattern.
 #[derive(Debug, Clone, Default)]
 struct Patterns {
-    literals: HashMap<Box<str>, Grants>,
+    literals: Map<Box<str>, Grants>,
     prefixes: Prefixes<Grants>,
     wildcard: Grants,
 }
@@ -47,42 +57,89 @@ struct Patterns {
 impl AccessRules {
     /// Indexes ACLs, which may be in any order and contain duplicates.
     pub fn new(rules: impl IntoIterator<Item = AccessRule>) -> Self {
-        let mut by_type: [BTreeMap<KafkaString, Vec<AccessRule>>; ResourceType::ALL.len()] =
-            Default::default();
-        let all: Vec<_> = rules.into_iter().collect();
-        for rule in &all {
-            by_type[index(rule.resource_type)].entry(rule.principal.clone()).or_default().push(rule.clone());
-        }
-        let mut subjects = BTreeMap::<_, Vec<_>>::new();
-        for rule in all.iter().filter(|rule| rule.resource_type == ResourceType::Topic) {
-            if let Some(name) = rule.resource_name.strip_prefix(AccessRule::SUBJECT) {
-                subjects
-                    .entry(rule.principal.clone())
-                    .or_default()
-                    .push(AccessRule { resource_name: name.into(), ..rule.clone() });
+        Self::default().changed([], rules)
+    }
+
+    /// These ACLs without one occurrence of each of `removed`, and with `added`. The cost depends on the size of the change.
+    #[must_use]
+    pub fn changed(
+        &self,
+        removed: impl IntoIterator<Item = AccessRule>,
+        added: impl IntoIterator<Item = AccessRule>,
+    ) -> Self {
+        let mut next = self.clone();
+
+        for rule in removed {
+            if next.by_principal.get(rule.principal.as_str()).is_some_and(|own| own.contains_key(&rule)) {
+                next.apply(rule, Change::Remove);
             }
         }
-        Self { by_type: by_type.map(TypeRules::new), subjects: TypeRules::new(subjects), all }
+        for rule in added {
+            next.apply(rule, Change::Add);
+        }
+
+        next.memberships.resolve();
+        next
+    }
+
+    fn apply(&mut self, rule: AccessRule, change: Change) {
+        self.by_type[index(rule.resource_type)].apply(&rule, &rule.resource_name, change);
+        if rule.resource_type == ResourceType::Topic
+            && let Some(subject) = rule.resource_name.strip_prefix(AccessRule::SUBJECT)
+        {
+            self.subjects.apply(&rule, subject, change);
+        }
+
+        if rule.is_membership() {
+            self.memberships.apply(&rule, change);
+        }
+        if Principal::group_name(&rule.principal).is_some() {
+            let before = self.groups.len();
+            self.groups.count(rule.principal.as_str().into(), change);
+            if self.groups.len() != before {
+                self.groups_version = Arc::new(());
+            }
+        }
+
+        change.count(&mut self.len);
+        self.by_principal.update(rule.principal.as_str().into(), |own| own.count(rule, change));
     }
 
     /// How many ACLs there are.
     pub fn len(&self) -> usize {
-        self.all.len()
+        self.len
     }
 
     /// Whether there are no ACLs.
     pub fn is_empty(&self) -> bool {
-        self.all.is_empty()
-    }
-
-    /// All ACLs.
-    pub fn all(&self) -> &[AccessRule] {
-        &self.all
+        self.len == 0
     }
 
     /// The names of the groups that ACLs are for.
     pub fn groups(&self) -> BTreeSet<&str> {
-        self.all.iter().filter_map(|rule| crate::Principal::group_name(&rule.principal)).collect()
+        self.groups.keys().filter_map(|group| Principal::group_name(group)).collect()
+    }
+
+    /// Whether both have the same [`groups`](Self::groups).
+    pub fn has_same_groups(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.groups_version, &other.groups_version)
+            || self.groups.len() == other.groups.len()
+                && self.groups.keys().all(|group| other.groups.contains_key(group))
+    }
+
+    pub(super) fn memberships(&self) -> &Memberships {
+        &self.memberships
+    }
+
+    /// The distinct ACLs of a principal, in no particular order.
+    pub(super) fn of(&self, principal: &str) -> impl Iterator<Item = &AccessRule> {
+        self.by_principal.get(principal).into_iter().flat_map(Counts::keys)
+    }
+
+    /// Whether an ACL for any principal has the name of a topic, or a prefix of it.
+    pub(super) fn names_topic(&self, topic: &str) -> bool {
+        let rules = &self.by_type[index(ResourceType::Topic)];
+        rules.names(topic) || topic == AccessRule::WILDCARD && rules.wildcards > 0
     }
 
     /// The operations that are allowed and denied to a client with these principals on a resource; none if no principal has an ACL for the resource.
@@ -113,8 +170,7 @@ impl AccessRules {
         resource_type: ResourceType,
         name: &str,
     ) -> Operations {
-        let principals = self.by_type[index(resource_type)].principals.keys().map(|name| &**name);
-        let groups = principals.filter(|name| crate::Principal::group_name(name).is_some());
+        let groups = self.groups.keys().map(|name| &**name);
         self.verdict(groups, host, resource_type, name).unwrap_or_default().denied
     }
 
@@ -173,31 +229,18 @@ const fn index(resource_type: ResourceType) -> usize {
 }
 
 impl TypeRules {
-    fn new(by_principal: BTreeMap<KafkaString, Vec<AccessRule>>) -> Self {
-        let mut rules = Self::default();
-        let mut prefixes = BTreeSet::new();
-        for (principal, of_principal) in by_principal {
-            for rule in &of_principal {
-                let name = rule.resource_name.as_str();
-                match rule.pattern_type {
-                    PatternType::Literal if name == AccessRule::WILDCARD => rules.has_wildcard = true,
-                    PatternType::Literal => {
-                        rules.literals.insert(name.into());
-                    }
-                    PatternType::Prefixed => {
-                        prefixes.insert(rule.resource_name.clone());
-                    }
-                }
-            }
-            let patterns = Patterns::new(&of_principal);
-            if principal.as_str() == AccessRule::ALL_USERS {
-                rules.all_users = patterns;
-            } else {
-                rules.principals.insert(principal.as_str().into(), patterns);
-            }
+    /// Adds or removes an ACL under this resource name.
+    fn apply(&mut self, rule: &AccessRule, name: &str, change: Change) {
+        match rule.pattern_type {
+            PatternType::Literal if name == AccessRule::WILDCARD => change.count(&mut self.wildcards),
+            PatternType::Literal => self.literals.count(name.into(), change),
+            PatternType::Prefixed => self.prefixes.update(name, |count| change.count(count)),
         }
-        rules.prefixes = Prefixes::new(prefixes.into_iter().map(|prefix| (prefix.as_str().into(), ())));
-        rules
+
+        match rule.principal.as_str() {
+            AccessRule::ALL_USERS => self.all_users.apply(rule, name, change),
+            principal => self.principals.update(principal.into(), |own| own.apply(rule, name, change)),
+        }
     }
 
     fn verdict<'a>(&self, names: impl Iterator<Item = &'a str>, host: IpAddr, name: &str) -> Option<Verdict> {
@@ -210,26 +253,23 @@ impl TypeRules {
 
     /// Whether any principal has an ACL that applies to this name.
     fn is_about(&self, name: &str) -> bool {
-        self.has_wildcard || self.literals.contains(name) || self.prefixes.of(name).next().is_some()
+        self.wildcards > 0 || self.names(name)
+    }
+
+    fn names(&self, name: &str) -> bool {
+        self.literals.contains_key(name) || self.prefixes.of(name).next().is_some()
     }
 }
 
 impl Patterns {
-    fn new(rules: &[AccessRule]) -> Self {
-        let mut patterns = Self::default();
-        let mut prefixes: BTreeMap<&str, Grants> = BTreeMap::new();
-        for rule in rules {
-            let name = rule.resource_name.as_str();
-            let grants = match rule.pattern_type {
-                PatternType::Literal if name == AccessRule::WILDCARD => &mut patterns.wildcard,
-                PatternType::Literal => patterns.literals.entry(name.into()).or_default(),
-                PatternType::Prefixed => prefixes.entry(name).or_default(),
-            };
-            grants.add(rule);
+    fn apply(&mut self, rule: &AccessRule, name: &str, change: Change) {
+        let apply = |grants: &mut Grants| grants.apply(rule, change);
+
+        match rule.pattern_type {
+            PatternType::Literal if name == AccessRule::WILDCARD => apply(&mut self.wildcard),
+            PatternType::Literal => self.literals.update(name.into(), apply),
+            PatternType::Prefixed => self.prefixes.update(name, apply),
         }
-        patterns.prefixes =
-            Prefixes::new(prefixes.into_iter().map(|(prefix, grants)| (prefix.into(), grants)));
-        patterns
     }
 
     fn add_verdicts(&self, name: &str, host: IpAddr, verdict: &mut Verdict) {
@@ -242,5 +282,11 @@ impl Patterns {
             verdict.add(grants.verdict(host));
         }
         self.prefixes.of(name).for_each(|grants| verdict.add(grants.verdict(host)));
+    }
+}
+
+impl Vacancy for Patterns {
+    fn is_vacant(&self) -> bool {
+        self.literals.is_empty() && self.prefixes.is_vacant() && self.wildcard.is_vacant()
     }
 }

@@ -2,9 +2,8 @@
 
 use std::net::IpAddr;
 
-use hashbrown::HashMap;
-
 use crate::Principal;
+use crate::persistent::Map;
 
 /// What a quota limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -86,6 +85,10 @@ impl QuotaEntity {
             (None, None) => None,
         }
     }
+
+    fn is_group(&self) -> bool {
+        matches!(self, Self::User(QuotaName::Named(name)) if Principal::group_name(name).is_some())
+    }
 }
 
 /// Clients whose usage is added up.
@@ -115,16 +118,16 @@ pub struct QuotaKey {
     pub kind: QuotaKind,
 }
 
-/// All quotas of a cluster. Immutable once it is shared.
+/// All quotas of a cluster. A clone takes constant time, and does not see later changes.
 #[derive(Debug, Clone, Default)]
 pub struct ClientQuotas {
     /// Indexed by [`QuotaKind`].
-    limits: [HashMap<QuotaEntity, f64>; QuotaKind::ALL.len()],
+    limits: [Map<QuotaEntity, f64>; QuotaKind::ALL.len()],
     /// The most new connections per second, by IP address.
-    connections: HashMap<IpAddr, f64>,
+    connections: Map<IpAddr, f64>,
     connections_default: Option<f64>,
-    /// Whether a quota is for a user with a name such as `Group:payments`.
-    has_groups: bool,
+    /// The number of quotas for users with a name such as `Group:payments`.
+    of_groups: usize,
 }
 
 impl ClientQuotas {
@@ -138,8 +141,26 @@ impl ClientQuotas {
 
     /// Sets a quota.
     pub fn set(&mut self, key: QuotaKey, limit: f64) {
-        self.has_groups |= matches!(&key.entity, QuotaEntity::User(QuotaName::Named(name)) if Principal::group_name(name).is_some());
-        self.limits[key.kind as usize].insert(key.entity, limit);
+        let limits = &mut self.limits[key.kind as usize];
+
+        self.of_groups += usize::from(key.entity.is_group() && !limits.contains_key(&key.entity));
+        limits.insert(key.entity, limit);
+    }
+
+    /// Removes a quota, if it exists.
+    pub fn remove(&mut self, key: &QuotaKey) {
+        let limits = &mut self.limits[key.kind as usize];
+
+        self.of_groups -= usize::from(key.entity.is_group() && limits.contains_key(&key.entity));
+        limits.remove(&key.entity);
+    }
+
+    /// Removes the connection rate of an IP address; without an address, the default.
+    pub fn remove_connection_rate(&mut self, address: Option<IpAddr>) {
+        match address {
+            Some(address) => self.connections.remove(&address.to_canonical()),
+            None => self.connections_default = None,
+        }
     }
 
     /// Sets how many connections an IP address may open per second; without an address, the default for all others.
@@ -164,7 +185,7 @@ impl ClientQuotas {
 
     /// Whether a group has a quota.
     pub const fn has_groups(&self) -> bool {
-        self.has_groups
+        self.of_groups > 0
     }
 
     /// The quota of a client whose user is in these groups. Without a quota for its own name, it shares the largest of theirs.

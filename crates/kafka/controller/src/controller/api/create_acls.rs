@@ -30,9 +30,9 @@ impl Controller {
             AclCreationResult { error_code, error_message, ..AclCreationResult::default() }
         });
         let response = CreateAclsResponse { results: results.collect(), ..CreateAclsResponse::default() };
-        for existing in self.image.acls().rules() {
-            wanted.remove(&existing);
-        }
+
+        wanted.retain(|rule| !self.image.acls().contains(rule));
+
         let mut records = Vec::new();
         for rule in wanted {
             let id = self.new_acl_id();

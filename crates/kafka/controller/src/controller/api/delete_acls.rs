@@ -48,14 +48,10 @@ impl Controller {
         self.metadata_version()?;
         let filter = AccessFilter::try_from(filter)
             .map_err(|error| ApiError::new(ErrorCode::InvalidRequest, error.to_string()))?;
-        let mut rules = Vec::new();
-        for (&id, record) in &self.image.acls().entries {
-            if let Some(rule) = AccessRule::from_record(record).filter(|rule| filter.fits(rule)) {
-                found.insert(id);
-                rules.push(rule);
-            }
-        }
-        Ok(rules)
+
+        let rules = self.image.acls().matching(&filter);
+        found.extend(rules.keys());
+        Ok(rules.into_values().collect())
     }
 }
 
