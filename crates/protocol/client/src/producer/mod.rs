@@ -11,6 +11,7 @@ mod delivery;
 mod error;
 mod identity;
 mod metrics;
+mod order;
 mod partition;
 mod ratio;
 mod record;
@@ -36,6 +37,7 @@ pub use config::{Acks, ProducerConfig, ProducerOptions};
 pub use delivery::{Delivery, RecordMetadata};
 pub use error::ProduceError;
 pub use metrics::{Counter, ProducerMetrics};
+pub use order::SendOrder;
 pub use record::ProducerRecord;
 pub use transaction::{Cause, TransactionError, TransactionOperation};
 
@@ -45,6 +47,7 @@ use crate::error::ClientError;
 use crate::metadata::{MetadataOptions, TopicMetadata};
 use crate::net::{Backoff, Connector, Tcp};
 use crate::partitioner::{Load, partition_of_key};
+use crate::topic_partition::TopicPartition;
 use partition::{Append, BatchLoss, Rules};
 use shared::{Counted, Shared};
 use topic::{Topic, View};
@@ -217,12 +220,36 @@ impl Producer {
     ///
     /// The record cannot be sent at all or not within `max.block.ms`.
     pub async fn send(&self, record: &ProducerRecord<'_>) -> Result<Delivery, ProduceError> {
+        self.send_with(record, None).await
+    }
+
+    /// Like [`send`](Self::send), but an expired record leaves no gap: no later record of `order` is written to its partition
+    /// without it. A record that the broker refuses does not stop later ones. Requires `enable.idempotence`.
+    ///
+    /// From the first call on, all pending records of that partition expire with the oldest one, also those of other callers.
+    ///
+    /// # Errors
+    ///
+    /// As [`send`](Self::send), or [`ProduceError::Expired`] if an earlier record of `order` for this partition has expired.
+    pub async fn send_in_order(
+        &self,
+        record: &ProducerRecord<'_>,
+        order: &mut SendOrder,
+    ) -> Result<Delivery, ProduceError> {
+        self.send_with(record, Some(order)).await
+    }
+
+    async fn send_with(
+        &self,
+        record: &ProducerRecord<'_>,
+        mut order: Option<&mut SendOrder>,
+    ) -> Result<Delivery, ProduceError> {
         // On a runtime with one thread, a caller that only sends would never let the senders run.
         tokio::task::coop::consume_budget().await;
-        let sent = match self.append(record, &mut None) {
+        let sent = match self.append(record, &mut None, order.as_deref_mut()) {
             Ok(delivery) => Ok(delivery),
             Err(Obstacle::Error(error)) => Err(error),
-            Err(obstacle) => self.send_after(record, obstacle).await,
+            Err(obstacle) => self.send_after(record, obstacle, order).await,
         };
         sent.inspect_err(|error| self.note_failure(error))
     }
@@ -243,7 +270,7 @@ impl Producer {
     ///
     /// The record cannot be sent.
     pub fn try_send(&self, record: &ProducerRecord<'_>) -> Result<Option<Delivery>, ProduceError> {
-        match self.append(record, &mut None) {
+        match self.append(record, &mut None, None) {
             Ok(delivery) => Ok(Some(delivery)),
             Err(Obstacle::Error(error)) => {
                 self.note_failure(&error);
@@ -257,6 +284,7 @@ impl Producer {
         &'a self,
         record: &'a ProducerRecord<'a>,
         mut obstacle: Obstacle,
+        mut order: Option<&'a mut SendOrder>,
     ) -> BoxFuture<'a, Result<Delivery, ProduceError>> {
         Box::pin(async move {
             let deadline = Instant::now() + self.config().max_block;
@@ -267,7 +295,7 @@ impl Producer {
                     Obstacle::Memory(bytes) => memory = Some(self.wait_for_memory(bytes, deadline).await?),
                     Obstacle::Error(error) => return Err(error),
                 }
-                match self.append(record, &mut memory) {
+                match self.append(record, &mut memory, order.as_deref_mut()) {
                     Ok(delivery) => return Ok(delivery),
                     Err(next) => obstacle = next,
                 }
@@ -329,6 +357,7 @@ impl Producer {
         &self,
         record: &ProducerRecord<'_>,
         memory: &mut Option<OwnedSemaphorePermit>,
+        order: Option<&mut SendOrder>,
     ) -> Result<Delivery, Obstacle> {
         let shared = self.shared();
         let size = check(shared, record)?;
@@ -356,6 +385,13 @@ impl Producer {
         if let Some(transactions) = &shared.transactions {
             transactions.enlist(partition, &mut state)?;
         }
+
+        let mut pending = None;
+        if let Some(order) = order {
+            state.batches.expire_together();
+            pending = Some(order.pending(TopicPartition::new(topic.name.clone(), index))?);
+        }
+
         let mut appended = state.batches.append(&new)?;
         if matches!(appended, Append::NeedsBatch) {
             let limit = batch_limit(shared, &topic).max(size);
@@ -375,6 +411,10 @@ impl Producer {
         if let Some(transactions) = &shared.transactions {
             transactions.appended();
         }
+        if let Some(pending) = pending {
+            pending.push_back(appended.delivery.clone());
+        }
+
         let was_listed = state.is_listed;
         shared.list(partition, &mut state);
         drop(state);

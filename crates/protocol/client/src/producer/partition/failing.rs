@@ -66,16 +66,23 @@ impl Batches {
         self.finish(position, Outcome::Failed(failure));
     }
 
+    /// From now on all batches expire with the oldest one. Otherwise the later ones get a new epoch, and are written without it.
+    pub(in crate::producer) fn expire_together(&mut self) {
+        self.expires_together = true;
+    }
+
     /// Fails all batches that were not acknowledged in time; returns the number of their records.
     pub(in crate::producer) fn expire(&mut self, now: Instant, rules: &Rules) -> usize {
-        let timeout = rules.delivery_timeout;
+        let all_expire = self.expires_together && self.expiry(rules).is_some_and(|expiry| expiry <= now);
+        let is_expired = |batch: &Batch| all_expire || batch.is_expired(now, rules.delivery_timeout);
+
         let mut records = 0;
-        while let Some(position) = self.in_flight.iter().position(|batch| batch.is_expired(now, timeout)) {
+        while let Some(position) = self.in_flight.iter().position(is_expired) {
             records += self.in_flight[position].records as usize;
             let failure = self.expired(&self.in_flight[position], rules);
             self.fail(position, failure.into(), rules);
         }
-        while self.waiting.front().is_some_and(|batch| batch.is_expired(now, timeout)) {
+        while self.waiting.front().is_some_and(is_expired) {
             let Some(batch) = self.waiting.pop_front() else { break };
             records += batch.records as usize;
             let failure = self.expired(&batch, rules);

@@ -75,6 +75,8 @@ pub(in crate::producer) struct Batches {
     in_flight: VecDeque<Batch>,
     /// How many batches have no response yet, including expired ones.
     on_wire: usize,
+    /// Whether all batches expire with the oldest one.
+    expires_together: bool,
     identity: Option<Identity>,
     next_sequence: i32,
     /// Whether the sequence numbers at the brokers are unknown, so that a new epoch is needed. Not used with transactions: they
@@ -171,6 +173,7 @@ impl Batches {
             waiting: VecDeque::new(),
             in_flight: VecDeque::new(),
             on_wire: 0,
+            expires_together: false,
             identity: None,
             next_sequence: 0,
             needs_reset: false,
@@ -446,7 +449,10 @@ impl Batches {
         rules: &Rules,
     ) -> bool {
         let batch = &self.in_flight[position];
-        if batch.is_expired(now, rules.delivery_timeout) || batch.attempts >= rules.retries {
+
+        // Batches that expire together are left to `expire`, since this one must not fail alone.
+        let expires_alone = !self.expires_together && batch.is_expired(now, rules.delivery_timeout);
+        if expires_alone || batch.attempts >= rules.retries {
             return false;
         }
         if rules.is_transactional {

@@ -78,3 +78,51 @@ async fn expired_records_report_last_error() {
                     KAFKA_STORAGE_ERROR: the broker's disk is full or has failed";
     assert!(error.starts_with(expected), "{error}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn ordered_records_do_not_overtake_an_expired_one() {
+    for fault in [Fault::Refused(ErrorCode::NotEnoughReplicas), Fault::Lost] {
+        let brokers = Brokers::new(&[1, 1]);
+        brokers.lock().faults.extend([fault; 99]);
+        let options = [("request.timeout.ms", "1000"), ("delivery.timeout.ms", "3000")];
+        let producer = producer(&nodes(&brokers), &options);
+
+        let mut order = SendOrder::default();
+        let first = producer.send_in_order(&to(0, "first"), &mut order).await.unwrap();
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        let second = producer.send_in_order(&to(0, "second"), &mut order).await.unwrap();
+
+        // The outage ends before the second record's own timeout.
+        first.done().await.unwrap_err();
+        brokers.lock().faults.clear();
+        second.done().await.unwrap_err();
+        producer.send_in_order(&to(0, "third"), &mut order).await.unwrap_err();
+
+        let mut repeat = SendOrder::default();
+        for value in ["first", "second"] {
+            producer.send_in_order(&to(0, value), &mut repeat).await.unwrap().done().await.unwrap();
+        }
+        assert_eq!(brokers.lock().logs[&0], ["first", "second"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn ordered_records_leave_no_gap_under_any_faults() {
+    let options = [("request.timeout.ms", "500"), ("delivery.timeout.ms", "600"), ("batch.size", "100")];
+
+    for seed in 0..150 {
+        let brokers = unreliable(seed, 40);
+        let producer = producer(&nodes(&brokers), &options);
+
+        let mut order = SendOrder::default();
+        for value in counted(50) {
+            // The caller has not noticed the failure yet, and continues.
+            let _ = producer.send_in_order(&to(0, &value), &mut order).await;
+            tokio::time::sleep(Duration::from_millis(40)).await;
+        }
+        producer.flush().await;
+
+        let log = brokers.lock().logs.get(&0).cloned().unwrap_or_default();
+        assert_eq!(log, counted(log.len()), "seed {seed}");
+    }
+}
