@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
+use ottla_client::producer::SendOrder;
 use ottla_http::server as http_server;
 use ottla_http::server::{ClientCertificate, PlaceKey};
 use ottla_io::now_ms;
@@ -27,6 +28,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::broker::{Broker, Counted};
 use super::device::Device;
+use super::fence::WriteFence;
 use super::hub::Hub;
 use super::offers::{Next, Offer, Offers};
 use super::publishing::{NotStored, TRY_AGAIN};
@@ -86,6 +88,9 @@ pub(super) struct Client {
     store_at: Instant,
     stored: Option<Box<StoredSession>>,
     work: FuturesUnordered<Work>,
+    /// The messages of QoS 1 and 2 that are written without a transaction.
+    order: SendOrder,
+    fence: WriteFence,
     /// The user's quotas: until then nothing is read from the client, and no message is sent to it.
     produce_paused_until: Option<Instant>,
     fetch_paused_until: Option<Instant>,
@@ -129,6 +134,8 @@ impl Client {
             store_at: started + STORE_LATER,
             stored: None,
             work: FuturesUnordered::new(),
+            order: SendOrder::default(),
+            fence: WriteFence::default(),
             produce_paused_until: None,
             fetch_paused_until: None,
             stopped: broker.stopped.clone(),
@@ -187,6 +194,9 @@ impl Client {
                     Some(topic) => self.begin_write(id, &topic, &message).await,
                     None => Err(Reason::NotAuthorized),
                 };
+                if result == Err(TRY_AGAIN) && message.qos != Qos::AtMostOnce {
+                    self.fence.close();
+                }
                 if let Err(reason) = result {
                     self.written(id, Err(reason.into()));
                 }
@@ -233,13 +243,24 @@ impl Client {
 
     /// Begins to write a message. One of QoS 2 is stored together with its identifier, if the client may repeat it on another connection.
     async fn begin_write(&mut self, id: WriteId, topic: &str, message: &Message) -> Result<(), Reason> {
+        // Messages that were read together with a failed one arrive here before the connection closes.
+        if self.fence.is_closed() {
+            return Err(TRY_AGAIN);
+        }
+
         let packet_id =
             self.state.packet_id(id).filter(|_| message.qos == Qos::ExactlyOnce && self.keeps_session);
         let written: BoxFuture<'static, Result<(), NotStored>> = match (packet_id, &self.device) {
-            (Some(packet_id), Some(device)) => {
-                Box::pin(self.broker.publish_once(topic, message, &device.client_id, packet_id).await?)
+            (Some(packet_id), Some(device)) => Box::pin(
+                self.broker
+                    .publish_once(topic, message, &device.client_id, packet_id, self.fence.clone())
+                    .await?,
+            ),
+            _ => {
+                // A message of QoS 0 is never repeated, so its failure must not stop later ones.
+                let order = (message.qos != Qos::AtMostOnce).then_some(&mut self.order);
+                Box::pin(self.broker.publish(topic, message, order).await?)
             }
-            _ => Box::pin(self.broker.publish(topic, message).await?),
         };
         self.work.push(Box::pin(async move { Done::Written(id, written.await) }));
         Ok(())
@@ -248,6 +269,10 @@ impl Client {
     fn written(&mut self, id: WriteId, result: Result<(), NotStored>) {
         let cause = result.as_ref().err().and_then(|not_stored| not_stored.cause.clone());
         let result = result.map_err(|not_stored| not_stored.reason);
+        if result == Err(TRY_AGAIN) && self.state.packet_id(id).is_some() {
+            self.fence.close();
+        }
+
         if let (Err(reason), Some(device)) = (result, &self.device) {
             let problem = match reason {
                 TRY_AGAIN => {
@@ -493,7 +518,11 @@ impl Client {
         let client_id = Arc::clone(&device.client_id);
         tracing::debug!(client_id = &*client_id, reason = %end.reason, "MQTT: {}", end.message);
         // The client's last messages come before its will, and its next connection must find the identifiers of those with QoS 2.
-        let _ = timeout(WORK_TIMEOUT, std::mem::take(&mut self.work).count()).await;
+        let _ = timeout(WORK_TIMEOUT, self.work.by_ref().count()).await;
+        // The fence abandons the remaining messages at once. Dropped one by one, a later message could outlive an earlier one.
+        self.fence.close();
+        self.work.clear();
+
         if let Some(EndedSession { session, expires_after: expires_after @ 1.., .. }) = &end.session {
             let session = self.stored_session(session.parts(), *expires_after, Some(now_ms()));
             self.store(session).await;

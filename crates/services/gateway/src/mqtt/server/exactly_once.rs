@@ -11,6 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 
 use super::broker::Broker;
+use super::fence::WriteFence;
 use super::publishing::{self, NotStored, TRY_AGAIN, reason_of_code};
 use super::retention::retain;
 use crate::mqtt::{SESSIONS_TOPIC, SessionKey};
@@ -38,6 +39,24 @@ type Stored = Result<Option<Delivery>, NotStored>;
 struct Request {
     record: OnceRecord,
     stored: oneshot::Sender<Stored>,
+    fence: WriteFence,
+}
+
+impl Request {
+    /// Whether the client will repeat the message, because its connection has ended or an earlier message has failed.
+    fn is_abandoned(&self) -> bool {
+        self.fence.is_closed() || self.stored.is_closed()
+    }
+
+    fn finish(self, result: Stored) {
+        // The next transaction begins before the connection learns of this result.
+        if result.as_ref().is_err_and(|not_stored| not_stored.reason == TRY_AGAIN) {
+            self.fence.close();
+        }
+
+        // The client may be gone.
+        let _ = self.stored.send(result);
+    }
 }
 
 /// The way to the [`Writer`].
@@ -55,10 +74,10 @@ impl ExactlyOnce {
     }
 
     /// Has a message stored, and returns what gets the result.
-    pub(super) async fn store(&self, record: OnceRecord) -> oneshot::Receiver<Stored> {
+    pub(super) async fn store(&self, record: OnceRecord, fence: WriteFence) -> oneshot::Receiver<Stored> {
         let (stored, result) = oneshot::channel();
         // If the writer has ended, the result says so.
-        let _ = self.requests.send(Request { record, stored }).await;
+        let _ = self.requests.send(Request { record, stored, fence }).await;
         result
     }
 }
@@ -125,12 +144,11 @@ impl Writer {
 
     async fn write(&mut self, broker: &Broker, mut batch: Vec<Request>) {
         let failure = loop {
-            batch.retain(|request| !request.stored.is_closed());
+            batch.retain(|request| !request.is_abandoned());
             match self.store(broker, &batch).await {
                 Ok(retained) => {
                     for (request, retained) in batch.into_iter().zip(retained) {
-                        // The client may be gone; so too below.
-                        let _ = request.stored.send(Ok(retained));
+                        request.finish(Ok(retained));
                     }
                     return;
                 }
@@ -146,9 +164,7 @@ impl Writer {
             } else {
                 Err(failure.clone())
             };
-            let _ = request
-                .stored
-                .send(own.map(|mut retained| retained.pop().flatten()).map_err(Failure::not_stored));
+            request.finish(own.map(|mut retained| retained.pop().flatten()).map_err(Failure::not_stored));
         }
     }
 
@@ -207,7 +223,7 @@ async fn send(producer: &Producer, batch: &[Request]) -> Result<Vec<Option<Deliv
     // partition that is unavailable.
     let mut messages = Vec::with_capacity(batch.len());
     for Request { record, .. } in batch {
-        messages.push(publishing::send(producer, &record.kafka_topic, &record.record).await?);
+        messages.push(publishing::send(producer, &record.kafka_topic, &record.record, None).await?);
     }
     let mut failures = Vec::new();
     for message in messages {
@@ -217,19 +233,64 @@ async fn send(producer: &Producer, batch: &[Request]) -> Result<Vec<Option<Deliv
     if let Some(failure) = failures.into_iter().min_by_key(|failure| failure.reason() == TRY_AGAIN) {
         return Err(failure);
     }
-    if batch.iter().any(|request| request.stored.is_closed()) {
+    if batch.iter().any(Request::is_abandoned) {
         return Err(Failure::Abandoned);
     }
+
+    let mut markers = Vec::with_capacity(batch.len());
     let mut retained = Vec::with_capacity(batch.len());
     for request in batch {
         let OnceRecord { kafka_topic, retained_copy, marker, .. } = &request.record;
         let key = marker.to_string();
         let marker = ProducerRecord::keyed(SESSIONS_TOPIC, key.as_bytes(), b"{}");
-        producer.send(&ProducerRecord { partition: Some(0), ..marker }).await?;
+        markers.push(producer.send(&ProducerRecord { partition: Some(0), ..marker }).await?);
         retained.push(match retained_copy {
             Some(copy) => Some(retain(producer, kafka_topic, copy).await?),
             None => None,
         });
     }
+
+    // An outage may delay the markers until the client has connected again. That connection would not find them, and would store the
+    // messages a second time. Markers that are in the log before this connection ends make the next one wait for the transaction.
+    for marker in markers {
+        marker.done().await?;
+    }
+    if batch.iter().any(Request::is_abandoned) {
+        return Err(Failure::Abandoned);
+    }
+
     Ok(retained)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::num::NonZeroU16;
+
+    use super::*;
+
+    fn request(fence: &WriteFence) -> (Request, oneshot::Receiver<Stored>) {
+        let record = OnceRecord {
+            kafka_topic: "mqtt".to_owned(),
+            record: MessageRecord { key: "meters/1".into(), value: "1".into(), headers: Vec::new() },
+            retained_copy: None,
+            marker: SessionKey::Received(NonZeroU16::MIN, "meter".to_owned()),
+        };
+
+        let (stored, result) = oneshot::channel();
+        (Request { record, stored, fence: fence.clone() }, result)
+    }
+
+    #[test]
+    fn only_a_message_that_is_repeated_stops_later_ones() {
+        let fence = WriteFence::default();
+        let (later, _later_result) = request(&fence);
+        let (of_other_client, _other_result) = request(&WriteFence::default());
+
+        request(&fence).0.finish(Err(Reason::NotAuthorized.into()));
+        assert!(!later.is_abandoned());
+
+        request(&fence).0.finish(Err(TRY_AGAIN.into()));
+        assert!(later.is_abandoned());
+        assert!(!of_other_client.is_abandoned());
+    }
 }

@@ -9,6 +9,7 @@ mod client;
 mod credentials;
 mod device;
 mod exactly_once;
+mod fence;
 mod hub;
 mod inbox;
 mod login;

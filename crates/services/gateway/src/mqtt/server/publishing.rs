@@ -3,7 +3,7 @@
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use ottla_client::producer::{Delivery, ProduceError, Producer, ProducerRecord};
+use ottla_client::producer::{Delivery, ProduceError, Producer, ProducerRecord, SendOrder};
 use ottla_io::now_ms;
 use ottla_mqtt::codec::Reason;
 use ottla_mqtt::{Message, MessageRecord};
@@ -12,6 +12,7 @@ use ottla_wire::ErrorCode;
 
 use super::broker::Broker;
 use super::exactly_once::OnceRecord;
+use super::fence::WriteFence;
 use crate::mqtt::SessionKey;
 
 /// The reason for a failure that passes. It closes the connection, so that the client repeats its message.
@@ -45,15 +46,17 @@ impl From<ProduceError> for NotStored {
 
 impl Broker {
     /// Begins to write a message. What it returns completes once all in-sync replicas have it, and later subscribers get it if it is
-    /// retained. Messages are stored in the order of these calls.
+    /// retained. Messages are stored in the order of these calls. With an `order`, none is stored in a partition in which an earlier one
+    /// has timed out.
     pub(super) async fn publish(
         self: &Arc<Self>,
         kafka_topic: &str,
         message: &Message,
+        order: Option<&mut SendOrder>,
     ) -> Result<impl Future<Output = Result<(), NotStored>> + Send + use<>, Reason> {
         let record = message.to_record(now_ms());
         let copy = self.retained_copy(kafka_topic, message, &record).await?;
-        let sent = send(&self.clients.producer, kafka_topic, &record).await.map_err(reason)?;
+        let sent = send(&self.clients.producer, kafka_topic, &record, order).await.map_err(reason)?;
         let retained = copy.map(|copy| self.retain_after(sent.clone(), kafka_topic, copy));
         Ok(async move {
             sent.done().await?;
@@ -71,6 +74,7 @@ impl Broker {
         message: &Message,
         client: &str,
         packet_id: NonZeroU16,
+        fence: WriteFence,
     ) -> Result<impl Future<Output = Result<(), NotStored>> + Send + use<>, Reason> {
         let record = message.to_record(now_ms());
         let record = OnceRecord {
@@ -79,7 +83,7 @@ impl Broker {
             record,
             marker: SessionKey::Received(packet_id, client.to_owned()),
         };
-        let stored = self.exactly_once.store(record).await;
+        let stored = self.exactly_once.store(record, fence).await;
         let broker = Arc::clone(self);
         Ok(async move {
             if let Some(retained) = stored.await.unwrap_or_else(|_| Err(TRY_AGAIN.into()))? {
@@ -95,6 +99,7 @@ pub(super) async fn send(
     producer: &Producer,
     topic: &str,
     record: &MessageRecord,
+    order: Option<&mut SendOrder>,
 ) -> Result<Delivery, ProduceError> {
     let record = ProducerRecord {
         topic,
@@ -103,7 +108,11 @@ pub(super) async fn send(
         headers: &headers(record),
         ..ProducerRecord::default()
     };
-    producer.send(&record).await
+
+    match order {
+        Some(order) => producer.send_in_order(&record, order).await,
+        None => producer.send(&record).await,
+    }
 }
 
 /// The headers of a message's record.

@@ -165,7 +165,7 @@ impl Broker {
         let sessions = &self.sessions;
         let name = format!("{}-{}", sessions.run, sessions.next_connection.fetch_add(1, Ordering::Relaxed));
         let key = SessionKey::Connection(name, client.to_owned());
-        let number = match self.write_claim(&key, claim).await {
+        let number = match self.write_and_read(&key, Some(&claim.to_json().to_string())).await {
             Ok(number) => number,
             Err(problem) => {
                 // The claim may be stored all the same.
@@ -176,6 +176,13 @@ impl Broker {
         let id = ClaimId { client: client.into(), number, key };
         if !sessions.formers_end(&id).await {
             self.end_formers(&id).await;
+
+            if claim.keeps_session
+                && let Err(problem) = self.read_to_end(client).await
+            {
+                self.release(&id).await;
+                return Err(problem);
+            }
         }
         let table = sessions.table.lock();
         let (session, former) = table.sessions(client);
@@ -193,10 +200,20 @@ impl Broker {
         Ok(Claimed { id, session, received, former })
     }
 
-    /// Returns the claim's number once this node has read it.
-    async fn write_claim(&self, key: &SessionKey, claim: &Claim) -> Result<i64, String> {
-        let (topic, key, value) = (&self.sessions.topic, key.to_string(), claim.to_json().to_string());
-        let ends = topic.send(&self.clients.producer, &[(key.as_bytes(), Some(value.as_bytes()))]).await;
+    /// Waits for the transactions that are open in the topic. One may hold messages of QoS 2 from a former connection, which would
+    /// be stored twice if the client repeated them before their identifiers are read.
+    async fn read_to_end(&self, client: &str) -> Result<(), String> {
+        // No connection has this name, so its tombstone changes nothing.
+        let key = SessionKey::Connection(self.sessions.run.clone(), client.to_owned());
+        self.write_and_read(&key, None).await.map(drop)
+    }
+
+    /// Writes a record, and returns its offset once this node has read it. That of a claim is the claim's number.
+    async fn write_and_read(&self, key: &SessionKey, value: Option<&str>) -> Result<i64, String> {
+        let topic = &self.sessions.topic;
+        let key = key.to_string();
+
+        let ends = topic.send(&self.clients.producer, &[(key.as_bytes(), value.map(str::as_bytes))]).await;
         match ends.map_err(|error| error.to_string())?[..] {
             [end] if topic.has_read(&[end]).await => Ok(end - 1),
             _ => Err(format!("{SESSIONS_TOPIC} is not read yet")),

@@ -55,7 +55,7 @@ impl Broker {
             return true;
         }
         let sent = if may_publish(&self.cluster, &self.topics, will) {
-            self.publish(&will.kafka_topic, &will.message).await
+            self.publish(&will.kafka_topic, &will.message, None).await
         } else {
             Err(Reason::NotAuthorized)
         };
