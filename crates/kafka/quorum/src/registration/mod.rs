@@ -41,6 +41,11 @@ const URGENT_INTERVAL: Duration = Duration::from_millis(10);
 const ELECTION_MAX: Duration = Duration::from_secs(30);
 /// Timeout of a controlled shutdown, as in Kafka.
 const CONTROLLED_SHUTDOWN_MAX: Duration = Duration::from_secs(5 * 60);
+/// How long a controlled shutdown continues while the metadata log cannot be written. A controller on another node needs
+/// only one heartbeat to move the leaders.
+const FULL_VOLUME_SHUTDOWN_MAX: Duration = Duration::from_secs(3);
+/// Interval at which a stopping broker checks whether the metadata log can be written.
+const FULL_VOLUME_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// After this time, a starting or stopping broker logs what it waits for.
 const LONG_WAIT: Duration = Duration::from_secs(2);
 
@@ -412,6 +417,9 @@ impl Registration {
                 () = tokio::time::sleep(CONTROLLED_SHUTDOWN_MAX) => tracing::warn!(
                     "stopping without the controller's consent: after {seconds} s, this broker's partitions still have no other leaders"
                 ),
+                () = volume_stays_full(&controller) => tracing::warn!(
+                    "stopping without the controller's consent: the volume of the metadata log is full"
+                ),
                 never = warn_of_long_shutdown() => match never {},
             }
         }
@@ -446,6 +454,19 @@ async fn warn_of_missing_controller(controller: &ControllerHandle) -> Infallible
         );
     }
     std::future::pending().await
+}
+
+/// Waits until the metadata log has been unwritable for [`FULL_VOLUME_SHUTDOWN_MAX`]. Such a node can neither commit its own
+/// shutdown nor learn of a new active controller.
+async fn volume_stays_full(controller: &ControllerHandle) {
+    let mut had_room_at = Instant::now();
+
+    while had_room_at.elapsed() < FULL_VOLUME_SHUTDOWN_MAX {
+        tokio::time::sleep(FULL_VOLUME_CHECK_INTERVAL).await;
+        if !controller.waits_for_room() {
+            had_room_at = Instant::now();
+        }
+    }
 }
 
 async fn warn_of_long_shutdown() -> Infallible {

@@ -92,3 +92,22 @@ async fn first_heartbeat_reports_the_applied_registration() {
     tokio::join!(registration.wait_until_unfenced(&mut commands), publishing);
     assert!(requests.try_recv().is_err(), "one heartbeat is enough");
 }
+
+/// How long a controlled shutdown takes, on a paused clock, if the controller never responds.
+async fn unanswered_shutdown(prepare: impl FnOnce(&ControllerHandle)) -> Duration {
+    let (mut registration, _cache, _requests) = registration();
+    registration.lifecycle.broker_epoch = 7;
+    prepare(&registration.controller);
+
+    let started = Instant::now();
+    registration.shut_down().await;
+    started.elapsed()
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_full_volume_shortens_the_controlled_shutdown() {
+    let full = unanswered_shutdown(|controller| controller.waits_for_room.store(true, Ordering::Relaxed));
+    assert_eq!(full.await, FULL_VOLUME_SHUTDOWN_MAX);
+
+    assert!(unanswered_shutdown(|_| ()).await >= ELECTION_MAX);
+}
