@@ -105,6 +105,12 @@ impl Broker {
         Timestamp(self.clock.now_ms())
     }
 
+    /// Whether a log directory or the metadata log refuses writes for lack of space.
+    pub fn has_full_disk(&self) -> bool {
+        self.controller.waits_for_room()
+            || self.partitions.directories().iter().any(|directory| directory.is_full())
+    }
+
     /// Whether request versions in development are enabled.
     pub fn unstable_api_versions(&self) -> bool {
         self.config.keys.general.unstable_api_versions_enable

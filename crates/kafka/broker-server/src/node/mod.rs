@@ -142,6 +142,11 @@ impl Node {
         self.partitions.topics().by_name(name).is_some_and(|topic| topic.state.settings().mirror.is_none())
     }
 
+    /// Whether a log directory or the metadata log refuses writes for lack of space.
+    pub fn has_full_disk(&self) -> bool {
+        self.monitor.broker().is_some_and(|broker| broker.has_full_disk())
+    }
+
     /// Waits for a fatal failure, such as that of the metadata log or of the last log directory. The caller must then stop the
     /// node.
     pub async fn failed(&self) -> Arc<str> {

@@ -5,6 +5,7 @@ mod logs;
 mod parent;
 mod platform;
 mod running;
+mod stopping;
 mod supervisor;
 
 use ottla_config::{ConfigErrors, ServerConfig, Written};

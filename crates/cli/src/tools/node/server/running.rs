@@ -19,6 +19,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
 use super::platform::Platform;
+use super::stopping::{FULL_DISK_WAIT, stop_services};
 use super::supervisor::Supervisor;
 use crate::open_files::allow_all_open_files;
 use crate::tools::platform::connect::java_setup;
@@ -274,7 +275,7 @@ async fn wait_and_stop(
     platform.finish().await;
     // The servers are clients of the node, so they end first.
     let stop = || {
-        drop(platform);
+        stop_services(platform, FULL_DISK_WAIT, || node.has_full_disk());
         node.shutdown()
     };
     let mut stopped = on_thread("ottla-stop", stop)?;
