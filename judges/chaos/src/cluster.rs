@@ -11,7 +11,7 @@ use ottla_rival::files::see;
 use ottla_rival::{Pair, Product};
 
 use crate::connection::Connection;
-use crate::load::block_on;
+use crate::load::{block_on, services};
 use crate::network::{self, NODES};
 use crate::node::Node;
 
@@ -41,7 +41,12 @@ impl<'a> Cluster<'a> {
     ) -> anyhow::Result<Self> {
         let mut nodes = Vec::new();
         for id in NODES {
-            nodes.push(Node::formatted(id, product, pair, clock_library, dir.join(format!("node-{id}")))?);
+            let node =
+                Node::formatted(id, product, pair, Some(clock_library), dir.join(format!("node-{id}")))?;
+            if product == Product::Ottla {
+                node.configure(&services::settings(&network::host(id)))?;
+            }
+            nodes.push(node);
         }
         if options.flush {
             nodes.iter().try_for_each(|node| node.configure("log.flush.interval.messages=1\n"))?;
@@ -57,6 +62,11 @@ impl<'a> Cluster<'a> {
                 ))
             })?;
         }
+        Self::of_nodes(product, nodes)
+    }
+
+    /// Starts formatted nodes, and waits until they have formed a cluster.
+    pub(crate) fn of_nodes(product: Product, mut nodes: Vec<Node<'a>>) -> anyhow::Result<Self> {
         nodes.iter_mut().try_for_each(Node::start)?;
         let mut cluster = Self { product, nodes, crashes: Vec::new() };
         cluster.until_in_sync()?;
@@ -92,7 +102,7 @@ impl<'a> Cluster<'a> {
 
     /// Waits until each node says that all replicas of all partitions are in sync.
     pub(crate) fn until_in_sync(&mut self) -> anyhow::Result<()> {
-        self.until(|| NODES.into_iter().try_for_each(|id| in_sync(id).with_context(|| format!("node {id}"))))
+        self.until(all_in_sync)
     }
 
     /// Gives each partition its preferred leader, so that the next victim leads some.
@@ -124,6 +134,11 @@ impl<'a> Cluster<'a> {
             Ok(())
         })
     }
+}
+
+/// Fails unless each node reports a leader and a full ISR for every partition.
+pub(crate) fn all_in_sync() -> anyhow::Result<()> {
+    NODES.into_iter().try_for_each(|id| in_sync(id).with_context(|| format!("node {id}")))
 }
 
 fn in_sync(node: i32) -> anyhow::Result<()> {

@@ -1,4 +1,4 @@
-//! A node's disk: ext4 on a loop device in memory, which can be filled, frozen and wiped.
+//! A node's disk: ext4 on a loop device in memory, which can be filled, frozen and wiped, and can lose power.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Context;
+use ottla_rival::process::{execute_ok, until};
 use ottla_rival::run;
 
 /// The directory in the sandbox that has all mount points.
@@ -21,15 +22,15 @@ pub(crate) struct Disk {
 
 impl Disk {
     pub(crate) fn mount(name: &str) -> anyhow::Result<Self> {
-        let dir = Path::new(ROOT).join(name);
-        let image = dir.with_added_extension("image");
-        fs::create_dir_all(&dir)?;
+        let disk = Self { dir: Path::new(ROOT).join(name) };
+        let image = disk.image();
+        fs::create_dir_all(&disk.dir)?;
         File::create(&image)?.set_len(SIZE_BYTES)?;
         // With small blocks, a file soon needs another one when the disk is full.
         let options = ["-q", "-m", "0", "-b", "1024", "-N", "20000", "-E", "lazy_journal_init=1"];
         run(Command::new("mkfs.ext4").args(options).arg(&image))?;
-        run(Command::new("mount").args(["-o", "loop"]).arg(&image).arg(&dir))?;
-        Ok(Self { dir })
+        disk.mount_image()?;
+        Ok(disk)
     }
 
     /// A disk that needs no loop device, and cannot be frozen.
@@ -77,5 +78,48 @@ impl Disk {
 
     pub(crate) fn wipe(&self) -> anyhow::Result<()> {
         run(Command::new("find").arg(&self.dir).args(["-mindepth", "1", "-delete"]))
+    }
+
+    /// Writes all dirty pages to the device.
+    pub(crate) fn sync(&self) -> anyhow::Result<()> {
+        run(Command::new("sync").arg("--file-system").arg(&self.dir))
+    }
+
+    /// Copies what has reached the device, which excludes dirty pages.
+    pub(crate) fn snapshot(&self) -> anyhow::Result<()> {
+        let mut mountpoint = Command::new("mountpoint");
+        mountpoint.arg("--fs-devno").arg(&self.dir);
+        let counters = format!("/sys/dev/block/{}/stat", execute_ok(mountpoint, "")?.stdout.trim());
+
+        // A copy that overlaps the kernel's writeback could have a state that no power cut leaves.
+        until(|| {
+            let before = fs::read(&counters)?;
+            run(Command::new("cp").arg("--sparse=always").arg(self.image()).arg(self.snapshot_image()))?;
+            Ok(fs::read(&counters)? == before)
+        })
+    }
+
+    pub(crate) fn revert_to_snapshot(&self) -> anyhow::Result<()> {
+        self.discard()?;
+        fs::rename(self.snapshot_image(), self.image())?;
+        self.mount_image()
+    }
+
+    /// Unmounts the disk and deletes its image.
+    pub(crate) fn discard(&self) -> anyhow::Result<()> {
+        run(Command::new("umount").arg(&self.dir))?;
+        Ok(fs::remove_file(self.image())?)
+    }
+
+    fn mount_image(&self) -> anyhow::Result<()> {
+        run(Command::new("mount").args(["-o", "loop"]).arg(self.image()).arg(&self.dir))
+    }
+
+    fn image(&self) -> PathBuf {
+        self.dir.with_added_extension("image")
+    }
+
+    fn snapshot_image(&self) -> PathBuf {
+        self.dir.with_added_extension("snapshot")
     }
 }

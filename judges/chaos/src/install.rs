@@ -15,8 +15,8 @@ const FORMER: &str = "9ccdbc39";
 
 /// Files that a run needs, each with its package of Debian.
 const NETWORK_PACKAGES: [(&str, &str); 2] = [("/sbin/ip", "iproute2"), ("/usr/sbin/nft", "nftables")];
-const OTHER_PACKAGES: [(&str, &str); 2] =
-    [("/sbin/mkfs.ext4", "e2fsprogs"), ("/usr/lib/postgresql/15/bin/initdb", "postgresql-15")];
+const DISK_PACKAGES: [(&str, &str); 1] = [("/sbin/mkfs.ext4", "e2fsprogs")];
+const OTHER_PACKAGES: [(&str, &str); 1] = [("/usr/lib/postgresql/15/bin/initdb", "postgresql-15")];
 
 /// The work directory.
 #[derive(Debug)]
@@ -36,10 +36,16 @@ impl Installed {
         install_missing(&NETWORK_PACKAGES)
     }
 
+    /// Installs only what the sandbox's network and ext4 disks need.
+    pub(crate) fn complete_network_and_disks(&self) -> anyhow::Result<()> {
+        let _lock = self.lock()?;
+        install_missing(&[&NETWORK_PACKAGES[..], &DISK_PACKAGES].concat())
+    }
+
     /// Installs what is missing, except the former binary.
     pub(crate) fn complete(&self) -> anyhow::Result<()> {
         let _lock = self.lock()?;
-        install_missing(&[NETWORK_PACKAGES, OTHER_PACKAGES].concat())?;
+        install_missing(&[&NETWORK_PACKAGES[..], &DISK_PACKAGES, &OTHER_PACKAGES].concat())?;
         Kafka::prepare(&self.work, None, None)?;
         virtual_environment(
             &self.work.join("venv"),

@@ -5,13 +5,15 @@
 //! has recovered. Clients tell the [`history`] what they sent and read. At the end the [`verdict`] reads the topics, and the
 //! [`checker`], which has no IO, compares them with the history. A [`table`] shows each blow's longest [`silence`].
 //!
-//! With `--pairs`, it plays [`pairs`] of faults instead, and judges the advice for their repair.
+//! With `--pairs`, it plays [`pairs`] of faults instead, and judges the advice for their repair. With `--damage`, it applies
+//! file [`damage`] and power cuts, and checks that the replicas repair themselves.
 //!
 //! It needs root, Java 17, Maven, Python 3, `cc` and Debian's `apt-get`. It is never part of the product.
 
 mod checker;
 mod cluster;
 mod connection;
+mod damage;
 mod disk;
 mod history;
 mod install;
@@ -28,6 +30,7 @@ mod silence;
 mod table;
 mod verdict;
 
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -44,7 +47,7 @@ struct Options {
     /// How many rounds Ottla plays; by default one for each kind of blow
     #[arg(long, value_name = "COUNT")]
     rounds: Option<usize>,
-    /// The seed that chooses blows and victims; with --pairs, that of the first pair
+    /// The seed that chooses blows and victims; with --pairs or --damage, that of the first pair or round
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
     /// The kinds of blows; all by default
@@ -68,6 +71,10 @@ struct Options {
     /// Give all topics flush.messages=1, which Ottla serves through its journal
     #[arg(long)]
     flush: bool,
+    /// Run this many rounds of file damage and power cuts, and check that the replicas repair themselves
+    #[arg(long, value_name = "ROUNDS")]
+    #[arg(conflicts_with_all = ["rounds", "blows", "against", "hold", "quick", "cross_zone", "pairs", "pair"])]
+    damage: Option<NonZeroUsize>,
     #[command(flatten)]
     pairs: pairs::Options,
     /// The directory for downloads, logs and histories, which stay there
@@ -104,6 +111,8 @@ fn main() -> anyhow::Result<ExitCode> {
     let is_right = match &options.inside {
         Some(dir) if options.pairs.is_chosen() => pairs::play_one(&options, dir)?,
         None if options.pairs.is_chosen() => pairs::play_all(&options)?,
+        Some(dir) if options.damage.is_some() => damage::run_rounds(&options, dir)?,
+        None if options.damage.is_some() => damage::run_in_sandbox(&options)?,
         Some(dir) => play(&options, dir)?,
         None => {
             let upgrades = |(product, rounds): &(Product, Vec<Round>)| {

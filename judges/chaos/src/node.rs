@@ -10,7 +10,6 @@ use ottla_rival::process::execute_ok;
 use ottla_rival::{Pair, Product, run};
 
 use crate::disk::Disk;
-use crate::load::services;
 use crate::network::{self, BROKER_PORT, CONTROLLER_PORT, NODES};
 
 const CLUSTER_ID: &str = "AAAAAAAAAAAAAAAAAAAAAQ";
@@ -38,7 +37,8 @@ pub(crate) struct Node<'a> {
     product: Product,
     /// Its configuration, clock and log, which are not on its disk.
     dir: PathBuf,
-    clock_library: PathBuf,
+    /// Without it, the node has the machine's clock.
+    clock_library: Option<PathBuf>,
     process: Option<Child>,
 }
 
@@ -47,19 +47,25 @@ impl<'a> Node<'a> {
         id: i32,
         product: Product,
         pair: &'a Pair,
-        clock_library: &Path,
+        clock_library: Option<&Path>,
         dir: PathBuf,
     ) -> anyhow::Result<Self> {
         fs::create_dir_all(&dir)?;
         let disk = Disk::mount(&format!("{product}-{id}"))?;
-        let node =
-            Self { id, disk, pair, product, dir, clock_library: clock_library.to_owned(), process: None };
+        let node = Self {
+            id,
+            disk,
+            pair,
+            product,
+            dir,
+            clock_library: clock_library.map(Path::to_owned),
+            process: None,
+        };
         let host = network::host(id);
         let voters = NODES.map(|id| format!("{id}@{}:{CONTROLLER_PORT}", network::host(id))).join(",");
-        let services = if product == Product::Ottla { services::settings(&host) } else { String::new() };
         let settings = format!(
             "{SETTINGS}node.id={id}\ncontroller.quorum.voters={voters}\nlog.dirs={}\n\
-             listeners=PLAINTEXT://{host}:{BROKER_PORT},CONTROLLER://{host}:{CONTROLLER_PORT}\n{services}",
+             listeners=PLAINTEXT://{host}:{BROKER_PORT},CONTROLLER://{host}:{CONTROLLER_PORT}\n",
             node.data().display()
         );
         fs::write(node.properties(), settings)?;
@@ -83,7 +89,13 @@ impl<'a> Node<'a> {
     pub(crate) fn start(&mut self) -> anyhow::Result<()> {
         let log = File::options().create(true).append(true).open(self.log())?;
         let mut server = network::inside(self.id, &self.pair.server(self.product, &self.properties()));
-        server.env("LD_PRELOAD", &self.clock_library).env("CHAOS_CLOCK", self.clock());
+        if self.boot_id().exists() {
+            server = with_boot_id(&self.boot_id(), &server);
+        }
+        if let Some(library) = &self.clock_library {
+            server.env("LD_PRELOAD", library).env("CHAOS_CLOCK", self.clock());
+        }
+
         server.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         self.process = Some(server.spawn().context("cannot start nsenter")?);
         Ok(())
@@ -101,6 +113,22 @@ impl<'a> Node<'a> {
             process.wait()?;
         }
         Ok(())
+    }
+
+    /// Kills a node that SIGSTOP has paused, and discards its unsynced writes. Its later starts see a new boot id.
+    pub(crate) fn cut_power(&mut self) -> anyhow::Result<()> {
+        self.disk.snapshot()?;
+        self.kill()?;
+        self.disk.revert_to_snapshot()?;
+
+        Ok(fs::write(self.boot_id(), fs::read("/proc/sys/kernel/random/uuid")?)?)
+    }
+
+    /// The lines of its log that report a panic.
+    pub(crate) fn panics(&self) -> anyhow::Result<Vec<String>> {
+        let log = String::from_utf8_lossy(&fs::read(self.log())?).into_owned();
+        let panics = log.lines().filter(|line| line.contains("panicked at"));
+        Ok(panics.map(|line| format!("node {}: {line}", self.id)).collect())
     }
 
     /// The exit status if the process has ended. It is returned once.
@@ -135,6 +163,10 @@ impl<'a> Node<'a> {
         self.dir.join("server.properties")
     }
 
+    fn boot_id(&self) -> PathBuf {
+        self.dir.join("boot_id")
+    }
+
     fn clock(&self) -> PathBuf {
         self.dir.join("clock")
     }
@@ -146,4 +178,13 @@ impl Drop for Node<'_> {
         let _ = Command::new("fsfreeze").arg("--unfreeze").arg(self.disk.dir()).output();
         let _ = self.kill();
     }
+}
+
+/// The same command in a mount namespace where the kernel's boot id is the content of `file`. It keeps its process id.
+fn with_boot_id(file: &Path, command: &Command) -> Command {
+    let script = r#"mount --bind "$0" /proc/sys/kernel/random/boot_id && exec "$@""#;
+    let mut unshare = Command::new("unshare");
+    unshare.args(["--mount", "sh", "-c", script]).arg(file);
+    unshare.arg(command.get_program()).args(command.get_args());
+    unshare
 }

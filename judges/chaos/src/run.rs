@@ -1,7 +1,6 @@
 //! All rounds of one product, on one cluster.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -54,9 +53,7 @@ pub(crate) fn play(
     outcome.faults.extend(judged.unwrap_or_else(|error| vec![format!("no verdict: {error:#}")]));
     outcome.faults.append(&mut stage.cluster.crashes);
     for node in &stage.cluster.nodes {
-        let log = String::from_utf8_lossy(&fs::read(node.log())?).into_owned();
-        let panics = log.lines().filter(|line| line.contains("panicked at"));
-        outcome.faults.extend(panics.map(|line| format!("node {}: {line}", node.id)));
+        outcome.faults.extend(node.panics()?);
     }
     print_errors(&stage.recorder);
     for fault in &outcome.faults {

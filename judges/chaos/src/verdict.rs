@@ -139,13 +139,27 @@ fn read<T>(topic: &'static str, convert: impl Fn(&ConsumerRecord<'_>) -> T) -> a
         .topics
         .first()
         .map_or(0, |topic| topic.partitions.len());
-    let partitions = || (0..).take(count).map(|index| TopicPartition::new(topic, index));
-    let records = admin(async |admin| {
-        let latest = partitions().map(|partition| (partition, OffsetSpec::Latest)).collect();
-        let ends = admin.with_timeout(PATIENCE).list_offsets(latest, IsolationLevel::ReadUncommitted).await;
+    let partitions: Vec<_> = (0..).take(count).map(|index| TopicPartition::new(topic, index)).collect();
+
+    let mut records = Vec::new();
+    consume(&partitions, PATIENCE, |record| records.push(convert(record)))
+        .with_context(|| format!("cannot read {topic}"))?;
+    Ok(records)
+}
+
+/// Visits the committed records of these partitions, up to their high watermarks.
+pub(crate) fn consume(
+    partitions: &[TopicPartition],
+    limit: Duration,
+    mut visit: impl FnMut(&ConsumerRecord<'_>),
+) -> anyhow::Result<()> {
+    admin(async |admin| {
+        let latest = partitions.iter().map(|partition| (partition.clone(), OffsetSpec::Latest)).collect();
+        let ends = admin.with_timeout(limit).list_offsets(latest, IsolationLevel::ReadUncommitted).await;
         let mut consumer = rust_client::consumer(None)?;
-        consumer.assign(partitions()).await?;
-        let (mut records, deadline) = (Vec::new(), Instant::now() + PATIENCE);
+        consumer.assign(partitions.iter().cloned()).await?;
+
+        let deadline = Instant::now() + limit;
         for (partition, end) in ends {
             let end = end?.offset;
             while consumer.position(&partition).await? < end {
@@ -154,12 +168,11 @@ fn read<T>(topic: &'static str, convert: impl Fn(&ConsumerRecord<'_>) -> T) -> a
                     Instant::now() < deadline,
                     "{partition} can be read up to {position:?}, and ends at {end}"
                 );
-                records.extend(consumer.poll(LOOK).await?.iter().map(|record| convert(&record)));
+                consumer.poll(LOOK).await?.iter().for_each(|record| visit(&record));
             }
         }
-        Ok(records)
-    });
-    records.with_context(|| format!("cannot read {topic}"))
+        Ok(())
+    })
 }
 
 /// Names the round in which the record of a fault was sent.

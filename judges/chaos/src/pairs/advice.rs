@@ -42,7 +42,7 @@ pub(super) fn problems(page: &str) -> Vec<Problem> {
 }
 
 /// The partitions and offsets in the paragraphs that speak of a loss.
-pub(super) fn losses(text: &str) -> Vec<Loss> {
+pub(crate) fn losses(text: &str) -> Vec<Loss> {
     let mut found = Vec::new();
     for paragraph in paragraphs(text) {
         let words = words(&paragraph);

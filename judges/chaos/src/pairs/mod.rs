@@ -5,7 +5,7 @@
 //! The person never sees what the judge knows: the [`copies`] on the disks, and what the judge's [`client`] can read and write.
 //! From these the [`verdict`], which has no IO, makes its findings.
 
-mod advice;
+pub(crate) mod advice;
 mod backups;
 mod bucket;
 mod certificate;
@@ -19,7 +19,7 @@ mod plan;
 mod runbook;
 mod site;
 mod store;
-mod terminal;
+pub(crate) mod terminal;
 mod trial;
 mod verdict;
 

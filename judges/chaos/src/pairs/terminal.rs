@@ -17,7 +17,7 @@ const TOOL_TIMEOUT: Duration = Duration::from_secs(90);
 const ENVIRONMENT: [(&str, &str); 2] = [("AWS_ACCESS_KEY_ID", "key"), ("AWS_SECRET_ACCESS_KEY", "secret")];
 
 #[derive(Debug, Clone)]
-pub(super) struct Terminal {
+pub(crate) struct Terminal {
     ottla: PathBuf,
     /// Has the transcript and the logs.
     pub(super) dir: PathBuf,
@@ -25,12 +25,12 @@ pub(super) struct Terminal {
 }
 
 impl Terminal {
-    pub(super) fn new(ottla: &Path, dir: &Path) -> Self {
+    pub(crate) fn new(ottla: &Path, dir: &Path) -> Self {
         Self { ottla: ottla.to_owned(), dir: dir.to_owned(), transcript: Transcript::new(dir) }
     }
 
     /// The command for a line that begins with `ottla`, on a node's machine or beside the cluster.
-    pub(super) fn command(&self, node: Option<i32>, line: &str) -> Command {
+    pub(crate) fn command(&self, node: Option<i32>, line: &str) -> Command {
         let mut command = Command::new(&self.ottla);
         command.args(line.split_whitespace().skip(1).map(|word| word.trim_matches(['\'', '"'])));
         if let Some(node) = node {
@@ -63,12 +63,12 @@ impl Terminal {
         Ok(output)
     }
 
-    pub(super) fn note(&self, text: &str) {
+    pub(crate) fn note(&self, text: &str) {
         self.transcript.note(&text.replace(&network::bootstrap(), "SERVERS"));
     }
 }
 
 /// The line with the cluster's addresses.
-pub(super) fn at_cluster(line: &str) -> String {
+pub(crate) fn at_cluster(line: &str) -> String {
     format!("{line} --bootstrap-server {}", network::bootstrap())
 }

@@ -5,8 +5,8 @@ use std::fmt;
 use std::ops::RangeInclusive;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Partition {
-    pub(super) topic: String,
+pub(crate) struct Partition {
+    pub(crate) topic: String,
     pub(super) index: i32,
 }
 
@@ -31,9 +31,9 @@ pub(super) struct Record {
 
 /// Records that the product has called lost.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Loss {
-    pub(super) partition: Partition,
-    pub(super) offsets: RangeInclusive<i64>,
+pub(crate) struct Loss {
+    pub(crate) partition: Partition,
+    pub(crate) offsets: RangeInclusive<i64>,
 }
 
 /// What the faults have destroyed. A copy that the product or its advice has deleted is never in here.
