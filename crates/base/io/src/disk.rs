@@ -17,6 +17,21 @@ use rustix::io::Errno;
 pub trait Disk: Debug + Send + Sync + 'static {
     /// Opens a file.
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>>;
+    /// Opens a file for reads that come from the device and leave the page cache as it is, if the file system supports that.
+    fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.open(path, OpenMode::Read)
+    }
+
+    /// A text that changes when the machine restarts, and so loses unsynced writes; `None` if it is unknown.
+    fn boot_id(&self) -> Option<String> {
+        None
+    }
+
+    /// A text that distinguishes a file from its copies; `None` if it is unknown.
+    fn file_id(&self, _path: &Path) -> Option<String> {
+        None
+    }
+
     /// Creates a directory and its missing parents; an existing one is no error. Durable after the parents are synced.
     fn create_dir_all(&self, path: &Path) -> io::Result<()>;
     /// Lists a directory, sorted by name.

@@ -24,6 +24,21 @@ mod real {
     super::suite::contract!(place);
 
     #[test]
+    fn uncached_file_is_read_at_any_position() {
+        let place = place();
+        let path = place.root.join("records");
+        let bytes: Vec<u8> = (0..10_000_u32).map(|number| (number % 251) as u8).collect();
+        std::fs::write(&path, &bytes).unwrap();
+        let file = place.disk.open_uncached(&path).unwrap();
+
+        for (start, len) in [(0, 4096), (4095, 2), (1, 9000), (9990, 100), (10_000, 1)] {
+            let mut buffer = vec![0; len];
+            let read = file.read_at(&mut buffer, start as u64).unwrap();
+            assert_eq!(buffer[..read], bytes[start..bytes.len().min(start + len)]);
+        }
+    }
+
+    #[test]
     fn links_count_as_their_targets() {
         let (place, elsewhere) = (place(), place());
         std::os::unix::fs::symlink(&elsewhere.root, place.root.join("topic-0")).unwrap();

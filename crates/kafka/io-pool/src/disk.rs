@@ -103,7 +103,10 @@ impl WatchedFile {
 
 impl Disk for WatchedDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
-        let file = self.slow().open(path, mode)?;
+        // A log reopens an index that it is using, so the kernel has the name in memory.
+        let is_reopened = mode != OpenMode::Truncate
+            && path.extension().is_some_and(|extension| extension == "index" || extension == "timeindex");
+        let file = if is_reopened { self.disk.open(path, mode)? } else { self.slow().open(path, mode)? };
         let tail =
             path.extension().is_some_and(|extension| extension == "log").then(|| Tail::new(&self.tails));
         Ok(Arc::new(WatchedFile {
@@ -112,6 +115,10 @@ impl Disk for WatchedDisk {
             was_slow: AtomicBool::new(false),
             tail,
         }))
+    }
+
+    fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.slow().open_uncached(path)
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {

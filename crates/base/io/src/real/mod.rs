@@ -5,12 +5,12 @@ mod lock;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice, IoSliceMut};
 use std::os::fd::{AsFd, BorrowedFd};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use rustix::fs::statvfs;
+use rustix::fs::{OFlags, statvfs};
 use rustix::io::{Errno, ReadWriteFlags, preadv2, pwritev, retry_on_intr};
 
 use crate::{DirEntry, Disk, DiskFile, DiskLock, DiskSpace, EntryKind, OpenMode};
@@ -32,7 +32,26 @@ impl Disk for RealDisk {
             OpenMode::Create => options.write(true).create(true),
             OpenMode::Truncate => options.write(true).create(true).truncate(true),
         };
-        Ok(Arc::new(RealFile { file: options.open(path)? }))
+        Ok(Arc::new(RealFile { file: options.open(path)?, is_direct: false }))
+    }
+
+    fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        let opened = OpenOptions::new().read(true).custom_flags(OFlags::DIRECT.bits() as i32).open(path);
+        // Some file systems refuse the flag, and others the alignment of the first read.
+        match opened.and_then(|file| read_aligned(&file, &mut [0], 0).map(|_| file)) {
+            Ok(file) => Ok(Arc::new(RealFile { file, is_direct: true })),
+            Err(_) => self.open(path, OpenMode::Read),
+        }
+    }
+
+    fn boot_id(&self) -> Option<String> {
+        Some(fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?.trim().to_owned())
+    }
+
+    fn file_id(&self, path: &Path) -> Option<String> {
+        // Inode numbers are reused, and some network file systems change them with each mount.
+        let created = fs::metadata(path).ok()?.created().ok()?;
+        Some(created.duration_since(UNIX_EPOCH).ok()?.as_nanos().to_string())
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
@@ -132,15 +151,36 @@ fn modified_ms(metadata: &fs::Metadata) -> io::Result<i64> {
     })
 }
 
+/// Reads whole blocks into aligned memory, as `O_DIRECT` requires.
+fn read_aligned(file: &File, buf: &mut [u8], offset: u64) -> io::Result<usize> {
+    const BLOCK: usize = 4096;
+    let skipped = (offset % BLOCK as u64) as usize;
+    let len = (skipped + buf.len()).next_multiple_of(BLOCK);
+    let mut memory = vec![0_u8; len + BLOCK];
+    let start = memory.as_ptr().align_offset(BLOCK);
+    let blocks = &mut memory[start..start + len];
+
+    let read = file.read_at(blocks, offset - skipped as u64)?.saturating_sub(skipped).min(buf.len());
+    buf[..read].copy_from_slice(&blocks[skipped..skipped + read]);
+    Ok(read)
+}
+
 #[derive(Debug)]
 struct RealFile {
     file: File,
+    /// Whether it was opened with `O_DIRECT`.
+    is_direct: bool,
 }
 
 impl DiskFile for RealFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         loop {
-            match self.file.read_at(buf, offset) {
+            let read = if self.is_direct {
+                read_aligned(&self.file, buf, offset)
+            } else {
+                self.file.read_at(buf, offset)
+            };
+            match read {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 answer => return answer,
             }

@@ -83,6 +83,14 @@ impl SimDisk {
         Self::from_state(state.restarted(seed, tree))
     }
 
+    /// Another disk with durable copies of all files, as a backup of this moment would restore them.
+    pub fn copy(&self) -> Self {
+        let copy = self.kill();
+        copy.settle();
+        copy.state().copies += 1;
+        copy
+    }
+
     /// Makes all data durable, as if everything had been synced, without any fault.
     pub fn settle(&self) {
         let mut state = self.state();
@@ -229,6 +237,14 @@ impl Disk for SimDisk {
             DirEntry { name: name.as_ref().to_owned(), kind, len, modified_ms }
         });
         Ok(entries.collect())
+    }
+
+    fn boot_id(&self) -> Option<String> {
+        Some(self.state().boots.to_string())
+    }
+
+    fn file_id(&self, _: &Path) -> Option<String> {
+        Some(self.state().copies.to_string())
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {

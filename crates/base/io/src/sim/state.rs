@@ -31,6 +31,10 @@ pub(super) struct State {
     /// Number of blocks used by files with a name.
     pub(super) blocks_used: u64,
     pub(super) power: Power,
+    /// The number of power losses so far.
+    pub(super) boots: u64,
+    /// How often the disk was copied to get this one.
+    pub(super) copies: u64,
     pub(super) locked: BTreeSet<NodeId>,
     pub(super) counters: SimCounters,
     pub(super) trace: Option<Vec<SimEvent>>,
@@ -68,6 +72,8 @@ impl State {
             blocks_max: None,
             blocks_used: 0,
             power: Power::On,
+            boots: 0,
+            copies: 0,
             locked: BTreeSet::new(),
             counters: SimCounters::default(),
             trace: None,
@@ -298,6 +304,8 @@ impl State {
             blocks_max: self.blocks_max,
             blocks_used: self.blocks_used,
             power: Power::On,
+            boots: self.boots,
+            copies: self.copies,
             locked: BTreeSet::new(),
             counters: SimCounters::default(),
             trace: self.trace.as_ref().map(|_| Vec::new()),
@@ -311,7 +319,8 @@ impl State {
         for change in surviving_names(&self.tree.changes, &mut dice, options.names) {
             change.apply(&mut durable);
         }
-        let mut state = Self { blocks_used: 0, ..self.restarted(dice.roll(), Tree::new()) };
+        let mut state =
+            Self { blocks_used: 0, boots: self.boots + 1, ..self.restarted(dice.roll(), Tree::new()) };
         let mut found = vec![(ROOT, ROOT)];
         while let Some((old_dir, dir)) = found.pop() {
             for (name, old) in durable.get(&old_dir).into_iter().flatten() {
