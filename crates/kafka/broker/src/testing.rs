@@ -1,6 +1,6 @@
 //! A node without sockets, on simulated disks, for tests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -102,6 +102,7 @@ impl Rig {
             config: Arc::clone(&config),
             directories: config.log_dirs.iter().enumerate().map(directory).collect(),
             topics: BTreeMap::new(),
+            replicated: BTreeSet::new(),
             progress: &|_| {},
         })
         .expect("opens");

@@ -13,7 +13,7 @@ use crate::image::MetadataImage;
 const TAG: u32 = 0x696e_6369;
 
 /// How long a loss is reported.
-const LOSS_SHOWN_MS: i64 = 24 * 3_600_000;
+pub const LOSS_SHOWN_MS: i64 = 24 * 3_600_000;
 
 /// The report of one broker.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]

@@ -14,6 +14,7 @@ pub mod image;
 pub mod incidents;
 pub mod log_ends;
 mod outcome;
+pub mod scrub;
 pub mod state_topics;
 
 pub use controller::{

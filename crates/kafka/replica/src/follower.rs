@@ -1,7 +1,5 @@
 //! A partition at a broker that copies it from its leader.
 
-use std::ops::Range;
-
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
 use ottla_wire::ErrorCode;
 
@@ -15,10 +13,6 @@ pub trait FollowerLog {
     fn latest_epoch(&self) -> Option<LeaderEpoch>;
     /// The newest epoch in the log up to this one, and its end offset.
     fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)>;
-    /// Offsets before its end within which the log has lost records. The follower copies the log again from their start.
-    fn gap(&self) -> Option<Range<Offset>> {
-        None
-    }
 }
 
 /// The part of a Fetch request for one partition. A response only counts if the follower is still at this position.
@@ -114,10 +108,8 @@ impl Follower {
 
     /// Updates the position after a step or another change of the log.
     pub fn resume(&mut self, log: &impl FollowerLog) {
-        // With a fetch from its end, a log with a gap would join the ISR.
-        let gap = log.gap();
-        self.position.last_fetched_epoch = log.latest_epoch().filter(|_| gap.is_none());
-        self.position.offset = gap.map_or_else(|| log.log_end(), |gap| gap.start);
+        self.position.offset = log.log_end();
+        self.position.last_fetched_epoch = log.latest_epoch();
     }
 
     /// The position for the next Fetch.
@@ -144,9 +136,6 @@ impl Follower {
         match answer.error {
             ErrorCode::None => {
                 self.failures = 0;
-                if let Some(gap) = log.gap() {
-                    return Step::Truncate(gap.start);
-                }
                 match answer.diverging {
                     // The leader's high watermark does not apply to records that the leader does not have.
                     Some((epoch, end)) => Step::Truncate(common_end(epoch, end, log)),
@@ -168,20 +157,6 @@ impl Follower {
 
     /// Processes the bounds of the leader's log, after the follower's end offset was out of its range.
     pub fn handle_bounds(&mut self, now: Timestamp, bounds: LeaderBounds, log: &impl FollowerLog) -> Step {
-        if let Some(gap) = log.gap() {
-            let high_watermark = log.high_watermark();
-            if bounds.log_start != gap.end || high_watermark < gap.end {
-                return Step::Truncate(gap.start);
-            }
-
-            // The partition starts where the gap ends, so there is nothing to repair.
-            return Step::Append {
-                epoch_max: self.position.leader_epoch,
-                high_watermark,
-                log_start: bounds.log_start,
-            };
-        }
-
         let log_end = log.log_end();
         if bounds.log_end < log_end {
             Step::Truncate(bounds.log_end)

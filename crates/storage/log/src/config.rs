@@ -65,6 +65,8 @@ pub struct LogConfig {
     pub tiering: Tiering,
     /// Whether the node has a remote store, so that the topic can become a tiered one at any time.
     pub has_remote_store: bool,
+    /// Whether batches of transactions must be flushed at once, as all are with `flush.messages=1`.
+    pub flushes_transactions: bool,
 }
 
 impl LogConfig {
@@ -128,6 +130,7 @@ impl Default for LogConfig {
             transaction_max_timeout_ms: HOUR_MS / 4,
             tiering: Tiering::Off { deletes_remote: false },
             has_remote_store: false,
+            flushes_transactions: false,
         }
     }
 }

@@ -20,6 +20,17 @@ pub struct DiskError {
 }
 
 impl DiskError {
+    /// Whether the file of a segment was shortened or removed.
+    pub fn is_missing_data(&self) -> bool {
+        match self.source.kind() {
+            io::ErrorKind::UnexpectedEof => true,
+            io::ErrorKind::NotFound => {
+                self.action == "open" && self.path.extension().is_some_and(|extension| extension == "log")
+            }
+            _ => false,
+        }
+    }
+
     /// Kind of the operating system's error.
     pub fn kind(&self) -> io::ErrorKind {
         self.source.kind()
@@ -210,4 +221,15 @@ pub enum CheckpointError {
     /// The file has another format version.
     #[error(transparent)]
     UnknownVersion(#[from] UnknownVersionError),
+}
+
+impl SegmentError {
+    /// Whether a file of the segment is corrupt, shortened or removed, while the disk works.
+    pub(crate) fn is_damage(&self) -> bool {
+        match self {
+            Self::Batch(_) => true,
+            Self::Disk(error) => error.is_missing_data(),
+            _ => false,
+        }
+    }
 }

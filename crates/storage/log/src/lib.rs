@@ -5,7 +5,7 @@
 //! accesses files only through [`ottla_io::Disk`], and starts threads only to load, checkpoint and close log directories.
 //!
 //! Start at [`log::Log`], the log of a partition. [`manager`] holds all logs of a log directory, and its
-//! [`journal`] flushes many of them at once. [`cleaner`] compacts a log or erases records, and [`copy`] copies one to another disk. Their parts are [`segment::Segment`], the files of one segment;
+//! [`journal`] flushes many of them at once. [`cleaner`] compacts a log or erases records, [`repair`] restores damaged ones, and [`copy`] copies one to another disk. Their parts are [`segment::Segment`], the files of one segment;
 //! [`producer_state`], what a log knows of its producers; [`leader_epoch`] and [`checkpoint`], the small files beside
 //! the segments; [`validate`], the checks of a leader on a batch; and [`paths`], the names of all files.
 //! `judges/sim/src/log` and `judges/sim/src/compaction` crash this crate on a simulated disk.
@@ -28,6 +28,7 @@ pub mod partition_metadata;
 pub mod paths;
 mod place;
 pub mod producer_state;
+pub mod repair;
 pub mod segment;
 #[cfg(test)]
 mod testing;

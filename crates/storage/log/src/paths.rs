@@ -13,8 +13,17 @@ pub const PARTITION_METADATA: &str = "partition.metadata";
 pub const FAILED_SYNC: &str = "failed-sync";
 /// Exists while a partition's log [lacks records](crate::log::Damage) that it once had. Kafka ignores it.
 pub const MISSING_RECORDS: &str = "missing-records";
-/// The segments of a log directory at its last clean shutdown. Kafka ignores it.
-pub const SEGMENT_INVENTORY: &str = "ottla-segments";
+/// Lists the offsets of a partition that no replica could restore. Kafka ignores it.
+pub const LOST_RECORDS: &str = "lost-records";
+/// The folder in a partition's directory with damaged and truncated files. Kafka ignores it.
+pub const QUARANTINE: &str = "quarantine";
+/// Lists the rolled segments of a partition. It is named like a deleted snapshot for the same reason as the
+/// [checkpoints](RECOVERY_CHECKPOINTS).
+pub const SEGMENT_INVENTORY: &str = "09000000000000000002.snapshot.deleted";
+/// Identifies the run of the machine in which a log directory was last opened. Kafka ignores it.
+pub const LAST_RUN: &str = "ottla-last-run";
+/// The position of the scrubber in a log directory. Kafka ignores it.
+pub const SCRUB_POSITION: &str = "ottla-scrub";
 /// The checkpoints from which the recovery of a partition resumes.
 ///
 /// They are named like deleted snapshots, at offsets that no log reaches. So Apache Kafka and releases that do not know them remove

@@ -249,7 +249,7 @@ impl Round {
         let Some(job) = self.log.as_mut().and_then(|log| log.checkpoint_job(durable_bytes)) else {
             return self.check_power();
         };
-        let truncations = self.log.as_ref().map(Log::truncations);
+        let truncations = self.log.as_ref().map(Log::rewrites);
         // The log is not locked while the job waits for the disk.
         while self.dice.one_in(3) {
             let meanwhile: [Action; 6] = [
@@ -265,7 +265,7 @@ impl Round {
         let outcome = job.run();
         self.with_log(|log| log.complete_checkpoint(outcome))?;
         // The job has synced the records, so they must not be corrupted as unflushed ones, even if it has failed since.
-        if self.log.as_ref().map(Log::truncations) == truncations {
+        if self.log.as_ref().map(Log::rewrites) == truncations {
             self.checkpointed = end;
         }
         if durable_bytes == 0 && self.log.as_ref().and_then(Log::checkpoint_offset) == Some(Offset(end)) {

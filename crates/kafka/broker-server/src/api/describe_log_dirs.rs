@@ -11,6 +11,7 @@ use ottla_broker::remote;
 use ottla_broker::request::RequestContext;
 use ottla_contract::BreachReport;
 use ottla_controller::incidents::IncidentReport;
+use ottla_controller::scrub::{ScrubReport, ScrubRequest};
 use ottla_cost::CostReport;
 use ottla_record::Timestamp;
 use ottla_security::AclOperation;
@@ -43,6 +44,17 @@ pub(super) async fn handle(
     }
     if IncidentReport::within(&request.unknown_tagged_fields).is_some() {
         incidents(broker, context).await.add_to(&mut unknown_tagged_fields);
+    }
+    if let Some(wanted) = ScrubRequest::within(&request.unknown_tagged_fields) {
+        match scrub(broker, context, wanted).await {
+            Ok(report) => report.add_to(&mut unknown_tagged_fields),
+            Err(error) => {
+                return DescribeLogDirsResponse {
+                    error_code: error.number(),
+                    ..DescribeLogDirsResponse::default()
+                };
+            }
+        }
     }
     if ProducerReport::within(&request.unknown_tagged_fields).is_some() {
         producers(broker, context).add_to(&mut unknown_tagged_fields);
@@ -83,16 +95,42 @@ async fn incidents(broker: &Broker, context: &RequestContext) -> IncidentReport 
     let (certificates, now_ms) = (broker.certificates.clone(), broker.clock.now_ms());
     let certificates =
         tokio::task::spawn_blocking(move || certificates.problems(now_ms)).await.unwrap_or_default();
-    let access = context.access(broker);
-    let is_visible = |topic: &str| {
-        access.as_ref().is_none_or(|access| {
-            access.hides_nothing(AclOperation::Describe, ottla_security::ResourceType::Topic, topic)
-        })
-    };
+    let is_visible = |topic: &str| is_visible(broker, context, topic);
     IncidentReport {
         certificates,
         ..IncidentReport::of(&broker.metadata.image(), Timestamp(now_ms), is_visible)
     }
+}
+
+async fn scrub(
+    broker: &Arc<Broker>,
+    context: &RequestContext,
+    request: ScrubRequest,
+) -> Result<ScrubReport, ErrorCode> {
+    if request.bytes_per_second > 0 {
+        if context.access(broker).is_some_and(|access| !access.cluster(AclOperation::Alter)) {
+            return Err(ErrorCode::ClusterAuthorizationFailed);
+        }
+        broker.partitions.request_scrub(request);
+    }
+
+    let broker = Arc::clone(broker);
+    let context = context.clone();
+    let elections =
+        IncidentReport::of(&broker.metadata.image(), Timestamp(broker.clock.now_ms()), |_| {
+            true
+        })
+        .losses;
+    let report = move || {
+        broker.partitions.scrub_report(|topic| is_visible(&broker, &context, topic)).without(&elections)
+    };
+    tokio::task::spawn_blocking(report).await.map_err(|_| ErrorCode::UnknownServerError)
+}
+
+fn is_visible(broker: &Broker, context: &RequestContext, topic: &str) -> bool {
+    context.access(broker).is_none_or(|access| {
+        access.hides_nothing(AclOperation::Describe, ottla_security::ResourceType::Topic, topic)
+    })
 }
 
 /// The producers of the topics that the client may describe.

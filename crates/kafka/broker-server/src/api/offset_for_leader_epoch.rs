@@ -1,11 +1,11 @@
 //! OffsetForLeaderEpoch, versions 2 to 4: returns the end offset of a leader epoch, so that a client can detect that
 //! records which it has read were truncated (KIP-320). Without topics it also carries the [probes](ottla_broker::health) of other brokers,
-//! and [forwarded](super::forwarded) requests.
+//! the [reads of damaged replicas](RepairRequest), and [forwarded](super::forwarded) requests.
 
 use std::sync::Arc;
 
 use ottla_broker::Broker;
-use ottla_broker::partitions::Partitions;
+use ottla_broker::partitions::{Partitions, RepairRequest};
 use ottla_broker::request::RequestContext;
 use ottla_controller::health::HealthReport;
 use ottla_record::LeaderEpoch;
@@ -49,6 +49,18 @@ pub(super) async fn handle(
             messages::carrying(&Box::pin(forwarded::answer(broker, context, bundle)).await);
         return OffsetForLeaderEpochResponse {
             unknown_tagged_fields,
+            ..OffsetForLeaderEpochResponse::default()
+        };
+    }
+    if request.topics.is_empty()
+        && let Some(wanted) = RepairRequest::within(&request.unknown_tagged_fields)
+        && is_of_broker()
+    {
+        context.exempt_from_quotas();
+        let partitions = Arc::clone(&broker.partitions);
+        let answer = tokio::task::spawn_blocking(move || partitions.answer_repair(&wanted)).await;
+        return OffsetForLeaderEpochResponse {
+            unknown_tagged_fields: answer.unwrap_or_default(),
             ..OffsetForLeaderEpochResponse::default()
         };
     }

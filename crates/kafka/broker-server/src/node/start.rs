@@ -26,6 +26,7 @@ use ottla_broker::metrics::{IdleShare, MetricsEndpoint, Monitor, RequestMetrics,
 use ottla_broker::mirror::{MirrorPublisher, Mirrors};
 use ottla_broker::partitions::{
     DirectoryToOpen, LocalLogs, OpenError, OpenPartitions, Opened, Partitions, log_configs,
+    replicated_partitions,
 };
 use ottla_broker::quotas::Quotas;
 use ottla_broker::remote::{RemotePublisher, RemoteSettings, RemoteTier};
@@ -38,7 +39,7 @@ use ottla_broker::zones::ZonesPublisher;
 use ottla_config::{ListenerName, NetworkConfig, ServerConfig, Written};
 use ottla_io::Clock;
 use ottla_link::SocketOptions;
-use ottla_log::clean_shutdown::Shutdown;
+
 use ottla_quorum::dead_brokers::Suspects;
 use ottla_quorum::metadata::cache::MetadataCache;
 use ottla_quorum::metadata::config::DynamicConfig;
@@ -96,7 +97,7 @@ pub(super) fn start(options: NodeOptions) -> Result<Node, StartError> {
         opened.partitions.set_remote(Arc::new(remote));
     }
     probes.enter(Phase::Registering);
-    let directories = loaded_directories(&opened.partitions, &opened.summaries);
+    let directories = loaded_directories(&opened.partitions, opened.previous_broker_epoch);
     let securities = securities(&config, &sockets, &metadata.cache(), directory.as_ref())?;
     let parts = Parts::new(&options, &config, &metadata, opened.partitions, links);
     let coordinators = Coordinators::new(&parts);
@@ -479,6 +480,7 @@ fn open_partitions(
         clock: Arc::clone(&options.clock),
         directories: config.log_dirs.iter().map(to_open).collect(),
         topics: log_configs(&metadata.image(), &config),
+        replicated: replicated_partitions(&metadata.image(), config.node_id),
         config,
         progress: &|progress| {
             let (loaded, total) = (progress.loaded, progress.total);
@@ -506,26 +508,13 @@ fn open_partitions(
 /// Interval of log lines about the progress of loading.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The log directories for the registration. The previous broker epoch is known only if the clean shutdown files of all
-/// directories agree on it. A broker that has lost records withholds it, so that the controller no longer counts its replicas as complete.
-fn loaded_directories(
-    partitions: &Partitions,
-    summaries: &[(PathBuf, ottla_log::manager::ManagerSummary)],
-) -> LoadedDirectories {
+/// The log directories for the registration.
+fn loaded_directories(partitions: &Partitions, previous_broker_epoch: i64) -> LoadedDirectories {
     let online = partitions.directories().iter().filter(|directory| directory.is_online());
     let cordoned = partitions.directories().iter().filter(|directory| directory.is_cordoned());
-    let epochs: Vec<Option<i64>> = summaries
-        .iter()
-        .map(|(_, summary)| match summary.shutdown {
-            Shutdown::Unclean => None,
-            Shutdown::Clean { broker_epoch } => broker_epoch.filter(|_| !summary.has_damage),
-        })
-        .collect();
-    let agreed =
-        epochs.first().copied().flatten().filter(|epoch| epochs.iter().all(|other| *other == Some(*epoch)));
     LoadedDirectories {
         online: online.map(|directory| directory.id()).collect(),
         cordoned: cordoned.map(|directory| directory.id()).collect(),
-        previous_broker_epoch: agreed.unwrap_or(-1),
+        previous_broker_epoch,
     }
 }

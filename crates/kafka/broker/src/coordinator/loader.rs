@@ -58,7 +58,7 @@ pub(super) enum LoadFailure {
 }
 
 /// Loads the partition up to its end. Returns `None` once `is_wanted` returns false or this node no longer leads the partition.
-/// Blocks on the disk, and calls `pause` and tries again while the process has too many open files.
+/// Blocks on the disk, and calls `pause` and tries again while the process has too many open files, or the log is being repaired.
 pub(super) fn load<C: Core>(
     partition: &Partition,
     core: C,
@@ -79,6 +79,11 @@ pub(super) fn load<C: Core>(
             // As a failure, this would leave the partition without a coordinator until the next leader epoch.
             Err(ReadFailure::Log(ReadError::Storage(error))) if error.is_out_of_files() => {
                 pause();
+                continue;
+            }
+            Err(ReadFailure::Log(ReadError::Damaged(_))) => {
+                pause();
+                offset = offset.max(partition.log_start_offset());
                 continue;
             }
             read => read?,

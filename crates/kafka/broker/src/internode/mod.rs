@@ -51,6 +51,9 @@ pub(crate) const LOOKUPS_CHANNEL: u32 = u32::MAX - 8;
 /// The channel for its deletions of records, which wait for followers.
 pub(crate) const DELETIONS_CHANNEL: u32 = u32::MAX - 9;
 
+/// The channel on which a damaged replica reads from others.
+pub(crate) const REPAIRS_CHANNEL: u32 = u32::MAX - 10;
+
 /// The channel for probes of a broker's health.
 pub(crate) const PROBES_CHANNEL: u32 = u32::MAX - 3;
 

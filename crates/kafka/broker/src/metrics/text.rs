@@ -1,10 +1,11 @@
 //! Collects all metrics of a node when they are read.
 
 use ottla_controller::incidents::IncidentReport;
+use ottla_controller::scrub::ScrubReport;
 use ottla_record::Timestamp;
 
 use super::exposition::{Exposition, Format, Labels};
-use super::table::node;
+use super::table::{logs, node};
 use super::{clients, controller, mirrors, partitions, remote, shares, sockets, zones};
 use crate::broker::Broker;
 use crate::mirror;
@@ -48,10 +49,42 @@ fn health(out: &mut Exposition, broker: &Broker) {
     out.gauges(&node::STALLED_DISK, [(Labels::new(), f64::from(u8::from(observed.has_stalled_disk)))]);
 }
 
+fn repairs(out: &mut Exposition, broker: &Broker, report: &ScrubReport) {
+    let repairs = broker.partitions.repairs();
+    let counters = [
+        (&logs::CORRUPT_SEGMENTS, repairs.corrupt_segments.value()),
+        (&logs::REPAIRS, report.repairs.unsigned_abs()),
+        (&logs::REPAIRED_BYTES, repairs.copied_bytes.value()),
+        (&logs::SCRUBBED_BYTES, report.verified_bytes.unsigned_abs()),
+    ];
+    for (metric, value) in counters {
+        out.counters(metric, [(Labels::new(), value)]);
+    }
+
+    let gauges = [
+        (&logs::DAMAGED_REPLICAS, Some(report.damaged.len() as f64)),
+        (&logs::QUARANTINE_BYTES, Some(report.quarantine_bytes as f64)),
+        (
+            &logs::SCRUB_AGE,
+            (report.last_pass_ms > 0).then(|| (broker.clock.now_ms() - report.last_pass_ms) as f64 / 1000.0),
+        ),
+        (
+            &logs::FILES_USED,
+            (report.files_max > 0).then(|| report.files_needed as f64 / report.files_max as f64),
+        ),
+    ];
+    for (metric, value) in gauges {
+        out.gauges(metric, value.map(|value| (Labels::new(), value)));
+    }
+}
+
 fn incidents(out: &mut Exposition, broker: &Broker) {
     let now_ms = broker.clock.now_ms();
     let losses = IncidentReport::of(&broker.metadata.image(), Timestamp(now_ms), |_| true).losses;
-    out.gauges(&node::RECENT_LOSSES, [(Labels::new(), losses.len() as f64)]);
+    let report = broker.partitions.scrub_report(|_| true).without(&losses);
+    out.gauges(&node::RECENT_LOSSES, [(Labels::new(), (losses.len() + report.lost.len()) as f64)]);
+    repairs(out, broker, &report);
+
     let ports = broker.certificates.check();
     let left = ports.iter().filter_map(|(port, stores)| {
         Some((

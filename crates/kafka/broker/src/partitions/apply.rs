@@ -1,6 +1,6 @@
 //! Applies metadata: creates, configures, leads, follows and deletes replicas.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_config::ServerConfig;
@@ -24,6 +24,8 @@ use super::{Partition, Partitions};
 struct Updated {
     /// Replicas that are new, or have a new assignment.
     assigned: Vec<Arc<Partition>>,
+    /// Replicas that are new in this process.
+    opened: Vec<Arc<Partition>>,
     /// Replicas that have moved to other brokers. They are deleted together, with one sync of each log directory.
     moved_away: Vec<Arc<Partition>>,
 }
@@ -37,9 +39,14 @@ impl Partitions {
         if !delta.changed_brokers().is_empty() {
             self.replication.follow_brokers(&delta.image);
         }
+        // The repair of a replica needs the orders as soon as the replica exists.
+        self.follow_orders(delta.image.erasures());
         let deleted: Vec<Uuid> = delta.deleted_topics().map(|topic| topic.id).collect();
         if !deleted.is_empty() {
             self.remove_topics(&deleted);
+        }
+        if self.synced_topics.follow(delta) {
+            self.configure_topics(&delta.image);
         }
         let mut changed: BTreeMap<Uuid, (&Arc<TopicImage>, Vec<_>)> =
             delta.created_topics().map(|topic| (topic.id, (topic, Vec::new()))).collect();
@@ -69,13 +76,13 @@ impl Partitions {
             }
         }
         self.moves.wake();
-        self.follow_orders(delta.image.erasures());
     }
 
     /// The settings of a topic: its overrides and the node's defaults.
     fn settings_of(&self, image: &MetadataImage, topic: &KafkaString) -> TopicSettings {
-        let config = self.config.load();
-        TopicSettings::of_topic(image, topic, &config)
+        let mut settings = TopicSettings::of_topic(image, topic, &self.config.load());
+        self.sync_transactions(image, topic, &mut settings);
+        settings
     }
 
     /// Creates or updates a topic: partitions, leaders and settings.
@@ -99,6 +106,7 @@ impl Partitions {
     fn publish(self: &Arc<Self>, topics: Vec<Topic>, updated: &Updated) {
         self.topics.change(|table| topics.into_iter().for_each(|topic| table.insert(topic)));
         updated.assigned.iter().for_each(|partition| self.assign_fetcher(partition));
+        updated.opened.iter().for_each(|partition| partition.note_damage());
         if !updated.moved_away.is_empty() {
             self.delete(&updated.moved_away);
         }
@@ -193,6 +201,10 @@ impl Partitions {
         self.moves.configure(&config);
         self.replication.configure(&config);
         self.config.store(config);
+        self.configure_topics(image);
+    }
+
+    fn configure_topics(self: &Arc<Self>, image: &MetadataImage) {
         for topic in image.topics().iter() {
             self.configure_topic(topic.id, &self.settings_of(image, &topic.name));
         }
@@ -225,7 +237,13 @@ impl Partitions {
             }
             _ if !is_here => Replica::Elsewhere,
             Some(Replica::Offline) => Replica::Offline,
-            _ => self.open_replica(topic, index, assignment),
+            _ => {
+                let replica = self.open_replica(topic, index, assignment);
+                if let Replica::Here(partition) = &replica {
+                    updated.opened.push(Arc::clone(partition));
+                }
+                replica
+            }
         }
     }
 
@@ -248,10 +266,16 @@ impl Partitions {
             None => self.directories_for(preferred.or(assignment.directory)),
         };
         for directory in directories {
+            if found.is_none() {
+                self.forget_high_watermark(directory, &name);
+            }
             match self.open_log(directory, &name, topic) {
                 Ok(log) => {
                     let partition = self.new_partition(topic, index, log, directory);
                     self.resume_move(&partition);
+                    if !self.has_started() {
+                        self.note_doubt(&partition, &assignment.candidates);
+                    }
                     partition.assign(&assignment.clone().without_placeholder());
                     if found.is_none() || assignment.directory == Some(Uuid::LOST_DIRECTORY) {
                         partition.note_new_log(&assignment.candidates);
@@ -390,4 +414,19 @@ pub fn log_configs(image: &MetadataImage, config: &ServerConfig) -> BTreeMap<Str
         (topic.name.to_string(), TopicSettings::of_topic(image, &topic.name, config).log)
     };
     topics.map(log_config).collect()
+}
+
+/// The partitions that have replicas on this node and on others.
+pub fn replicated_partitions(image: &MetadataImage, node_id: i32) -> BTreeSet<TopicPartition> {
+    let mut replicated = BTreeSet::new();
+    for topic in image.topics().iter() {
+        let shared = topic
+            .partitions
+            .iter()
+            .filter(|(_, partition)| partition.replicas.len() > 1 && partition.replicas.contains(&node_id));
+        replicated.extend(
+            shared.map(|(index, _)| TopicPartition { topic: topic.name.to_string(), partition: *index }),
+        );
+    }
+    replicated
 }

@@ -12,14 +12,14 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use ottla_config::ServerConfig;
-use ottla_log::checkpoint::OffsetCheckpoint;
+
 use ottla_log::journal::{JOURNAL_BYTES, MaintainJournal};
-use ottla_log::log::StorageError;
+use ottla_log::log::{InventorySync, StorageError};
 use ottla_log::manager::{
     CloseOptions, LogHandle, LogManager, ManagerError, delete_old_segments, free_room, lock,
 };
-use ottla_log::paths::{REPLICATION_CHECKPOINT, TopicPartition};
-use ottla_record::{Offset, Timestamp};
+
+use ottla_record::Timestamp;
 use ottla_wire::Uuid;
 use tokio::sync::watch;
 
@@ -27,6 +27,7 @@ use super::Partitions;
 use super::checkpoints::CheckpointThread;
 use super::directory::Directory;
 use super::event::Event;
+use super::repair::Repairs;
 
 /// Log directories that have failed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -151,7 +152,7 @@ impl Schedule {
     fn new(config: &ServerConfig, now: Duration) -> Self {
         let delay = u64::try_from(config.keys.log.log_initial_task_delay_ms).unwrap_or(0);
         let first = now + Duration::from_millis(delay);
-        let tasks = [Task::Retention, Task::RecoveryPoints, Task::LogStarts, Task::HighWatermarks];
+        let tasks = [Task::Retention, Task::RecoveryPoints, Task::LogStarts];
         let mut due: BTreeMap<_, _> = tasks.into_iter().map(|task| (task, first)).collect();
         // These do not wait for `log.initial.task.delay.ms`.
         let at_once = [
@@ -160,6 +161,7 @@ impl Schedule {
             Task::MeasureRoom,
             Task::MeasureTraffic,
             Task::RemoveFiles,
+            Task::HighWatermarks,
             Task::ExpireProducers,
         ];
         due.extend(at_once.map(|task| (task, now + task.interval(config))));
@@ -221,11 +223,15 @@ impl Partitions {
         if task == Task::MeasureTraffic {
             return self.measure_traffic();
         }
+        if task == Task::RecoveryPoints {
+            self.check_open_files();
+        }
         for directory in self.directories.iter().filter(|directory| directory.is_online()) {
             let done = match task {
                 Task::Flush => {
                     // A log that cannot be flushed for now must not keep the journal from being freed.
                     let flushed = self.flush_due(directory);
+                    self.sweep_logs(directory);
                     self.maintain_journal(directory).and(flushed)
                 }
                 Task::Anchor => anchor_created(directory),
@@ -266,7 +272,7 @@ impl Partitions {
     fn flush_due(&self, directory: &Directory) -> Result<(), ManagerError> {
         let now = self.now();
         let due = directory
-            .manager_for_all_logs()
+            .manager_for_active_logs()
             .as_ref()
             .map(|manager| manager.due_flushes(now))
             .unwrap_or_default();
@@ -337,7 +343,8 @@ impl Partitions {
     fn remove_due_files(&self, directory: &Directory) -> Result<(), ManagerError> {
         let is_short = directory.is_full() || !directory.has_ample_room();
         let now = || if is_short { Timestamp(i64::MAX) } else { self.now() };
-        let jobs = directory.manager_for_all_logs().as_ref().map(|manager| manager.due_file_deletions(now()));
+        let jobs =
+            directory.manager_for_active_logs().as_ref().map(|manager| manager.due_file_deletions(now()));
         for job in jobs.unwrap_or_default() {
             job.run()?;
         }
@@ -358,20 +365,25 @@ impl Partitions {
         written.filter(Result::is_err).count() == 0
     }
 
-    /// Writes the high watermarks of a directory's partitions to its checkpoint file, for the next start.
-    fn checkpoint_high_watermarks(&self, directory: &Directory) -> Result<(), ManagerError> {
-        let mut offsets: BTreeMap<TopicPartition, Offset> = BTreeMap::new();
-        for topic in self.topics().iter() {
-            let here =
-                topic.partitions().filter(|partition| std::ptr::eq(&*partition.directory(), directory));
-            for partition in here {
-                offsets.insert(partition.name(), partition.high_watermark());
+    /// Finds the logs that have become idle, and those in which other work has found damage.
+    fn sweep_logs(&self, directory: &Directory) {
+        let swept = directory
+            .manager_for_active_logs()
+            .as_ref()
+            .map(|manager| (manager.sweep_active_logs(self.now()), manager.active_logs()));
+        let (inventories, active) = swept.unwrap_or_default();
+        // After an upgrade, all logs get their first list. The kernel writes the others within a minute.
+        inventories.into_iter().take(ANCHORED_MAX).for_each(InventorySync::run);
+
+        for handle in active {
+            let name =
+                Some(lock(&handle)).filter(|log| Repairs::concerns(log)).map(|log| log.partition().clone());
+            if let Some(partition) = name.and_then(|name| self.partition(&name.topic, name.partition).ok()) {
+                partition.note_damage();
+                self.update_damaged_eligibility(&partition);
             }
         }
-        let checkpoint =
-            OffsetCheckpoint::new(Arc::clone(&self.disk), directory.path(), REPLICATION_CHECKPOINT);
-        let lines: Vec<_> = offsets.iter().map(|(name, offset)| (name, *offset)).collect();
-        Ok(checkpoint.write(lines.into_iter())?)
+        self.resolve_doubt(directory);
     }
 
     /// Takes a log directory offline, and wakes all requests that wait for its partitions.
@@ -397,6 +409,14 @@ impl Partitions {
         Losses { none_left, offline: offline.collect() }
     }
 
+    /// Stops the periodic tasks.
+    pub fn stop_background(&self) {
+        let background = self.background.lock().take();
+        if let Some(background) = background {
+            background.stop();
+        }
+    }
+
     /// Flushes all logs and closes the log directories cleanly, so that the next start needs no recovery. Blocks for as
     /// long as the disk takes.
     ///
@@ -405,11 +425,9 @@ impl Partitions {
         self.stop_fetchers();
         self.cleaner.stop();
         self.erasures.stop();
+        self.repairs().stop();
         self.moves.stop();
-        let background = self.background.lock().take();
-        if let Some(background) = background {
-            background.stop();
-        }
+        self.stop_background();
         let threads = self.config.load().keys.log.num_recovery_threads_per_data_dir;
         let options = CloseOptions {
             broker_epoch: self.broker_epoch.load(std::sync::atomic::Ordering::Acquire),
@@ -417,6 +435,7 @@ impl Partitions {
             now: self.now(),
         };
         for directory in self.directories.iter().filter(|directory| directory.is_online()) {
+            self.resolve_doubt(directory);
             let checkpointed = self.checkpoint_high_watermarks(directory);
             directory.set_offline();
             let Some(manager) = directory.manager().take() else { continue };

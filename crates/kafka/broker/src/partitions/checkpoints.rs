@@ -56,7 +56,7 @@ fn run(directory: &Weak<Directory>, clock: &dyn Clock, stopped: &Receiver<()>) {
             continue;
         }
         let round = directory
-            .manager_for_all_logs()
+            .manager_for_active_logs()
             .as_ref()
             .map(|manager| checkpointer.plan(manager, clock.monotonic()));
         let Some(round) = round else { return };

@@ -6,7 +6,7 @@ use std::sync::mpsc::Sender;
 use std::sync::{Arc, TryLockError};
 
 use ottla_io::Disk;
-use ottla_log::error::SegmentError;
+use ottla_log::error::{DiskError, SegmentError};
 use ottla_log::journal::Journal;
 use ottla_log::log::StorageError;
 use ottla_log::manager::{LogHandle, LogKind, LogManager, ManagerError, lock};
@@ -18,6 +18,8 @@ use parking_lot::Mutex;
 use super::event::Event;
 use super::flush::CommitQueue;
 use super::flush_times::FlushTimes;
+use super::high_watermarks::WrittenHighWatermarks;
+use super::last_run::Doubt;
 use super::room::{self, Room};
 use super::stalls::AppendWatch;
 use crate::io_pool::announce_wait;
@@ -48,6 +50,21 @@ pub struct Directory {
     has_ineligible_replicas: AtomicBool,
     events: Sender<Event>,
     flush_times: Arc<FlushTimes>,
+    pub(super) start: Mutex<DirectoryStart>,
+    /// Locked while their checkpoint is written.
+    pub(super) high_watermarks: Mutex<WrittenHighWatermarks>,
+}
+
+/// What the start of the node has found in a log directory.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct DirectoryStart {
+    pub(super) doubt: Doubt,
+    /// Whether the directory is of an earlier run if the controller does not accept the broker's last shutdown as clean.
+    pub(super) expects_clean_registration: bool,
+}
+
+fn is_held(log: &LogHandle) -> bool {
+    matches!(log.try_lock(), Err(TryLockError::WouldBlock))
 }
 
 impl Directory {
@@ -79,6 +96,8 @@ impl Directory {
             has_ineligible_replicas: AtomicBool::new(false),
             events,
             flush_times,
+            start: Mutex::default(),
+            high_watermarks: Mutex::default(),
         }
     }
 
@@ -147,10 +166,22 @@ impl Directory {
     /// Its logs, for work that locks each of them. Waits first for logs that are held by a slow call, so that new logs can be
     /// created meanwhile.
     pub(super) fn manager_for_all_logs(&self) -> parking_lot::MutexGuard<'_, Option<LogManager>> {
+        self.manager_after(|manager| {
+            manager.logs(LogKind::Current).map(|(_, log)| log).filter(|log| is_held(log)).cloned().collect()
+        })
+    }
+
+    /// The same for work that locks only the active logs.
+    pub(super) fn manager_for_active_logs(&self) -> parking_lot::MutexGuard<'_, Option<LogManager>> {
+        self.manager_after(|manager| manager.active_logs().into_iter().filter(is_held).collect())
+    }
+
+    fn manager_after(
+        &self,
+        held: impl FnOnce(&LogManager) -> Vec<LogHandle>,
+    ) -> parking_lot::MutexGuard<'_, Option<LogManager>> {
         let mut manager = self.manager();
-        let logs = manager.iter().flat_map(|manager| manager.logs(LogKind::Current));
-        let is_held = |log: &&LogHandle| matches!(log.try_lock(), Err(TryLockError::WouldBlock));
-        let held: Vec<LogHandle> = logs.map(|(_, log)| log).filter(is_held).cloned().collect();
+        let held = manager.as_ref().map(held).unwrap_or_default();
         if !held.is_empty() {
             parking_lot::MutexGuard::unlocked(&mut manager, || held.iter().for_each(|log| drop(lock(log))));
         }
@@ -228,6 +259,10 @@ impl Directory {
             StorageError::NoRoom(_) => self.room.set_full(),
             error if error.is_retired() => {}
             error if error.is_out_of_files() => self.log_lack_of_files(error),
+            // The repair of the segment fails if the whole directory is gone.
+            error if error.disk().is_some_and(DiskError::is_missing_data) => {
+                tracing::error!(%error, "a segment was shortened or removed");
+            }
             StorageError::Segment(SegmentError::Batch(error)) => {
                 tracing::error!(%error, "a batch in a log is damaged");
             }

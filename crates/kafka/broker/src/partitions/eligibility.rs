@@ -1,4 +1,4 @@
-//! Replicas that must not lead, although the controller would elect them: those on a full volume, and those that came
+//! Replicas that must not lead, although the controller would elect them: those on a full volume, damaged ones, and those that came
 //! back without their records.
 //!
 //! Kafka's controllers elect any in-sync replica whose log directory works. On a full volume such a leader refuses
@@ -16,19 +16,20 @@
 //! With a `metadata.version` below 3.7, replicas have no directories in the metadata. The controller's choice then
 //! stands.
 //!
-//! A replica that has lost only [a part of its log](ottla_log::log::Damage) keeps its directory, so that an unclean election can
-//! still choose it. Its broker registers as after a crash, which removes it from the eligible leader replicas, and reports the
-//! loss with [`Partition::log_end`].
+//! A replica with [holes](ottla_log::log::Damage) is excluded only while another one can lead. One that may lack the end of its log keeps its directory,
+//! so that it can be elected if no log is longer. Its broker registers as after a crash, which removes it from the eligible leader
+//! replicas, and reports the loss with [`Partition::log_end`].
 
 use std::sync::Arc;
 
 use ottla_controller::image::PartitionRegistration;
 use ottla_controller::log_ends::LogEnd;
-use ottla_record::{LeaderEpoch, Offset};
+use ottla_record::Offset;
 use ottla_replica::{Brokers, Leader};
 use ottla_wire::Uuid;
 
 use super::directory::Directory;
+use super::last_run::{Doubt, LastRun};
 use super::{Partition, Partitions};
 
 /// How recently a follower must have caught up to replace a leader without space. One that has not may be dead.
@@ -44,6 +45,8 @@ pub(super) enum IneligibleReason {
     NoRoom,
     /// It has come back without its log, and no other replica is sure to be elected instead.
     LostRecords,
+    /// Its log is being repaired.
+    Damaged,
 }
 
 /// Which replicas could lead a partition according to the metadata, from the view of this node.
@@ -62,6 +65,19 @@ pub struct Candidates {
     /// Whether no broker leads and the next election may choose this replica, while others that are not being removed may have
     /// records.
     pub may_displace_others: bool,
+    /// Whether this replica was the last leader, and is not eligible because the controller has seen its broker stop uncleanly.
+    pub is_distrusted: bool,
+    /// The other replicas: the leader first, then those in sync.
+    pub peers: Vec<PeerReplica>,
+}
+
+/// A replica on another broker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PeerReplica {
+    /// The broker.
+    pub broker: i32,
+    /// Whether a reassignment removes it.
+    pub is_leaving: bool,
 }
 
 impl Candidates {
@@ -80,7 +96,16 @@ impl Candidates {
         let staying = || registration.replicas.iter().filter(stays);
         let is_last_resort = staying().all(|&broker| broker == node_id || !is_online(broker))
             && staying().find(|broker| !registration.last_known_elr.contains(broker)) == Some(&node_id);
+        let peers = registration.replicas.iter().filter(|&&broker| broker != node_id);
+        let mut peers: Vec<_> =
+            peers.map(|broker| PeerReplica { broker: *broker, is_leaving: !stays(&broker) }).collect();
+        peers.sort_by_key(|peer| {
+            (peer.broker != registration.leader, !registration.isr.contains(&peer.broker))
+        });
+
         Self {
+            peers,
+            is_distrusted: was_last_leader && !registration.has_leader() && !is_awaited,
             others: others.collect(),
             lost: registration.replicas.iter().copied().filter(|&broker| !is_online(broker)).collect(),
             is_in_sync: registration.isr.contains(&node_id),
@@ -103,6 +128,8 @@ pub(super) struct Eligibility {
     is_returning: bool,
     /// Whether its log is new, and has not been in sync with a leader since.
     has_new_log: bool,
+    /// That of its log directory, until it has been in sync with a leader.
+    doubt: Doubt,
 }
 
 impl Partition {
@@ -112,6 +139,15 @@ impl Partition {
         eligibility.candidates = candidates.clone();
         eligibility.is_returning &= candidates.is_awaited;
         eligibility.has_new_log &= !(candidates.has_leader && candidates.is_in_sync);
+        if candidates.has_leader && candidates.is_in_sync {
+            eligibility.doubt = Doubt::None;
+        }
+        // A damaged leader is better than none.
+        if !candidates.has_leader
+            && eligibility.ineligible.take_if(|reason| *reason == IneligibleReason::Damaged).is_some()
+        {
+            eligibility.is_returning = candidates.is_awaited;
+        }
         let is_suspect = eligibility.has_new_log && candidates.may_displace_others;
         drop(eligibility);
         let has_lost_records = is_suspect && self.with_log(|log| log.log_end_offset()) == Offset(0);
@@ -137,24 +173,33 @@ impl Partition {
         self.set_candidates(candidates);
     }
 
-    /// The end of the intact part of its log, for an election.
+    /// The end of its log, for an election.
     pub fn log_end(&self) -> LogEnd {
         let has_new_log = self.has_new_log();
+        let doubt = self.eligibility.lock().doubt;
         self.with_log(|log| {
-            let epochs = log.leader_epochs();
-            let end = log.gap().map_or_else(|| log.log_end_offset(), |gap| gap.start);
-            // Epoch 0 distinguishes a log without its head from an empty one, and ranks it behind every intact log.
-            let epoch =
-                epochs.epoch_for_offset(Offset(end.0 - 1)).or_else(|| log.gap().map(|_| LeaderEpoch(0)));
-
-            let is_lost = log.damage().is_some() || end == Offset(0) && has_new_log;
-            LogEnd { epoch: epoch.map_or(-1, |epoch| epoch.0), offset: end.0, is_lost }
+            let end = log.log_end_offset();
+            let is_partial = log.damage().lacks_tail() || doubt == Doubt::Restored;
+            LogEnd {
+                epoch: log.leader_epochs().epoch_for_offset(Offset(end.0 - 1)).map_or(-1, |epoch| epoch.0),
+                offset: end.0,
+                is_lost: is_partial || end == Offset(0) && has_new_log,
+                is_partial,
+                may_lack_unsynced: doubt == Doubt::PowerLoss && log.config().flush_messages > 1,
+                has_holes: log.damage().needs_repair(),
+                undecided: log.first_undecided_offset().map_or(0, |first| end - first),
+            }
         })
     }
 
-    /// Whether its log is new or damaged, and has not been in sync with a leader since.
+    /// Whether its log may end earlier than it did, and has not been in sync with a leader since.
     pub fn may_lack_records(&self) -> bool {
-        self.has_new_log() || self.with_log(|log| log.damage().is_some())
+        self.has_new_log() || self.log_end().is_doubtful()
+    }
+
+    /// The other replicas: the leader first, then those in sync.
+    pub(super) fn peers(&self) -> Vec<PeerReplica> {
+        self.eligibility.lock().candidates.peers.clone()
     }
 
     /// Whether its log was missing, and the new one has not been in sync with a leader.
@@ -178,6 +223,14 @@ impl Partition {
     /// Whether lack of space blocks others: producers, though another replica could lead, or a leader that waits for
     /// this follower.
     fn blocks_others(&self, directory: &Directory, candidates: &Candidates) -> bool {
+        match self.has_successor(candidates) {
+            Some(has_successor) => directory.is_full() && has_successor,
+            None => directory.is_exhausted() && self.is_follower(),
+        }
+    }
+
+    /// Whether a follower could take over now; `None` if this node does not lead.
+    fn has_successor(&self, candidates: &Candidates) -> Option<bool> {
         let now = self.replication.now();
         let brokers = self.replication.brokers();
         let has_successor = |leader: &Leader| {
@@ -188,10 +241,24 @@ impl Partition {
                     && follower.caught_up.is_some_and(|then| now - then <= SUCCESSOR_LAG_MAX_MS)
             })
         };
-        match self.with_leader(has_successor) {
-            Some(has_successor) => directory.is_full() && has_successor,
-            None => directory.is_exhausted() && self.is_follower(),
+        self.with_leader(has_successor)
+    }
+
+    /// Decides whether it is intact enough to lead. Returns the directory to report to the controller, if the metadata differ.
+    fn check_damage(&self) -> Option<Uuid> {
+        let assigned = self.assigned_directory()?;
+        let is_damaged = self.needs_repair();
+        let mut eligibility = self.eligibility.lock();
+        let before = eligibility.ineligible;
+        if !is_damaged {
+            eligibility.ineligible.take_if(|reason| *reason == IneligibleReason::Damaged);
+        } else if self.has_successor(&eligibility.candidates).unwrap_or(eligibility.candidates.has_leader) {
+            eligibility.ineligible.get_or_insert(IneligibleReason::Damaged);
         }
+
+        let wanted =
+            if eligibility.ineligible.is_some() { Uuid::LOST_DIRECTORY } else { self.directory().id() };
+        (eligibility.ineligible != before && wanted != assigned || eligibility.is_returning).then_some(wanted)
     }
 
     /// Decides whether it has the space to lead. Returns the directory to report to the controller, if the metadata
@@ -235,6 +302,46 @@ impl Partition {
 }
 
 impl Partitions {
+    /// Makes a damaged replica give up leadership, and allows it again after the repair.
+    pub(super) fn update_damaged_eligibility(&self, partition: &Partition) {
+        if !self.is_moving(partition)
+            && let Some(reported) = partition.check_damage()
+        {
+            self.report_directory(partition, reported);
+        }
+    }
+
+    /// Gives a replica the doubt about its log directory when the node starts.
+    pub(super) fn note_doubt(&self, partition: &Partition, candidates: &Candidates) {
+        let directory = partition.directory();
+        let mut start = directory.start.lock();
+        if candidates.is_distrusted && start.doubt == Doubt::None {
+            start.doubt = Doubt::Crash;
+            if start.expects_clean_registration {
+                tracing::warn!(dir = %directory.path().display(), "this broker has run since this log directory was closed, so it may lack later records");
+                start.doubt = Doubt::Restored;
+            }
+            LastRun::write(&*self.disk, directory.path(), start.doubt);
+        }
+        partition.eligibility.lock().doubt = start.doubt;
+    }
+
+    /// Ends the doubt about a log directory once all its replicas have been in sync.
+    pub(super) fn resolve_doubt(&self, directory: &Directory) {
+        if !self.has_started() || directory.start.lock().doubt == Doubt::None {
+            return;
+        }
+
+        let mut is_resolved = true;
+        self.for_each_in(directory, |partition| {
+            is_resolved &= partition.eligibility.lock().doubt == Doubt::None
+        });
+        if is_resolved {
+            directory.start.lock().doubt = Doubt::None;
+            LastRun::write(&*self.disk, directory.path(), Doubt::None);
+        }
+    }
+
     /// Makes replicas in a full directory give up leadership, and allows it again once there is space. Called after
     /// each measurement of free space.
     pub(super) fn update_leader_eligibility(&self, directory: &Arc<Directory>) {

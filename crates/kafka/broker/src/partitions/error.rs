@@ -171,7 +171,9 @@ impl ReadFailure {
             Self::Log(ReadError::Storage(StorageError::Segment(SegmentError::Batch(_)))) => {
                 ErrorCode::CorruptMessage
             }
-            Self::Log(ReadError::Storage(_) | ReadError::Remote(_)) => ErrorCode::KafkaStorageError,
+            Self::Log(ReadError::Storage(_) | ReadError::Remote(_) | ReadError::Damaged(_)) => {
+                ErrorCode::KafkaStorageError
+            }
             Self::Remote(failure) => failure.code(),
             Self::MovedToRemote { .. } => ErrorCode::OffsetMovedToTieredStorage,
             Self::Log(ReadError::OffsetOutOfRange(_)) | Self::EpochOutOfRange => ErrorCode::OffsetOutOfRange,

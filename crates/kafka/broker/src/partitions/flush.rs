@@ -161,7 +161,7 @@ impl Partition {
     }
 
     /// Concurrent callers share one sync.
-    fn sync_segments(&self, up_to: Offset, now: Timestamp) -> Result<(), StorageError> {
+    pub(super) fn sync_segments(&self, up_to: Offset, now: Timestamp) -> Result<(), StorageError> {
         let _one_at_a_time = self.flushing.lock();
         while !self.is_durable(up_to) {
             let home = self.home();

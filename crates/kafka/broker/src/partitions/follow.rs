@@ -1,9 +1,8 @@
 //! Changes of a follower's log.
 
-use std::ops::Range;
 use std::sync::atomic::Ordering;
 
-use ottla_log::log::{AppendError, FollowerAppendOptions, Log, RemoteStart, StorageError};
+use ottla_log::log::{AppendError, FollowerAppendOptions, Log, ReadError, RemoteStart, StorageError};
 use ottla_log::manager::{LogKind, LogManager, ManagerError};
 use ottla_log::offsets::LogOffsetMetadata;
 use ottla_log::producer_state::AppendOrigin;
@@ -32,10 +31,6 @@ impl FollowerLog for FollowedLog<'_> {
     fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
         self.0.end_offset_for_epoch(epoch).map(|end| (end.leader_epoch, end.offset))
     }
-
-    fn gap(&self) -> Option<Range<Offset>> {
-        self.0.gap()
-    }
 }
 
 /// Why a follower cannot apply its leader's response.
@@ -53,6 +48,9 @@ pub(super) enum FollowError {
     /// Records must be saved before they are cut off.
     #[error("the records that the leader lacks stay until they can be saved: {0}")]
     Unsaved(StorageError),
+    /// The position of a truncation cannot be found among corrupt batches.
+    #[error(transparent)]
+    Damaged(ReadError),
     /// The log cannot be truncated.
     #[error(transparent)]
     Truncate(#[from] ManagerError),
@@ -62,12 +60,15 @@ impl FollowError {
     /// The storage error, if that is the cause.
     pub(super) fn storage(&self) -> Option<&StorageError> {
         match self {
-            Self::Append(AppendError::Storage(error)) | Self::Truncate(ManagerError::Storage(error)) => {
-                Some(error)
-            }
-            Self::NotFollowing(_) | Self::NoRoom | Self::Append(_) | Self::Unsaved(_) | Self::Truncate(_) => {
-                None
-            }
+            Self::Append(AppendError::Storage(error))
+            | Self::Truncate(ManagerError::Storage(error))
+            | Self::Damaged(ReadError::Storage(error)) => Some(error),
+            Self::NotFollowing(_)
+            | Self::NoRoom
+            | Self::Append(_)
+            | Self::Unsaved(_)
+            | Self::Damaged(_)
+            | Self::Truncate(_) => None,
         }
     }
 }
@@ -115,8 +116,9 @@ impl Partition {
                 return Ok(unflushed);
             }
             Step::Truncate(target) => {
+                self.verify_batch_at(target).map_err(FollowError::Damaged)?;
                 if !self.save_given_up(epoch, target).map_err(FollowError::Unsaved)? {
-                    self.save_committed(target);
+                    self.save_committed(target, now);
                 }
                 self.truncate(epoch, |name, manager| {
                     self.awaits_checkpoint.store(true, Ordering::Release);
@@ -211,9 +213,6 @@ impl Partition {
                 && let Err(error) = log.maybe_increment_log_start_offset(log_start)
             {
                 tracing::debug!(partition = %self.name(), %error, "cannot raise the log start offset");
-            }
-            if log.gap().is_some_and(|gap| gap.end <= log_start) {
-                log.close_gap();
             }
             self.high_watermark.store(log.high_watermark().0, Ordering::SeqCst);
             Ok::<_, FollowError>(())

@@ -17,6 +17,7 @@ mod cleaner;
 mod deferred;
 mod describe;
 mod directory;
+mod durability;
 pub mod eligibility;
 mod error;
 mod event;
@@ -24,7 +25,9 @@ pub mod fetchers;
 mod flush;
 mod flush_times;
 mod follow;
+mod high_watermarks;
 mod home;
+mod last_run;
 mod local_logs;
 mod metrics;
 mod mirrored;
@@ -33,6 +36,7 @@ mod open;
 mod partition;
 pub mod quota;
 mod read;
+mod repair;
 mod replication;
 mod rescue;
 mod role;
@@ -52,16 +56,17 @@ mod waiters;
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use arc_swap::ArcSwap;
 use ottla_config::ServerConfig;
 use ottla_io::{Clock, Disk};
 use ottla_record::Timestamp;
+use ottla_replica::TopicIdPartition;
 use ottla_wire::Uuid;
 use parking_lot::Mutex;
 
-pub use apply::log_configs;
+pub use apply::{log_configs, replicated_partitions};
 pub use assignment::Assignment;
 use background::Background;
 pub use background::DirectoryLosses;
@@ -70,6 +75,7 @@ pub(crate) use changes::WatchedPartition;
 pub(crate) use cleaner::CleanerNumbers;
 use cleaner::{Erasures, LogCleaner};
 pub use directory::Directory;
+use durability::SyncedTopics;
 pub use error::{AppendFailure, PartitionError, ReadFailure};
 use fetchers::Fetchers;
 pub use flush::flush_all;
@@ -83,6 +89,7 @@ pub use open::OpenError;
 pub use open::{DirectoryToOpen, OpenPartitions, Opened};
 pub use partition::{Append, Partition, TimestampAnswer};
 pub use read::{FollowerFetch, Found, PartitionRead, Read, Reader};
+pub use repair::{AskBroker, RepairRequest};
 use replication::Replication;
 pub(crate) use replication::ReplicationMetrics;
 pub(crate) use room::room_for_cache;
@@ -120,6 +127,10 @@ pub struct Partitions {
     /// Totals of deleted topics. Locked while topics are removed from the table.
     deleted_topics_metrics: Mutex<TopicMetrics>,
     flush_times: Arc<FlushTimes>,
+    is_short_of_files: AtomicBool,
+    synced_topics: SyncedTopics,
+    /// Whether the metadata from before the start are applied.
+    has_started: AtomicBool,
 }
 
 impl std::fmt::Debug for Partitions {
@@ -151,6 +162,10 @@ impl Partitions {
         let topics = self.topics();
         let topic = topics.by_name(topic).ok_or(PartitionError::UnknownTopicOrPartition)?;
         topic.partition(index).cloned()
+    }
+
+    fn partition_of(&self, id: TopicIdPartition) -> Option<Arc<Partition>> {
+        self.topics().by_id(id.topic)?.partition(id.partition).ok().cloned()
     }
 
     /// The log directories, in the order of `log.dirs`.
@@ -222,6 +237,10 @@ impl Partitions {
     /// Whether a replica is moving to the log directory with this id.
     pub fn is_moving_to(&self, partition: &Partition, directory: Uuid) -> bool {
         self.moves.target(partition).is_some_and(|target| target.id() == directory)
+    }
+
+    fn has_started(&self) -> bool {
+        self.has_started.load(Ordering::Acquire)
     }
 
     fn now(&self) -> Timestamp {

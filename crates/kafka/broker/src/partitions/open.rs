@@ -1,19 +1,21 @@
 //! Opens the log directories when a node starts.
 
-use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::AtomicI64;
+use std::sync::atomic::{AtomicBool, AtomicI64};
 use std::sync::mpsc;
 
 use arc_swap::ArcSwap;
 use ottla_config::ServerConfig;
 use ottla_io::{Clock, Disk};
+use ottla_log::clean_shutdown::Shutdown;
 use ottla_log::config::{LogConfig, Tiering};
 use ottla_log::log::OpenError as LogOpenError;
 use ottla_log::manager::{
-    LoadProgress, LogManager, ManagerError, ManagerOptions, ManagerSummary, OfflineError,
+    LoadProgress, LogManager, ManagerError, ManagerOptions, ManagerSummary, OfflineError, Replicas,
 };
+use ottla_log::paths::TopicPartition;
 use ottla_record::Timestamp;
 use ottla_wire::Uuid;
 use parking_lot::Mutex;
@@ -21,9 +23,10 @@ use parking_lot::Mutex;
 use super::Partitions;
 use super::background::{Background, DirectoryLosses};
 use super::cleaner::{Erasures, LogCleaner};
-use super::directory::Directory;
+use super::directory::{Directory, DirectoryStart};
 use super::fetchers::Fetchers;
 use super::flush_times::FlushTimes;
+use super::last_run::{Doubt, LastRun};
 use super::moves::Moves;
 use super::replication::Replication;
 use super::settings::log_config;
@@ -53,6 +56,8 @@ pub struct OpenPartitions<'a> {
     pub directories: Vec<DirectoryToOpen>,
     /// Log configurations of topics with overrides.
     pub topics: BTreeMap<String, Arc<LogConfig>>,
+    /// The partitions of which other brokers have replicas, too.
+    pub replicated: BTreeSet<TopicPartition>,
     /// Called after each loaded log.
     pub progress: &'a (dyn Fn(&LoadProgress<'_>) + Sync),
 }
@@ -64,6 +69,8 @@ pub struct Opened {
     pub partitions: Arc<Partitions>,
     /// A summary of each directory that could be opened.
     pub summaries: Vec<(PathBuf, ManagerSummary)>,
+    /// The epoch with which the broker registers as stopped cleanly; -1 if it cannot.
+    pub previous_broker_epoch: i64,
     /// Reports directories that fail from now on.
     pub losses: DirectoryLosses,
 }
@@ -98,8 +105,10 @@ impl Partitions {
         let mut summaries = Vec::new();
         let mut last_failure = None;
         for ((index, to_open), result) in open.directories.iter().enumerate().zip(results) {
+            let mut start = DirectoryStart::default();
             let manager = match result {
-                Ok((manager, summary)) => {
+                Ok((manager, summary, found)) => {
+                    start = found;
                     summaries.push((to_open.path.clone(), summary));
                     Some(manager)
                 }
@@ -122,11 +131,17 @@ impl Partitions {
             let is_cordoned =
                 open.config.cordoned_log_dirs.iter().any(|dir| *dir == to_open.path.to_string_lossy());
             directory.set_cordoned(is_cordoned);
+            *directory.start.lock() = start;
             directories.push(Arc::new(directory));
         }
         if summaries.is_empty() {
             return Err(OpenError::NoneLeft(last_failure.unwrap_or_else(|| "log.dirs is empty".to_owned())));
         }
+        let previous_broker_epoch = previous_broker_epoch(&summaries);
+        for directory in &directories {
+            directory.start.lock().expects_clean_registration |= previous_broker_epoch >= 0;
+        }
+
         let moves = Arc::new(Moves::new(&open.config, Arc::clone(&open.clock)));
         let cleaner = LogCleaner::new(&open.config, open.clock.now_ms());
         let partitions = Arc::new(Self {
@@ -147,15 +162,61 @@ impl Partitions {
             random: Default::default(),
             deleted_topics_metrics: Mutex::default(),
             flush_times,
+            synced_topics: Default::default(),
+            is_short_of_files: AtomicBool::new(false),
+            has_started: AtomicBool::new(false),
         });
         let (background, losses) = Background::start(&partitions, events, receiver)?;
         *partitions.background.lock() = Some(background);
         partitions.pause_cleaning_of_copied();
-        Ok(Opened { partitions, summaries, losses })
+        Ok(Opened { partitions, summaries, previous_broker_epoch, losses })
     }
 }
 
-fn open_all(open: &OpenPartitions<'_>) -> Vec<Result<(LogManager, ManagerSummary), ManagerError>> {
+/// The previous broker epoch is known only if the clean shutdown files of all directories agree on it. A broker that has lost records
+/// withholds it, so that the controller no longer counts its replicas as complete.
+fn previous_broker_epoch(summaries: &[(PathBuf, ManagerSummary)]) -> i64 {
+    let epochs = summaries.iter().map(|(_, summary)| match summary.shutdown {
+        Shutdown::Unclean => None,
+        Shutdown::Clean { broker_epoch } => broker_epoch.filter(|_| !summary.has_damage),
+    });
+    epochs.reduce(|one, other| one.filter(|_| one == other)).flatten().unwrap_or(-1)
+}
+
+type OpenedDirectory = (LogManager, ManagerSummary, DirectoryStart);
+
+fn open_directory(
+    open: &OpenPartitions<'_>,
+    path: &Path,
+    options: &ManagerOptions<'_>,
+) -> Result<OpenedDirectory, ManagerError> {
+    let last_run = LastRun::read(&*open.disk, path);
+    let replicas =
+        Replicas { replicated: &open.replicated, has_rebooted: last_run.has_rebooted != Some(false) };
+    let disk = WatchedDisk::new(Arc::clone(&open.disk), Arc::clone(&open.clock));
+    let (manager, summary) = LogManager::open_with(Arc::new(disk), path, options, Some(replicas))?;
+
+    let was_closed = summary.shutdown != Shutdown::Unclean;
+    let doubt = last_run.doubt(was_closed);
+    let dir = path.display();
+    match doubt {
+        Doubt::None | Doubt::Crash => {}
+        Doubt::PowerLoss => {
+            tracing::warn!(%dir, "the machine has failed, and may have lost records that were not synced")
+        }
+        Doubt::Restored => {
+            tracing::warn!(%dir, "this is a copy of a log directory that was in use, and may lack later records")
+        }
+    }
+    LastRun::write(&*open.disk, path, doubt);
+    Ok((
+        manager,
+        summary,
+        DirectoryStart { doubt, expects_clean_registration: was_closed && last_run.is_copy },
+    ))
+}
+
+fn open_all(open: &OpenPartitions<'_>) -> Vec<Result<OpenedDirectory, ManagerError>> {
     // The stored metadata may not know yet that a topic is tiered. Its log would then forget the records that are only remote.
     let until_applied =
         |config: &Arc<LogConfig>| match open.config.keys.remote_log.remote_log_storage_system_enable {
@@ -176,10 +237,7 @@ fn open_all(open: &OpenPartitions<'_>) -> Vec<Result<(LogManager, ManagerSummary
         progress: open.progress,
     };
     let open_one = |to_open: &DirectoryToOpen| match to_open.id {
-        Some(_) => {
-            let disk = WatchedDisk::new(Arc::clone(&open.disk), Arc::clone(&open.clock));
-            LogManager::open(Arc::new(disk), &to_open.path, &options)
-        }
+        Some(_) => open_directory(open, &to_open.path, &options),
         None => {
             let cause = "its meta.properties cannot be read".to_owned();
             Err(OfflineError { dir: to_open.path.clone(), cause }.into())

@@ -1,7 +1,7 @@
 //! Reads from a partition, on its leader or a follower.
 
-use ottla_log::error::DiskError;
-use ottla_log::log::{FetchIsolation, Log, LogRead, ReadError, ReadOptions, StorageError};
+use ottla_log::error::{DiskError, SegmentError};
+use ottla_log::log::{FetchIsolation, Log, LogRead, ReadCheck, ReadError, ReadOptions, StorageError};
 use ottla_log::offsets::OffsetAndEpoch;
 use ottla_record::{LeaderEpoch, Offset};
 use ottla_replica::Fetch;
@@ -96,13 +96,51 @@ pub enum Found {
 impl Partition {
     /// Reads from an offset on. A read by a follower also updates its position.
     pub fn read(&self, read: &Read) -> Result<PartitionRead, ReadFailure> {
-        let result = self.read_unreported(read);
-        if let Err(ReadFailure::Log(ReadError::Storage(error))) = &result
-            && error.disk().is_some()
-        {
-            self.report_failure(error);
+        match self.read_unreported(read) {
+            Err(ReadFailure::Log(error)) => Err(self.report_read_error(error, read.offset).into()),
+            result => result,
         }
-        result
+    }
+
+    /// Starts the repair of damage, and reports other failures to the log directory. Returns the error for the reader.
+    fn report_read_error(&self, error: ReadError, offset: Offset) -> ReadError {
+        match &error {
+            ReadError::Damaged(_) | ReadError::Storage(StorageError::Segment(SegmentError::Batch(_))) => {}
+            ReadError::Storage(StorageError::Disk(disk)) if disk.is_missing_data() => {}
+            ReadError::Storage(storage) if storage.disk().is_some() => {
+                self.report_failure(storage);
+                return error;
+            }
+            _ => return error,
+        }
+        self.note_damage();
+        ReadError::Damaged(offset)
+    }
+
+    /// Verifies the batch at which the log is about to be truncated.
+    pub(super) fn verify_batch_at(&self, offset: Offset) -> Result<(), ReadError> {
+        let options = ReadOptions {
+            start_offset: offset,
+            bytes_max: 0,
+            min_one_message: true,
+            isolation: FetchIsolation::LogEnd,
+        };
+        let check = self.with_log(|log| match log.read(&options) {
+            Ok(read) => log.check_of(offset, &read).map(Some),
+            Err(error @ ReadError::Storage(_)) => Err(error),
+            Err(_) => Ok(None),
+        });
+        check.and_then(|check| self.verify(check)).map_err(|error| self.report_read_error(error, offset))
+    }
+
+    fn verify(&self, check: Option<ReadCheck>) -> Result<(), ReadError> {
+        check.map_or(Ok(()), |check| check.run(&self.home().log))
+    }
+
+    fn read_local(&self, read: &Read) -> Result<PartitionRead, ReadFailure> {
+        let (found, check) = self.with_log(|log| read_log(self, log, read))?;
+        self.verify(check)?;
+        Ok(found)
     }
 
     fn read_unreported(&self, read: &Read) -> Result<PartitionRead, ReadFailure> {
@@ -112,7 +150,7 @@ impl Partition {
         }
         match &read.reader {
             Reader::Follower(follower) => self.read_for_follower(read, follower),
-            Reader::OfLeader | Reader::OfAnyReplica => match self.with_log(|log| read_log(self, log, read)) {
+            Reader::OfLeader | Reader::OfAnyReplica => match self.read_local(read) {
                 Err(ReadFailure::Log(ReadError::Remote(_))) => self.read_remote(read),
                 result => result,
             },
@@ -126,9 +164,7 @@ impl Partition {
             FetchIsolation::TransactionCommitted => last_stable_offset,
             FetchIsolation::HighWatermark | FetchIsolation::LogEnd => log.high_watermark,
         };
-        let read_local = |offset| {
-            self.with_log(|log| read_log(self, log, &Read { offset, last_fetched_epoch: None, ..*read }))
-        };
+        let read_local = |offset| self.read_local(&Read { offset, last_fetched_epoch: None, ..*read });
         let found = match self.remote()?.read(self, &log, read.options(), visible_end) {
             Ok(RemoteRecords::Found(read)) => Found::Records { read, is_behind: true },
             Ok(RemoteRecords::NoneBelow(offset)) => return read_local(offset),
@@ -148,7 +184,7 @@ impl Partition {
     fn read_for_follower(&self, read: &Read, follower: &FollowerFetch) -> Result<PartitionRead, ReadFailure> {
         let high_watermark = self.high_watermark();
         let low_watermark = self.waiters().has_low_watermark().then(|| self.low_watermark()).flatten();
-        let found = self.with_log(|log| {
+        let (found, check) = self.with_log(|log| {
             if !self.has_follower(follower.broker) {
                 // With `UNKNOWN_LEADER_EPOCH` the follower retries until both have the same metadata.
                 let error = match read.current_leader_epoch {
@@ -157,7 +193,7 @@ impl Partition {
                 };
                 return Err(error.into());
             }
-            let mut found = read_log(self, log, read).map_err(|failure| match failure {
+            let (mut found, check) = read_log(self, log, read).map_err(|failure| match failure {
                 ReadFailure::Log(ReadError::Remote(_)) => ReadFailure::MovedToRemote {
                     log_start_offset: log.log_start_offset(),
                     high_watermark: log.high_watermark(),
@@ -178,12 +214,13 @@ impl Partition {
                 // This fetch may have moved the high watermark: the follower gets the new one.
                 found.high_watermark = log.high_watermark();
             }
-            Ok::<_, ReadFailure>(found)
+            Ok::<_, ReadFailure>((found, check))
         })?;
         self.announce_high_watermark(high_watermark);
         if low_watermark.is_some() {
             self.announce_low_watermark(low_watermark);
         }
+        self.verify(check)?;
         Ok(found)
     }
 
@@ -219,7 +256,12 @@ impl Partition {
     }
 }
 
-fn read_log(partition: &Partition, log: &mut Log, read: &Read) -> Result<PartitionRead, ReadFailure> {
+/// Also returns the check that the records must pass, which runs without the lock.
+fn read_log(
+    partition: &Partition,
+    log: &mut Log,
+    read: &Read,
+) -> Result<(PartitionRead, Option<ReadCheck>), ReadFailure> {
     let (high_watermark, last_stable_offset) = (log.high_watermark(), log.last_stable_offset());
     let (log_start_offset, log_end_offset) = (log.log_start_offset(), log.log_end_offset());
     // A consumer that has moved here may be ahead of the mirror. It gets nothing until the copy reaches its offset, since it would
@@ -229,15 +271,23 @@ fn read_log(partition: &Partition, log: &mut Log, read: &Read) -> Result<Partiti
         && !matches!(read.reader, Reader::Follower(_));
     let read =
         if is_ahead { &Read { offset: log_end_offset, last_fetched_epoch: None, ..*read } } else { read };
+    let mut check = None;
     let found = match diverging_epoch(partition, log, read)? {
         Some(diverging) => Found::Diverging(diverging),
         None => {
             let found = log.read(&read.options())?;
+            let is_unverified = partition.replication.verifies_reads && !log.is_recent(read.offset)
+                || log.damage().needs_repair();
+            let advances = found.slice.is_some() || found.fetch_offset.offset != read.offset;
+            if is_unverified && advances && !found.first_batch_incomplete {
+                check = Some(log.check_of(read.offset, &found)?);
+            }
+
             let is_behind = is_behind(log, &found, read.isolation);
             Found::Records { read: found, is_behind }
         }
     };
-    Ok(PartitionRead { high_watermark, last_stable_offset, log_start_offset, log_end_offset, found })
+    Ok((PartitionRead { high_watermark, last_stable_offset, log_start_offset, log_end_offset, found }, check))
 }
 
 /// Where the reader's log diverges from this one, if it does.

@@ -16,6 +16,7 @@ use tokio::sync::Notify;
 
 use super::metrics::Counter;
 use super::quota::ReplicationQuotas;
+use super::repair::Repairs;
 use crate::remote::RemoteTier;
 
 /// The brokers that are registered and not fenced.
@@ -56,6 +57,9 @@ pub struct Replication {
     pub quotas: ReplicationQuotas,
     /// The remote tier, if the node has a store.
     pub(super) remote: OnceLock<Arc<RemoteTier>>,
+    pub(super) repairs: Arc<Repairs>,
+    /// `ottla.verify.reads.enable`.
+    pub(super) verifies_reads: bool,
     /// The metrics.
     pub(crate) metrics: ReplicationMetrics,
 }
@@ -77,6 +81,8 @@ impl Replication {
             has_updates: Notify::new(),
             quotas: ReplicationQuotas::new(config),
             remote: OnceLock::new(),
+            repairs: Arc::default(),
+            verifies_reads: config.keys.log.ottla_verify_reads_enable,
             metrics: ReplicationMetrics::default(),
         })
     }
@@ -99,6 +105,11 @@ impl Replication {
     /// The live brokers.
     pub(super) fn brokers(&self) -> arc_swap::Guard<Arc<LiveBrokers>> {
         self.brokers.load()
+    }
+
+    /// Whether a broker is registered and not fenced.
+    pub(super) fn is_serving(&self, broker: i32) -> bool {
+        self.brokers().serving(broker).is_some()
     }
 
     pub(super) fn lag_time_max_ms(&self) -> i64 {

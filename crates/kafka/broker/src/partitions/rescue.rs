@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use ottla_log::leader_epoch::EpochEntry;
-use ottla_log::log::{AppendError, Log, RemoteStart, StorageError};
+use ottla_log::log::{AppendError, Log, LostRange, RemoteStart, StorageError};
 use ottla_quorum::offline::EPOCH_LEAP;
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
 
@@ -36,7 +36,7 @@ impl Partition {
 
     /// Saves what a follower is about to cut off below its high watermark, since the leader may lack it. If the volume has no
     /// room for the copy, replication takes precedence.
-    pub(super) fn save_committed(&self, target: Offset) {
+    pub(super) fn save_committed(&self, target: Offset, now: Timestamp) {
         if self.is_mirrored() {
             return;
         }
@@ -47,8 +47,13 @@ impl Partition {
                 return;
             }
 
-            let saved = match directory.has_room_for(log.tail_bytes(target)) {
-                true => log.save_tail(target).map_err(|error| error.to_string()),
+            // The controller of Apache Kafka reports no loss when it elects a shorter log.
+if let Err(error) = log.add_losses(&[LostRange { offsets: target..log.high_watermark(), time: now }]) {
+tracing::warn!(%error, "cannot store a loss");
+}
+
+let saved = match directory.has_room_for(log.tail_bytes(target)) {
+                true => log.quarantine_tail(target, now).map_err(|error| error.to_string()),
                 false => Err("the volume has no room for a copy".to_owned()),
             };
             match saved {

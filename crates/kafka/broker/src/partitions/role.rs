@@ -69,7 +69,7 @@ impl Partition {
         self.is_mirrored.store(self.mirror_phase().is_some(), Ordering::Release);
         // It has caught up, or an election has accepted the loss.
         if assignment.leader >= 0 && assignment.isr.contains(&self.replication.node_id) {
-            log.clear_damage();
+            log.forget_missing_tail();
         }
         if assignment.leader == self.replication.node_id {
             self.lead(&mut role, assignment, log);

@@ -13,6 +13,7 @@ use ottla_wire::KafkaString;
 use ottla_zones::CROSS_ZONE;
 
 use super::INTERNAL_TOPICS;
+use super::durability::{FLUSH_MESSAGES, holds_definitions};
 use super::mirrored::MirrorSettings;
 use super::quota::ThrottledReplicas;
 use crate::contracts::TopicContract;
@@ -91,6 +92,9 @@ impl TopicSettings {
         if is_internal {
             overrides.retain(|key, _| !["remote.storage.enable", CROSS_ZONE].contains(&key.as_str()));
         }
+        if holds_definitions(topic) {
+            overrides.entry(FLUSH_MESSAGES.to_owned()).or_insert_with(|| "1".to_owned());
+        }
         if topic.starts_with('_') && node.topic_defaults.cross_zone == "store" {
             overrides.entry(CROSS_ZONE.to_owned()).or_insert_with(|| "direct".to_owned());
         }
@@ -144,6 +148,7 @@ pub(crate) fn log_config(topic: &TopicConfig, node: &ServerConfig) -> LogConfig 
         producer_id_expiration_ms: transaction.producer_id_expiration_ms.into(),
         transaction_max_timeout_ms: transaction.transaction_max_timeout_ms.into(),
         tiering: tiering(topic),
+        flushes_transactions: false,
         has_remote_store: node.keys.remote_log.remote_log_storage_system_enable,
     }
 }

@@ -1,6 +1,7 @@
 //! Logs without a partition, found once all metadata are known.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use ottla_log::manager::{LogHandle, LogKind, LogManager, ManagerError, RemoveLog, lock};
 use ottla_log::paths::TopicPartition;
@@ -20,6 +21,9 @@ enum Unclaimed {
 impl Partitions {
     /// Renames or deletes logs that no partition uses. Call it at start, once all metadata are applied.
     pub fn set_strays_aside(&self) {
+        self.has_started.store(true, Ordering::Release);
+        self.check_open_files();
+
         self.remove_stray_copies();
         for directory in self.online_directories() {
             let unclaimed: Vec<_> = {

@@ -2,12 +2,19 @@
 
 #![expect(clippy::unwrap_used, reason = "only tests call it")]
 
-use ottla_log::log::{FetchIsolation, ReadOptions};
+use std::ops::ControlFlow;
+
+use ottla_log::cleaner::{Cleanable, Cleaner, CleanerSettings};
+use ottla_log::log::{AppendError, FetchIsolation, ReadOptions};
+use ottla_log::manager::{LastCleaning, lock};
 use ottla_record::{Batches, Offset};
 use ottla_replica::{Answer, Follower, LeaderBounds, Step};
 use ottla_wire::ErrorCode;
+use ottla_wire::api::offset_for_leader_epoch::OffsetForLeaderEpochResponse;
+use ottla_wire::api::{RequestBody, ResponseBody};
 
-use crate::partitions::{FollowerFetch, Found, Partition, Read, Reader};
+use super::follow::FollowError;
+use crate::partitions::{FollowerFetch, Found, Partition, Partitions, Read, Reader, RepairRequest};
 use crate::testing::NOW;
 
 impl Partition {
@@ -47,8 +54,13 @@ impl Partition {
         };
         let mut records = Vec::new();
         match read.map(|read| read.found) {
-            Ok(Found::Records { .. }) => {
-                records = leader.read_batches(position.offset, u32::MAX >> 1).unwrap().unwrap_or_default()
+            Ok(Found::Records { read, .. }) => {
+                if let Some(slice) = read.slice {
+                    records.resize(slice.len as usize, 0);
+                    if slice.file.read_exact_at(&mut records, slice.position.into()).is_err() {
+                        return false;
+                    }
+                }
             }
             Ok(Found::Pending(_)) => unreachable!("the topic is not tiered"),
             Ok(Found::Diverging(end)) => answer.diverging = Some((end.leader_epoch, end.offset)),
@@ -60,7 +72,11 @@ impl Partition {
                 step => step,
             });
         let step = step.unwrap();
-        self.apply_step(epoch, &step, &records, NOW).unwrap();
+        match self.apply_step(epoch, &step, &records, NOW) {
+            // A fetcher tries again after these.
+            Err(FollowError::Damaged(_) | FollowError::Append(AppendError::Corrupt(_))) => return false,
+            applied => applied.unwrap().into_iter().for_each(|end| self.sync_segments(end, NOW).unwrap()),
+        }
         matches!(step, Step::Append { .. }) && position.offset == bounds.log_end
     }
 
@@ -80,6 +96,53 @@ impl Partition {
             start_offset =
                 Batches::new(&segment).flatten().last().map_or(Offset::NONE, |last| last.next_offset());
             bytes.extend(segment);
+        }
+    }
+}
+
+impl Partitions {
+    /// Answers the request of another node's repair, as its listener would.
+    pub fn answer_repair_request(&self, request: RequestBody) -> ResponseBody {
+        let RequestBody::OffsetForLeaderEpoch(request) = request else {
+            unreachable!("both nodes know repairs")
+        };
+        let unknown_tagged_fields =
+            self.answer_repair(&RepairRequest::within(&request.unknown_tagged_fields).unwrap());
+        OffsetForLeaderEpochResponse { unknown_tagged_fields, ..OffsetForLeaderEpochResponse::default() }
+            .into()
+    }
+
+    /// Verifies all replicas without a limit on the rate.
+    pub fn scrub_all(&self) {
+        let _ = self.scrub(|_| true, None, &mut |_| ControlFlow::Continue(()), |_| {});
+    }
+
+    /// Writes the checkpoints of the high watermarks, but not those of the recovery points.
+    pub fn checkpoint_all_high_watermarks(&self) {
+        self.online_directories().for_each(|directory| self.checkpoint_high_watermarks(directory).unwrap());
+    }
+
+    /// Cleans each compacted log once.
+    pub fn clean_all(&self) {
+        let settings = CleanerSettings {
+            dedupe_buffer_bytes: 8192,
+            load_factor: 0.9,
+            io_buffer_bytes: 0,
+            hash_key: [1, 2],
+        };
+        for directory in self.online_directories() {
+            let mut guard = directory.manager();
+            let manager = guard.as_mut().unwrap();
+            for log in manager.compacted_logs() {
+                lock(&log.handle).flush(self.now()).unwrap();
+                let cleanable = Cleanable::of(&mut lock(&log.handle), log.clean_to, self.now()).unwrap();
+                if cleanable.cleanable_bytes > 0 && manager.begin_cleaning(&log, &cleanable).unwrap() {
+                    let cleaned =
+                        Cleaner::new(&settings)
+                            .clean(&log.handle, &cleanable, self.now(), &mut |_| ControlFlow::Continue(()));
+                    manager.end_cleaning(&log, LastCleaning::Done(cleaned.unwrap())).unwrap();
+                }
+            }
         }
     }
 }

@@ -97,6 +97,16 @@ section! {
         /// Whether a journal in each log directory makes the records of many partitions durable with one sync, under `flush.messages`.
         /// After a power failure, this release must then start once before Apache Kafka or an earlier one uses the directory.
         ottla_flush_journal_enable: bool = Key::boolean("ottla.flush.journal.enable", true).internal(),
+        /// Whether the records, offsets and states of all transactions are synced before they are acknowledged, as soon as one topic has `flush.messages=1`.
+        ottla_flush_transactions_enable: bool = Key::boolean("ottla.flush.transactions.enable", true).internal(),
+        /// Whether the checksums of batches older than five seconds are verified before consumers and followers get them.
+        ottla_verify_reads_enable: bool = Key::boolean("ottla.verify.reads.enable", true).internal(),
+        /// Bytes per second at which the scrubber verifies the stored batches of a broker. 0 disables it, except for `ottla scrub`.
+        ottla_scrub_bytes_per_second: i64 = Key::long("ottla.scrub.bytes.per.second", 4 << 20).at_least(0).internal(),
+        /// Milliseconds from the end of one pass of the scrubber to the start of the next.
+        ottla_scrub_interval_ms: i64 = Key::long("ottla.scrub.interval.ms", 86_400_000).at_least(1000).internal(),
+        /// Limit on the bytes of damaged files that a log directory keeps for seven days. The oldest files are removed first.
+        ottla_quarantine_bytes: i64 = Key::long("ottla.quarantine.bytes", 4 << 30).at_least(0).internal(),
         /// Whether the node decompresses only a sample of a connection's batches to check their records. A malformed batch may then be
         /// stored, and stops consumers, queries and erasures that reach it. Compacted topics and those with a contract are always checked.
         ottla_trust_compressed_enable: bool = Key::boolean("ottla.trust.compressed.enable", false).internal(),

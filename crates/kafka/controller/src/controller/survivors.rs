@@ -25,6 +25,8 @@ pub(crate) struct Survivors {
     unheard: BTreeSet<i32>,
     /// Brokers that have registered during the wait.
     starting: BTreeSet<i32>,
+    /// Brokers whose directories were closed by an earlier process than their last one, and so were restored from a snapshot.
+    restored: BTreeSet<i32>,
     wait: Wait,
     /// Partitions whose election is worth another try.
     due: BTreeSet<TopicIdPartition>,
@@ -50,6 +52,14 @@ impl Survivors {
         // A broker that fails at each start must not prolong the wait.
         if self.starting.insert(broker) {
             self.wait = Wait::Beginning;
+        }
+    }
+
+    pub(super) fn set_restored(&mut self, broker: i32, is_restored: bool) {
+        if is_restored {
+            self.restored.insert(broker);
+        } else {
+            self.restored.remove(&broker);
         }
     }
 
@@ -93,7 +103,9 @@ impl Survivors {
             if earlier.get(&id) != Some(replica) {
                 self.due.insert(id);
             }
-            if let Some(complete) = self.complete.get_mut(&id).filter(|_| replica.end.is_lost) {
+            if let Some(complete) =
+                self.complete.get_mut(&id).filter(|_| replica.end.is_lost && !replica.end.is_partial)
+            {
                 complete.remove(&broker);
             }
         }
@@ -141,6 +153,7 @@ impl Survivors {
     /// Whether the replica has received all acknowledged records.
     pub(super) fn was_complete(&self, id: TopicIdPartition, broker: i32) -> bool {
         self.complete.get(&id).is_some_and(|complete| complete.contains(&broker))
+            && !self.restored.contains(&broker)
     }
 
     /// Whether elections still wait for this broker.

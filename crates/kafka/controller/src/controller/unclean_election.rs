@@ -11,24 +11,22 @@ use crate::log_ends::{FEATURE, LogEnd};
 
 impl PartitionChange<'_> {
     pub(super) fn unclean_leader(&self, elr: &[i32]) -> Option<Elected> {
-        let trusted = self.trusted_replica(elr);
+        let trusted = self.trusted_replica(elr).or_else(|| self.last_resort(elr));
         let first = trusted.or_else(|| {
             let any = || self.candidates().min_by_key(|&replica| self.has_lost_log(replica));
             (self.election == Election::Unclean).then(any).flatten()
         })?;
-        // If all logs are damaged, their intact parts do not show which has the newest records. The last leader has.
-        let has_rivals = !trusted.is_some_and(|trusted| self.has_lost_log(trusted));
         let leader = self
             .candidates()
-            .filter(|_| has_rivals)
-            .fold(first, |best, other| if self.is_ahead(other, best) { other } else { best });
-        let may_be_better =
-            |replica: i32| self.log_end(replica).is_none() || has_rivals && self.is_ahead(replica, leader);
+            .fold(first, |best, other| if self.is_better(other, best) { other } else { best });
+
+        let may_be_better = |replica: i32| self.log_end(replica).is_none() || self.is_better(replica, leader);
         let waits = self.may_wait
             && self.target_replicas.len() > 1
             && self.target_replicas.iter().any(|&replica| may_be_better(replica) && self.is_awaited(replica));
         let had_more = |&replica: &i32| self.was_complete(replica) && self.is_ahead(replica, leader);
-        let may_lack_records = trusted.is_none() || self.target_replicas.iter().any(had_more);
+        let may_lack_records = trusted.is_none_or(|trusted| self.may_have_had_more(trusted, leader))
+            || self.target_replicas.iter().any(had_more);
         (!waits).then_some(Elected { leader, unclean: true, may_lack_records })
     }
 
@@ -57,29 +55,66 @@ impl PartitionChange<'_> {
             .find(|&replica| self.was_complete(replica) && self.log_end(replica).is_some_and(is_credible))
     }
 
+    /// A replica that had all acknowledged records and has lost the last ones, once the longest of all logs can lead. No better
+    /// replica can return then.
+    fn last_resort(&self, elr: &[i32]) -> Option<i32> {
+        let is_matched = |replica: i32| match self.log_end(replica) {
+            None | Some(LogEnd::OFFLINE) => self.target_removing.contains(&replica),
+            Some(_) => self.candidates().any(|candidate| !self.is_ahead(replica, candidate)),
+        };
+        let are_all_known = self.target_replicas.iter().all(|&replica| is_matched(replica))
+            && self.target_isr.iter().chain(elr).all(|&holder| self.has_lost_log(holder));
+
+        let is_partial = |replica: i32| self.log_end(replica).is_some_and(|end| end.is_partial);
+        self.candidates()
+            .find(|&replica| are_all_known && self.had_all_records(replica) && is_partial(replica))
+    }
+
+    /// Whether a replica may have lost acknowledged records that the new leader lacks.
+    fn may_have_had_more(&self, replica: i32, leader: i32) -> bool {
+        let complete = || self.target_replicas.iter().copied().filter(|&other| self.had_all_records(other));
+        let proves_loss = |other: i32| self.has_lost_log(other) && !self.is_ahead(leader, other);
+        let rules_out_loss = |other: i32| {
+            self.log_end(other).is_some_and(|end| !end.is_doubtful() && end != LogEnd::OFFLINE)
+                && !self.is_ahead(other, leader)
+        };
+        self.log_end(replica).is_some_and(LogEnd::is_doubtful)
+            && (proves_loss(replica) || !complete().any(rules_out_loss))
+    }
+
     /// What the operator must learn about an election.
     pub(super) fn loss(&self, elected: &Elected) -> Option<RecordLoss> {
         let broker = elected.leader;
-        ((elected.may_lack_records || self.has_lost_log(broker)) && self.sends_reports(broker)).then(|| {
-            RecordLoss {
+        ((elected.may_lack_records || self.may_have_had_more(broker, broker)) && self.sends_reports(broker))
+            .then(|| RecordLoss {
                 topic_id: self.id.topic,
                 partition: self.id.partition,
-                from: self.log_end(broker).map(|end| Offset(end.offset)).filter(|offset| offset.0 >= 0),
+                from: self
+                    .log_end(broker)
+                    .map(|end| Offset(end.offset.saturating_sub(end.undecided)))
+                    .filter(|offset| offset.0 >= 0),
                 broker,
                 time: self.image.provenance.timestamp,
-            }
-        })
+            })
     }
 
-    /// Whether the replica has lost records, and others that stay may have them. If each has lost a part, as when old segments were
-    /// removed on all brokers, no better leader can return.
+    /// Whether the replica has lost records, and others that stay may have them.
     pub(super) fn would_erase_others(&self, replica: i32) -> bool {
         let stays = |other: &i32| *other != replica && !self.target_removing.contains(other);
-        let is_partial =
-            |&replica: &i32| self.log_end(replica).is_some_and(|end| end.is_lost && end.epoch >= 0);
-        self.has_lost_log(replica)
-            && self.target_replicas.iter().any(stays)
-            && !self.target_replicas.iter().all(is_partial)
+        self.has_lost_log(replica) && self.target_replicas.iter().any(stays)
+    }
+
+    /// Of two logs with the same end, one without holes is better.
+    fn is_better(&self, one: i32, other: i32) -> bool {
+        let has_holes = |replica| self.log_end(replica).map(|end| end.has_holes);
+        self.is_ahead(one, other)
+            || !self.is_ahead(other, one) && (has_holes(one), has_holes(other)) == (Some(false), Some(true))
+    }
+
+    /// Whether the replica has received all acknowledged records, according to the metadata or to this controller's memory.
+    fn had_all_records(&self, replica: i32) -> bool {
+        let holders = [&self.partition.isr, &self.partition.elr, &self.partition.last_known_elr];
+        self.was_complete(replica) || holders.iter().any(|holders| holders.contains(&replica))
     }
 
     fn has_lost_log(&self, replica: i32) -> bool {

@@ -20,7 +20,7 @@ pub struct RecordLoss {
     pub topic_id: Uuid,
     /// The partition.
     pub partition: i32,
-    /// Where the new leader's log ended, if it has reported that. Earlier records with this or a later offset are lost.
+    /// Where the new leader's log ended, or its oldest open transaction began, if it has reported that. Earlier records with this or a later offset are lost.
     pub from: Option<Offset>,
     /// The new leader.
     pub broker: i32,

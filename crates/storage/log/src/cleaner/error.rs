@@ -1,5 +1,7 @@
 //! Errors of a cleaning.
 
+use std::path::Path;
+
 use ottla_record::Offset;
 
 use crate::error::{DiskError, SegmentError};
@@ -74,7 +76,24 @@ impl From<ReadError> for CleanError {
     fn from(error: ReadError) -> Self {
         match error {
             ReadError::Storage(error) => error.into(),
-            ReadError::OffsetOutOfRange(_) | ReadError::Remote(_) => Self::Changed,
+            ReadError::OffsetOutOfRange(_) | ReadError::Remote(_) | ReadError::Damaged(_) => Self::Changed,
+        }
+    }
+}
+
+impl CleanError {
+    /// Whether a segment is corrupt, shortened or removed, which a [repair](crate::repair) can correct.
+    pub fn is_damage(&self) -> bool {
+        self.damaged_file().is_some()
+    }
+
+    pub(crate) fn damaged_file(&self) -> Option<&Path> {
+        match self {
+            Self::Uncleanable(UncleanableError::Segment(SegmentError::Batch(error))) => Some(&error.path),
+            Self::Storage(error) => {
+                error.disk().filter(|error| error.is_missing_data()).map(|error| &*error.path)
+            }
+            _ => None,
         }
     }
 }

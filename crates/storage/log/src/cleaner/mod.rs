@@ -39,12 +39,13 @@ pub use erase::{BatchEraser, Erasure, remove_deleted_files};
 pub use error::{CleanError, UncleanableError};
 pub use filter::FilterError;
 pub(crate) use filter::LastRecord;
+pub(crate) use rewrite::{Rewrite, check_end};
 pub use stats::CleanStats;
 
 use crate::log::LogHandle;
 use filter::Scratch;
 use offset_map::OffsetMap;
-use rewrite::Rewrite;
+
 use round::Round;
 
 /// Smallest buffer for reading or writing, in bytes.

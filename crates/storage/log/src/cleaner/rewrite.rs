@@ -1,8 +1,8 @@
-//! Replacing segments with filtered copies, for cleanings and erasures.
+//! Replacing segments with filtered copies, for cleanings, erasures and repairs.
 
 use std::io::IoSlice;
 
-use ottla_record::{Batch, BatchHeader, Offset, Timestamp};
+use ottla_record::{Batch, BatchHeader, Batches, Offset, Timestamp};
 
 use super::Pace;
 use super::error::{CleanError, UncleanableError};
@@ -14,23 +14,23 @@ use crate::log::{Log, LogHandle, lock};
 use crate::segment::{AppendedBatch, ScanEnd, Segment, SegmentReader};
 
 /// Appends what is kept of a batch to a buffer. It may return an entry for the new segment's transaction index.
-pub(super) type BatchFilter<'a> = dyn FnMut(&Batch<'_>, &mut Vec<u8>, &mut CleanStats) -> Result<Option<AbortedTransaction>, FilterError>
+pub(crate) type BatchFilter<'a> = dyn FnMut(&Batch<'_>, &mut Vec<u8>, &mut CleanStats) -> Result<Option<AbortedTransaction>, FilterError>
     + 'a;
 
 /// Work on the segments of a log, which ends if others change them.
-pub(super) struct Rewrite<'a> {
-    pub(super) handle: &'a LogHandle,
-    pub(super) now: Timestamp,
+pub(crate) struct Rewrite<'a> {
+    pub(crate) handle: &'a LogHandle,
+    pub(crate) now: Timestamp,
     /// Version of the log's segments at the beginning, or after the last replacement.
-    pub(super) version: u64,
-    pub(super) io_buffer_bytes: usize,
-    pub(super) pace: &'a mut Pace<'a>,
-    pub(super) stats: CleanStats,
+    pub(crate) version: u64,
+    pub(crate) io_buffer_bytes: usize,
+    pub(crate) pace: &'a mut Pace<'a>,
+    pub(crate) stats: CleanStats,
 }
 
 impl Rewrite<'_> {
     /// Runs `ask` on the log, unless its segments have changed.
-    pub(super) fn unchanged<T>(
+    pub(crate) fn unchanged<T>(
         &self,
         ask: impl FnOnce(&mut Log) -> Result<T, CleanError>,
     ) -> Result<T, CleanError> {
@@ -39,12 +39,19 @@ impl Rewrite<'_> {
     }
 
     /// The result of the work. An error in a log that was changed meanwhile says nothing about the log.
-    pub(super) fn conclude<T>(&self, result: Result<T, CleanError>) -> Result<T, CleanError> {
-        result.or_else(|error| self.unchanged(|_| Err(error)))
+    pub(crate) fn conclude<T>(&self, result: Result<T, CleanError>) -> Result<T, CleanError> {
+        result.or_else(|error| {
+            self.unchanged(|log| {
+                if let Some(path) = error.damaged_file() {
+                    log.suspect_file(path);
+                }
+                Err(error)
+            })
+        })
     }
 
     /// Calls the pace, and ends the work early if the log was changed.
-    pub(super) fn pace(&mut self, bytes: u64) -> Result<(), CleanError> {
+    pub(crate) fn pace(&mut self, bytes: u64) -> Result<(), CleanError> {
         if (self.pace)(bytes).is_break() {
             return Err(CleanError::Stopped);
         }
@@ -52,7 +59,7 @@ impl Rewrite<'_> {
     }
 
     /// Runs `ask` on the segment with this base offset.
-    pub(super) fn query<T>(
+    pub(crate) fn query<T>(
         &self,
         base_offset: Offset,
         ask: impl Fn(&Segment) -> Result<T, SegmentError>,
@@ -61,7 +68,7 @@ impl Rewrite<'_> {
     }
 
     /// A reader for the batches of a segment, and the position of the first batch at or after `from`.
-    pub(super) fn reader(
+    pub(crate) fn reader(
         &self,
         base_offset: Offset,
         from: Offset,
@@ -75,7 +82,7 @@ impl Rewrite<'_> {
 
     /// Replaces the segments from the one at `first` to the one at `last` with a segment that `write` fills. It gets the
     /// modification time of the last one.
-    pub(super) fn replace(
+    pub(crate) fn replace(
         &mut self,
         first: Offset,
         last: Offset,
@@ -112,7 +119,7 @@ impl Rewrite<'_> {
     }
 
     /// Appends what `filter` keeps of one segment, which ends below `upper_bound`, to the new one.
-    pub(super) fn copy(
+    pub(crate) fn copy(
         &mut self,
         cleaned: &mut Segment,
         base_offset: Offset,
@@ -147,6 +154,12 @@ impl Rewrite<'_> {
         }
         check_end(scanner.into_end())?;
         self.write_out(&mut output, cleaned)
+    }
+
+    /// Appends whole, verified batches to the new segment.
+    pub(crate) fn append(&mut self, cleaned: &mut Segment, bytes: Vec<u8>) -> Result<(), CleanError> {
+        let batches = Batches::new(&bytes).flatten().map(|batch| AppendedBatch::of(batch.header())).collect();
+        self.write_out(&mut Output { bytes, batches, read: 0 }, cleaned)
     }
 
     fn write_out(&mut self, output: &mut Output, cleaned: &mut Segment) -> Result<(), CleanError> {
@@ -191,7 +204,7 @@ impl Output {
 }
 
 /// Fails if an inactive segment does not end with a whole batch.
-pub(super) fn check_end(end: ScanEnd) -> Result<(), CleanError> {
+pub(crate) fn check_end(end: ScanEnd) -> Result<(), CleanError> {
     match Option::<CorruptBatchError>::from(end) {
         None => Ok(()),
         Some(error) => Err(SegmentError::from(error).into()),

@@ -28,7 +28,8 @@ pub(crate) struct Entries<const N: usize> {
 
 #[derive(Debug)]
 struct Opened<const N: usize> {
-    file: Arc<dyn DiskFile>,
+    /// Empty while the descriptor is closed.
+    file: OnceLock<Arc<dyn DiskFile>>,
     /// Entries in the file.
     written: u32,
     /// Entries not yet in the file. Allocated at the first append.
@@ -130,9 +131,13 @@ impl<const N: usize> Entries<N> {
         if opened.tail.capacity() == 0 {
             opened.tail.reserve_exact(TAIL_ENTRIES);
         }
-        if opened.tail.len() == TAIL_ENTRIES {
+        if opened.tail.len() >= TAIL_ENTRIES {
             self.dirty = true;
-            opened.write_tail(place)?;
+            match opened.write_tail(place) {
+                // The entries stay in memory until the next attempt.
+                Err(error) if error.is_out_of_files() => {}
+                written => drop(written?),
+            }
         }
         opened.tail.push(entry);
         opened.last = Some(entry);
@@ -183,8 +188,8 @@ impl<const N: usize> Entries<N> {
             return Ok(None);
         }
         let file = match self.opened.get() {
-            Some(opened) => Arc::clone(&opened.file),
-            None => self.place.open(OpenMode::Write)?,
+            Some(opened) => Arc::clone(opened.file(&self.place)?),
+            None => self.place.open(OpenMode::Create)?,
         };
         self.dirty = false;
         Ok(Some(file))
@@ -218,6 +223,13 @@ impl<const N: usize> Entries<N> {
         }
         self.opened.take();
         Ok(())
+    }
+
+    /// Closes the descriptor, but keeps the entries in memory, with which most appends and searches need no file.
+    pub(crate) fn close_file(&mut self) {
+        if let Some(opened) = self.opened.get_mut() {
+            opened.file.take();
+        }
     }
 
     /// Closes the file without writing to it.
@@ -260,7 +272,22 @@ impl<const N: usize> Entries<N> {
 
 impl<const N: usize> Opened<N> {
     fn new(file: Arc<dyn DiskFile>, written: u32, file_len: u64) -> Self {
-        Self { file, written, tail: Vec::new(), last: None, file_len, block: Mutex::default() }
+        Self {
+            file: OnceLock::from(file),
+            written,
+            tail: Vec::new(),
+            last: None,
+            file_len,
+            block: Mutex::default(),
+        }
+    }
+
+    fn file(&self, place: &Place) -> Result<&Arc<dyn DiskFile>, DiskError> {
+        if let Some(file) = self.file.get() {
+            return Ok(file);
+        }
+        let file = place.open(OpenMode::Create)?;
+        Ok(self.file.get_or_init(|| file))
     }
 
     fn len(&self) -> u32 {
@@ -320,7 +347,7 @@ impl<const N: usize> Opened<N> {
 
     fn read(&self, place: &Place, bytes: &mut [u8], slot: u32) -> Result<(), DiskError> {
         let position = u64::from(slot) * N as u64;
-        self.file.read_exact_at(bytes, position).map_err(|source| place.failed("read", source))
+        self.file(place)?.read_exact_at(bytes, position).map_err(|source| place.failed("read", source))
     }
 
     /// Writes entries from memory to the file. Returns whether there were any.
@@ -329,7 +356,7 @@ impl<const N: usize> Opened<N> {
             return Ok(false);
         }
         let position = u64::from(self.written) * N as u64;
-        self.file
+        self.file(place)?
             .write_all_at(self.tail.as_flattened(), position)
             .map_err(|source| place.failed("append to", source))?;
         self.written += self.tail.len() as u32;
@@ -344,7 +371,7 @@ impl<const N: usize> Opened<N> {
         if len >= self.file_len {
             return Ok(false);
         }
-        self.file.set_len(len).map_err(|source| place.failed("cut", source))?;
+        self.file(place)?.set_len(len).map_err(|source| place.failed("cut", source))?;
         self.file_len = len;
         Ok(true)
     }

@@ -191,6 +191,11 @@ impl TimeIndex {
         self.entries.drop_file();
     }
 
+    /// Closes the descriptor until it is needed again.
+    pub(crate) fn close_file(&mut self) {
+        self.entries.close_file();
+    }
+
     /// Renames the file to the suffix of `state`.
     pub fn rename(&mut self, state: FileState) -> Result<bool, DiskError> {
         self.entries.place_mut().rename(state)

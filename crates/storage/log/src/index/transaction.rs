@@ -178,7 +178,8 @@ impl TransactionIndex {
         }
         let file = match self.opened.get() {
             Some(opened) => Arc::clone(&opened.file),
-            None => self.place.open(OpenMode::Write)?,
+            // If the file was removed, a repair rebuilds it.
+            None => self.place.open(OpenMode::Create)?,
         };
         self.dirty = false;
         Ok(Some(file))

@@ -14,9 +14,10 @@ use super::truncate::{deleted_name, segment_file_names};
 use crate::cleaner::LastRecord;
 use crate::error::{DiskError, SegmentError};
 use crate::offsets::LogOffsetMetadata;
-use crate::paths::{FileKind, FileName, FileState, RECOVERY_CHECKPOINTS};
+use crate::paths::{FileKind, FileName, FileState, QUARANTINE, RECOVERY_CHECKPOINTS, SEGMENT_INVENTORY};
 use crate::place::Place;
 use crate::producer_state::ProducerStateEntry;
+use crate::repair::quarantine;
 use crate::segment::{CreateSegment, Segment};
 
 /// Base offset and size of a segment.
@@ -45,12 +46,12 @@ impl Log {
         self.high_watermark.offset > run.last || last_epoch.is_some_and(|epoch| epoch > run.leader_epoch)
     }
 
-    /// How often records were cut from the end of the log since it was opened.
-    pub fn truncations(&self) -> u64 {
-        self.unsynced.truncations
+    /// How often the log was truncated or repaired since it was opened. After either, it can have records that it had erased.
+    pub fn rewrites(&self) -> u64 {
+        self.unsynced.truncations + self.repairs
     }
 
-    /// A job that unlinks all files with the suffix `.deleted` for good, to be run without the log's lock.
+    /// A job that unlinks the quarantine and all files with the suffix `.deleted` for good, to be run without the log's lock.
     pub(crate) fn removal_of_deleted(&self) -> impl FnOnce() -> Result<(), DiskError> + use<> {
         let (disk, dir) = (Arc::clone(&self.disk), Arc::clone(&self.dir));
         move || {
@@ -59,11 +60,16 @@ impl Log {
                 path: dir.to_path_buf(),
                 source,
             })?;
-            let others = listing.iter().filter(|entry| !RECOVERY_CHECKPOINTS.contains(&entry.name.as_str()));
+            let others = listing.iter().filter(|entry| {
+                !RECOVERY_CHECKPOINTS.contains(&entry.name.as_str()) && entry.name != SEGMENT_INVENTORY
+            });
             let names = others.filter_map(|entry| FileName::parse(&entry.name));
             let names: Vec<_> =
                 names.filter(|name| name.state == FileState::Deleted && !name.is_journal_mark()).collect();
             DeletionJob::new(Arc::clone(&disk), &dir, &names).run()?;
+            if listing.iter().any(|entry| entry.name == QUARANTINE) {
+                quarantine::clear(&*disk, &dir)?;
+            }
             // Also without any: another thread, or the start of the node, may have removed them without a sync.
             sync_dir(&*disk, &dir)
         }

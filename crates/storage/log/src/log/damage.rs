@@ -1,113 +1,275 @@
-//! The mark of a log that lacks records which it once had, for example because a segment file was removed.
+//! What a log knows about records that it once had and now lacks.
 //!
-//! Loading a log removes the evidence of such a loss, so the file `missing-records` keeps it until the replica is repaired. The file has
-//! the first and the end offset of a [`Damage::Gap`], separated by a space, and is empty for a [`Damage::Tail`].
+//! Loading a log and removing corrupt batches destroy the evidence of a loss, so the file `missing-records` keeps it until the replica is
+//! [repaired](crate::repair). Its lines are `hole START END`, `stale START END` and `tail`. The file `lost-records` has a line
+//! `START END MILLISECONDS` for each range that no replica could restore.
 
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::ops::Range;
 use std::path::Path;
 
-use ottla_io::Disk;
-use ottla_record::Offset;
+use ottla_io::{DirEntry, Disk};
+use ottla_record::{Offset, Timestamp};
 
-use super::{Log, StorageError};
-use crate::paths::MISSING_RECORDS;
+use super::Log;
+use crate::error::DiskError;
+use crate::paths::{FileName, LOST_RECORDS, MISSING_RECORDS, QUARANTINE};
 
-/// Room for two offsets.
-const FILE_LEN_MAX: u64 = 64;
+const FILE_LEN_MAX: u64 = 64 << 20;
 
-/// Where a log lacks records.
+/// A partition remembers this many lost ranges.
+const LOSSES_MAX: usize = 1000;
+
+/// The damage of a log.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Damage {
+    /// Offsets below the log's end whose records are missing; ascending and not adjacent.
+    holes: Vec<Range<Offset>>,
+    /// Offsets whose transaction indexes and producer snapshots must be rebuilt. They include all holes.
+    pub(crate) stale: Option<Range<Offset>>,
+    /// Whether the log ends earlier than it did.
+    pub(crate) lacks_tail: bool,
+    /// Base offsets of segments in which a check has failed. This is not stored, since the check would fail again.
+    pub(crate) suspects: BTreeSet<Offset>,
+    /// Set if the log was loaded with holes, to its recovery point at that time. Its transaction indexes may then lack the entries of the missing
+    /// records, and so may its leader epochs from this offset on.
+    pub(crate) unsure_epochs_from: Option<Offset>,
+    /// Whether the leader epochs contradict several batches in a row, and so cannot verify a batch.
+    pub(crate) has_wrong_epochs: bool,
+    /// Whether a transaction index was unreadable, and is not rebuilt yet.
+    pub(crate) lacks_aborts: bool,
+    /// The offsets within holes at which followers have fetched. They cannot append a batch that spans their end.
+    pub(crate) follower_ends: BTreeSet<Offset>,
+    pub(crate) has_quarantine: bool,
+    losses: Vec<LostRange>,
+}
+
+/// Records that no replica could restore.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Damage {
-    /// Records within these offsets are missing, and the log continues behind them. Its tail may be missing, too.
-    Gap(Range<Offset>),
-    /// The log is intact, but it ends earlier than it did.
-    Tail,
+pub struct LostRange {
+    /// Their offsets.
+    pub offsets: Range<Offset>,
+    /// When the leader gave them up.
+    pub time: Timestamp,
 }
 
 impl Damage {
-    /// Reads an existing mark. An unreadable one still shows that the log is incomplete.
-    pub(super) fn read(disk: &dyn Disk, dir: &Path) -> Self {
-        let bytes = disk.read(&dir.join(MISSING_RECORDS), FILE_LEN_MAX).unwrap_or_default();
-        let text = String::from_utf8_lossy(&bytes);
-        let offset = |text: &str| text.parse().ok().filter(|offset| *offset >= 0).map(Offset);
-        let gap = text.split_once(' ').and_then(|(start, end)| Some(offset(start)?..offset(end)?));
-        gap.map_or(Self::Tail, Self::Gap)
+    /// The offsets whose records are missing, ascending.
+    pub fn holes(&self) -> &[Range<Offset>] {
+        &self.holes
     }
 
-    /// The damage that covers both.
-    fn merge(self, other: Self) -> Self {
-        match (self, other) {
-            (Self::Gap(one), Self::Gap(other)) => {
-                Self::Gap(one.start.min(other.start)..one.end.max(other.end))
-            }
-            (Self::Tail, damage) | (damage, Self::Tail) => damage,
-        }
-    }
-}
-
-impl Log {
-    /// Where the log lacks records, if it does.
-    pub fn damage(&self) -> Option<&Damage> {
-        self.damage.as_ref()
+    /// Whether the log ends earlier than it did.
+    pub fn lacks_tail(&self) -> bool {
+        self.lacks_tail
     }
 
-    /// The offsets of its [`Damage::Gap`].
-    pub fn gap(&self) -> Option<Range<Offset>> {
-        match &self.damage {
-            Some(Damage::Gap(gap)) => Some(gap.clone()),
-            Some(Damage::Tail) | None => None,
-        }
+    /// Whether a [`Repair`](crate::repair::Repair) has work to do.
+    pub fn needs_repair(&self) -> bool {
+        self.stale.is_some() || !self.suspects.is_empty()
     }
 
-    /// Marks the log as damaged.
-    pub(crate) fn add_damage(&mut self, found: Damage) {
-        let damage = self.damage.clone().unwrap_or(Damage::Tail).merge(found);
-        self.set_damage(Some(damage));
+    /// Whether the partition's directory may have quarantined files.
+    pub fn has_quarantine(&self) -> bool {
+        self.has_quarantine
     }
 
-    /// Called when the gap is no longer a part of the partition's log. The log stays marked until it has caught up.
-    pub fn close_gap(&mut self) {
-        if self.gap().is_some() {
-            self.set_damage(Some(Damage::Tail));
-        }
+    /// The records that this replica has given up as the leader or truncated as a follower, oldest loss first.
+    pub fn losses(&self) -> &[LostRange] {
+        &self.losses
     }
 
-    /// Removes the mark, since the log has all records of the partition's leader.
-    pub fn clear_damage(&mut self) {
-        self.set_damage(None);
+    /// The first hole that ends above `offset`.
+    pub(crate) fn hole_from(&self, offset: Offset) -> Option<Range<Offset>> {
+        self.holes.get(self.holes.partition_point(|hole| hole.end <= offset)).cloned()
     }
 
-    /// A failed write does not take the log out of use: segments are often removed by hand because the volume is full.
-    fn set_damage(&mut self, damage: Option<Damage>) {
-        if self.damage == damage {
+    pub(crate) fn add_hole(&mut self, mut hole: Range<Offset>) {
+        if hole.is_empty() {
             return;
         }
 
-        let path = self.dir.join(MISSING_RECORDS);
-        let stored = match &damage {
-            Some(Damage::Gap(gap)) => {
-                self.disk.write_atomically(&path, format!("{} {}", gap.start, gap.end).as_bytes())
-            }
-            Some(Damage::Tail) => self.disk.write_atomically(&path, &[]),
-            None => self.disk.remove_file(&path).and_then(|()| self.disk.sync_dir(&self.dir)),
-        };
-        if let Some(error) = stored.err().filter(|error| error.kind() != ErrorKind::NotFound) {
-            tracing::error!(file = %path.display(), %error, "cannot store whether this replica lacks records");
+        let first = self.holes.partition_point(|other| other.end < hole.start);
+        let end = self.holes.partition_point(|other| other.start <= hole.end);
+        for other in self.holes.drain(first..end) {
+            hole = hole.start.min(other.start)..hole.end.max(other.end);
         }
-        self.damage = damage;
+        self.add_stale(hole.clone());
+        self.holes.insert(first, hole);
     }
 
-    /// Ends a rolled segment with its last whole batch, if the log has it. Otherwise reads and truncations of it would fail.
-    pub(crate) fn recover_shortened_segment(&mut self, base_offset: Offset) -> Result<(), StorageError> {
-        let index =
-            self.segment_sizes().take(self.segment_count() - 1).position(|(other, _)| other == base_offset);
-        index.map_or(Ok(()), |index| self.rebuild_indexes(index))
+    /// Removes these offsets from the holes.
+    pub(crate) fn close(&mut self, closed: &Range<Offset>) {
+        if closed.is_empty() {
+            return;
+        }
+
+        let parts = |hole: &Range<Offset>| {
+            [hole.start..hole.end.min(closed.start), hole.start.max(closed.end)..hole.end]
+        };
+        self.holes = self.holes.iter().flat_map(parts).filter(|part| !part.is_empty()).collect();
     }
 
-    /// The base offset and the size of each segment, ascending.
-    pub(crate) fn segment_sizes(&self) -> impl Iterator<Item = (Offset, u32)> {
-        self.segments.as_slice().iter().map(|segment| (segment.base_offset(), segment.size()))
+    pub(crate) fn add_stale(&mut self, offsets: Range<Offset>) {
+        let known = self.stale.clone().unwrap_or_else(|| offsets.clone());
+        self.stale = Some(known.start.min(offsets.start)..known.end.max(offsets.end));
+    }
+
+    /// Reads the files of a partition's directory, which has this listing.
+    pub(super) fn read(disk: &dyn Disk, dir: &Path, listing: &[DirEntry]) -> Self {
+        let is_listed = |name: &str| listing.iter().any(|entry| entry.name == name);
+        let text = |name: &str| {
+            let bytes =
+                is_listed(name).then(|| disk.read(&dir.join(name), FILE_LEN_MAX).unwrap_or_default())?;
+            Some(String::from_utf8_lossy(&bytes).into_owned())
+        };
+        let loss = |line: &str| {
+            let (offsets, time) = line.rsplit_once(' ')?;
+            Some(LostRange { offsets: parse_range(offsets)?, time: Timestamp(time.parse().ok()?) })
+        };
+
+        Self {
+            has_quarantine: is_listed(QUARANTINE),
+            losses: text(LOST_RECORDS).unwrap_or_default().lines().filter_map(loss).collect(),
+            ..text(MISSING_RECORDS).map(|text| Self::parse(&text)).unwrap_or_default()
+        }
+    }
+
+    /// An unreadable mark still shows that the log is incomplete.
+    fn parse(text: &str) -> Self {
+        let mut damage = Self { lacks_tail: text.is_empty(), ..Self::default() };
+        for line in text.lines() {
+            match line.split_once(' ').and_then(|(kind, offsets)| Some((kind, parse_range(offsets)?))) {
+                Some(("hole", offsets)) => damage.add_hole(offsets),
+                Some(("stale", offsets)) => damage.add_stale(offsets),
+                _ => damage.lacks_tail = true,
+            }
+        }
+        damage
+    }
+
+    fn text(&self) -> String {
+        let holes = self.holes.iter().map(|hole| ("hole", hole));
+        let ranges = holes.chain(self.stale.iter().map(|stale| ("stale", stale)));
+        let lines = ranges.map(|(kind, offsets)| format!("{kind} {} {}\n", offsets.start, offsets.end));
+        lines.chain(self.lacks_tail.then(|| "tail\n".to_owned())).collect()
+    }
+
+    /// Applies a change even if it cannot be stored: segments are often removed by hand because the volume is full.
+    pub(super) fn note(&mut self, disk: &dyn Disk, dir: &Path, change: impl FnOnce(&mut Self)) {
+        let before = self.text();
+        change(self);
+        if self.text() != before
+            && let Err(error) = self.store(disk, dir)
+        {
+            tracing::error!(%error, "cannot store which records this replica lacks");
+        }
+    }
+
+    pub(super) fn store(&self, disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
+        let path = dir.join(MISSING_RECORDS);
+        let stored = match self.text().as_str() {
+            "" => match disk.remove_file(&path) {
+                Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+                removed => removed.and_then(|()| disk.sync_dir(dir)),
+            },
+            text => disk.write_atomically(&path, text.as_bytes()),
+        };
+        stored.map_err(|source| DiskError { action: "write", path, source })
+    }
+}
+
+fn parse_range(text: &str) -> Option<Range<Offset>> {
+    let offset = |text: &str| text.parse().ok().filter(|offset| *offset >= 0).map(Offset);
+    let (start, end) = text.split_once(' ')?;
+    Some(offset(start)?..offset(end)?)
+}
+
+impl Log {
+    /// What the log lacks.
+    pub fn damage(&self) -> &Damage {
+        &self.damage
+    }
+
+    /// The offsets from the first to the last segment that needs a repair.
+    pub(super) fn damaged_offsets(&self) -> Option<Range<Offset>> {
+        let stale = self.damage.stale.iter().flat_map(|stale| [stale.start, Offset(stale.end.0 - 1)]);
+        let offsets = stale.chain(self.damage.suspects.iter().copied());
+        Some(self.segment_offsets(offsets.clone().min()?).start..self.segment_offsets(offsets.max()?).end)
+    }
+
+    /// For the parts of the damage that are not stored.
+    pub(crate) fn damage_mut(&mut self) -> &mut Damage {
+        &mut self.damage
+    }
+
+    /// Makes the next repair check and rewrite the segment that has this offset.
+    pub fn suspect(&mut self, offset: Offset) {
+        let base_offset = self.segment_offsets(offset).start;
+        self.damage.suspects.insert(base_offset);
+        self.note_activity();
+    }
+
+    /// Does the same for the segment that has this file.
+    pub(crate) fn suspect_file(&mut self, path: &Path) {
+        if let Some(name) = path.file_name().and_then(|name| FileName::parse(name.to_str()?)) {
+            self.suspect(name.offset);
+        }
+    }
+
+    /// Called when the log has all records of the partition's leader.
+    pub fn forget_missing_tail(&mut self) {
+        if self.damage.lacks_tail {
+            self.note_damage(|damage| damage.lacks_tail = false);
+        }
+    }
+
+    /// Applies a change that must be durable before the caller continues.
+    pub(crate) fn store_damage(&mut self, change: impl FnOnce(&mut Damage)) -> Result<(), DiskError> {
+        change(&mut self.damage);
+        self.damage.store(&*self.disk, &self.dir)
+    }
+
+    /// Applies a change, and stores it if possible.
+    pub(crate) fn note_damage(&mut self, change: impl FnOnce(&mut Damage)) {
+        self.damage.note(&*self.disk, &self.dir, change);
+    }
+
+    /// Forgets the damage of offsets that are no longer in the local segments.
+    pub(crate) fn trim_damage(&mut self) {
+        if !self.damage.needs_repair() {
+            return;
+        }
+
+        let local = self.local_start_offset()..self.log_end_offset;
+        let mut suspects = std::mem::take(&mut self.damage.suspects);
+        suspects.retain(|base_offset| *base_offset < local.end && self.segment_index(*base_offset).is_some());
+        self.note_damage(|damage| {
+            damage.suspects = suspects;
+            damage.close(&(Offset(0)..local.start));
+            damage.close(&(local.end..Offset(i64::MAX)));
+        });
+    }
+
+    /// Stores that no replica has these records.
+    pub fn add_losses(&mut self, new: &[LostRange]) -> Result<(), DiskError> {
+        let mut losses = self.damage.losses.clone();
+        losses.retain(|known| new.iter().all(|loss| loss.offsets != known.offsets));
+        losses.extend_from_slice(new);
+        losses.drain(..losses.len().saturating_sub(LOSSES_MAX));
+
+        let line =
+            |loss: &LostRange| format!("{} {} {}\n", loss.offsets.start, loss.offsets.end, loss.time.0);
+        let text: String = losses.iter().map(line).collect();
+        let path = self.dir.join(LOST_RECORDS);
+        self.disk.write_atomically(&path, text.as_bytes()).map_err(|source| DiskError {
+            action: "write",
+            path,
+            source,
+        })?;
+        self.damage.losses = losses;
+        Ok(())
     }
 }
 
@@ -116,11 +278,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn merged_damage_covers_all_gaps() {
-        let gap = |start, end| Damage::Gap(Offset(start)..Offset(end));
+    fn holes_merge_and_split() {
+        let mut damage = Damage::parse("hole 10 20\nhole 30 40\nhole 20 25\nhole 50 50\n");
+        assert_eq!(damage.text(), "hole 10 25\nhole 30 40\nstale 10 40\n");
 
-        assert_eq!(gap(7, 9).merge(gap(2, 4)), gap(2, 9));
-        assert_eq!(gap(2, 4).merge(Damage::Tail), gap(2, 4));
-        assert_eq!(Damage::Tail.merge(gap(2, 4)), gap(2, 4));
+        damage.close(&(Offset(12)..Offset(14)));
+        damage.close(&(Offset(24)..Offset(40)));
+        assert_eq!(damage.text(), "hole 10 12\nhole 14 24\nstale 10 40\n");
+        assert_eq!(Damage::parse(&damage.text()), damage);
+    }
+
+    #[test]
+    fn unreadable_mark_counts_as_a_missing_tail() {
+        for text in ["", "tail\n", "hole 1", "hole -1 5", "\0\0"] {
+            assert_eq!(Damage::parse(text).text(), "tail\n", "{text:?}");
+        }
     }
 }

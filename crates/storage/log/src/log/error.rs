@@ -134,6 +134,9 @@ pub enum ReadError {
     /// The offset is in the log, but below its first segment on this disk.
     #[error("offset {0} is only in the remote store")]
     Remote(Offset),
+    /// The records at this offset are missing or corrupt, or may depend on such records.
+    #[error("offset {0} cannot be read until this replica is repaired")]
+    Damaged(Offset),
 }
 
 impl From<SegmentError> for ReadError {

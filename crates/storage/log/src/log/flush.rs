@@ -187,7 +187,9 @@ impl Log {
     }
 
     pub(super) fn reached_flush_messages(&self) -> bool {
-        self.log_end_offset - self.durable_point() >= self.config.flush_messages
+        let durable = self.durable_point();
+        self.log_end_offset - durable >= self.config.flush_messages
+            || self.flush_due_end.min(self.log_end_offset) > durable
     }
 
     /// Time of the last flush, or when the log was opened.
@@ -265,6 +267,7 @@ impl Log {
         // If the log was taken out of use meanwhile, its files may have moved; or a sync under the log's lock has
         // failed, and this job would not notice the lost write.
         self.check_usable()?;
+        self.note_activity();
         let synced = outcome.result.map_err(|error| match error.is_out_of_files() {
             true => StorageError::NoFiles(error),
             false => StorageError::Disk(error),

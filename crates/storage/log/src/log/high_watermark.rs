@@ -145,21 +145,28 @@ impl Log {
     }
 
     /// The offset with its position, or without one if the offset is outside the log or its segment cannot be read.
-    pub(super) fn with_position(&self, offset: Offset) -> LogOffsetMetadata {
+    pub(super) fn with_position(&mut self, offset: Offset) -> LogOffsetMetadata {
         if offset == self.log_end_offset {
             return self.log_end_offset_metadata();
         }
         let Some(floor) = self.segments.floor(offset) else { return LogOffsetMetadata::offset_only(offset) };
-        for segment in &self.segments.as_slice()[floor..] {
-            match segment.translate_offset(offset) {
+        for index in floor..self.segment_count() {
+            let segment = &self.segments.as_slice()[index];
+            let segment_base_offset = segment.base_offset();
+            let found = segment.translate_offset(offset);
+            self.close_index_files(index);
+
+            match found {
                 Ok(Some(found)) => {
-                    let segment_base_offset = segment.base_offset();
                     let position = SegmentPosition { segment_base_offset, position: found.position };
                     return LogOffsetMetadata { offset, position: Some(position) };
                 }
                 Ok(None) => {}
                 Err(error) => {
                     tracing::warn!(partition = %self.partition, %offset, %error, "cannot look an offset up");
+                    if error.is_damage() {
+                        self.suspect(segment_base_offset);
+                    }
                     break;
                 }
             }

@@ -11,6 +11,7 @@
 //! **After a failed write or sync the log is out of use**: every later call returns [`PoisonedError`] until the log is
 //! opened again and recovered, because it is unknown which bytes reached the disk.
 
+mod activity;
 mod anchor;
 mod append;
 mod checkpoint;
@@ -23,12 +24,14 @@ mod error;
 mod flush;
 mod handle;
 mod high_watermark;
+mod inventory;
 mod journal;
 mod load;
 mod open_segments;
 mod options;
 mod producers;
 mod read;
+mod repairing;
 mod rescue;
 mod retention;
 mod roll;
@@ -37,6 +40,7 @@ mod take_over;
 mod tier;
 mod timestamps;
 mod truncate;
+mod verify;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -45,11 +49,12 @@ use ottla_io::Disk;
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
 use ottla_wire::Uuid;
 
+pub(crate) use activity::ActiveLogs;
 pub use append::{AppendError, AppendInfo, FollowerAppendOptions, LeaderAppendOptions, SegmentSizeError};
 pub(crate) use checkpoint::Backlog;
 pub use checkpoint::{CheckpointJob, CheckpointOutcome};
 pub(crate) use cleaning::SegmentBounds;
-pub use damage::Damage;
+pub use damage::{Damage, LostRange};
 pub use deletions::DeletionJob;
 pub(crate) use deletions::stay_from;
 pub use error::{
@@ -58,23 +63,28 @@ pub use error::{
 };
 pub use flush::{FlushJob, FlushOutcome};
 pub use handle::{LogHandle, lock};
+pub use inventory::InventorySync;
 pub(crate) use journal::Tail;
+pub(crate) use load::Salvage;
 pub use load::{LoadSummary, LostFlushedRecords, OpenError, TopicIdMismatchError, TruncatedTail};
 pub use options::{FetchIsolation, OpenOptions, ReadOptions, TimestampQuery};
 pub use read::{LogRead, LogSlice};
 pub use tier::{FilePart, RemoteStart, SegmentToCopy, Waiting};
 pub use timestamps::read_segment_times;
+pub use verify::{ReadCheck, scrub_segment};
 
 use crate::config::LogConfig;
 use crate::leader_epoch::{EpochEntry, LeaderEpochCache};
 use crate::offsets::{LogOffsetMetadata, OffsetAndEpoch, SegmentPosition};
 use crate::paths::{PartitionDir, PartitionDirState, TopicPartition};
 use crate::producer_state::ProducerStateManager;
+use activity::Activity;
 use anchor::Unanchored;
 use checkpoint::CheckpointFiles;
 use deletions::Deletions;
 use directory::LogDirectory;
 use flush::UnsyncedFiles;
+use inventory::Inventory;
 use journal::JournalMark;
 use open_segments::ReadSegments;
 use segments::Segments;
@@ -117,6 +127,8 @@ pub struct Log {
     /// All transactions below it are decided by markers that are on stable storage.
     decided_point: Offset,
     last_flush: Timestamp,
+    /// The end of the last batch of a transaction that had to be flushed.
+    flush_due_end: Offset,
     /// Timestamp of the last append, for a topic with `LogAppendTime`.
     last_append_time: Timestamp,
     unsynced: UnsyncedFiles,
@@ -130,7 +142,12 @@ pub struct Log {
     segments_version: u64,
     /// Base offset of the last segment for which a timestamp in the future was logged.
     future_timestamp_segment: Option<Offset>,
-    damage: Option<Damage>,
+    damage: Damage,
+    /// How often a repair has replaced a segment.
+    repairs: u64,
+    inventory: Inventory,
+    /// `None` for a log without a [manager](crate::manager).
+    activity: Option<Activity>,
     poison: Option<PoisonedError>,
 }
 
@@ -171,6 +188,7 @@ impl Log {
         }
         self.producers.set_config(config.producer_state());
         self.config = config;
+        self.note_activity();
         if !self.config.tiering.may_be_remote() {
             self.copied_end_offset = None;
             self.raise_log_start_offset(self.first_segment_base_offset());
@@ -202,6 +220,10 @@ impl Log {
     /// Offset below which all records are on stable storage and replicated, and all transactions stay decided after a
     /// crash. Only records below it may be cleaned.
     pub fn cleanable_point(&self) -> Offset {
+        // The missing records may have decided any transaction.
+        if self.damage.needs_repair() {
+            return self.log_start_offset;
+        }
         self.decided_point.min(self.recovery_point).min(self.last_stable_offset())
     }
 

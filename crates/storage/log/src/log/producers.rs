@@ -1,6 +1,6 @@
 //! Queries and expiration of the log's producers.
 
-use ottla_record::{BatchHeader, ProducerId, Timestamp};
+use ottla_record::{BatchHeader, Offset, ProducerId, Timestamp};
 
 use super::Log;
 use crate::producer_state::{
@@ -77,6 +77,11 @@ impl Log {
             }),
             _ => Ok(()),
         }
+    }
+
+    /// First offset of the oldest open transaction.
+    pub fn first_undecided_offset(&self) -> Option<Offset> {
+        self.producers.first_undecided_offset()
     }
 
     /// Whether a transaction has been open for longer than the longest timeout allows.

@@ -61,7 +61,28 @@ impl Log {
         if start_offset < self.local_start_offset() {
             return Err(ReadError::Remote(start_offset));
         }
-        self.read_below(options, &bound)
+        match self.damage.hole_from(start_offset) {
+            Some(hole) if hole.start <= start_offset => {
+                if isolation == FetchIsolation::LogEnd {
+                    self.damage.follower_ends.insert(start_offset);
+                }
+                Err(ReadError::Damaged(start_offset))
+            }
+            Some(hole) if hole.start < bound.offset => self.read_before_hole(options, hole.start),
+            _ => self.read_below(options, &bound),
+        }
+    }
+
+    /// A reader must not take a hole for a gap that compaction has left.
+    fn read_before_hole(&mut self, options: &ReadOptions, hole: Offset) -> Result<LogRead, ReadError> {
+        let position = self.query_segment(self.segments.floor(hole).unwrap_or(0), |segment| {
+            let position =
+                segment.translate_offset(hole)?.map_or_else(|| segment.size(), |batch| batch.position);
+            Ok(SegmentPosition { segment_base_offset: segment.base_offset(), position })
+        })?;
+
+        let read = self.read_below(options, &LogOffsetMetadata { offset: hole, position: Some(position) })?;
+        if read.fetch_offset.offset < hole { Ok(read) } else { Err(ReadError::Damaged(hole)) }
     }
 
     fn read_below(&mut self, options: &ReadOptions, bound: &LogOffsetMetadata) -> Result<LogRead, ReadError> {
@@ -160,13 +181,23 @@ impl Log {
         ask: impl Fn(&Segment) -> Result<T, SegmentError>,
     ) -> Result<T, StorageError> {
         self.note_read(index)?;
-        match ask(&self.segments.as_slice()[index]) {
+        let answer = ask(&self.segments.as_slice()[index]);
+        self.close_index_files(index);
+
+        match answer {
             Err(SegmentError::Index(error)) => {
-                self.check_batches(index)?;
+                if let Err(error) = self.check_batches(index) {
+                    self.suspect(self.segments.as_slice()[index].base_offset());
+                    return Err(error);
+                }
                 tracing::warn!(partition = %self.partition, %error, "rebuilding the indexes of a segment");
                 let rebuilt = self.rebuild_indexes(index);
                 self.poison_on_failure(rebuilt)?;
                 Ok(ask(&self.segments.as_slice()[index])?)
+            }
+            Err(error) if error.is_damage() => {
+                self.suspect(self.segments.as_slice()[index].base_offset());
+                Err(error.into())
             }
             answer => Ok(answer?),
         }

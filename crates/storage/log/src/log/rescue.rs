@@ -3,16 +3,14 @@
 use std::path::PathBuf;
 
 use ottla_io::OpenMode;
-use ottla_record::{LeaderEpoch, Offset};
+use ottla_record::{LeaderEpoch, Offset, Timestamp};
 
 use super::Log;
 use super::error::StorageError;
 use crate::error::DiskError;
 use crate::leader_epoch::EpochEntry;
-use crate::paths::{FileKind, FileName, PartitionDirState, REJOINED, partition_dir_name};
-
-/// Bytes that are copied at once.
-const PIECE_BYTES: u32 = 1 << 20;
+use crate::paths::{FileKind, FileName, PartitionDirState, QUARANTINE, REJOINED, partition_dir_name};
+use crate::repair::quarantine;
 
 impl Log {
     /// Lets a tiered log start where `epochs` do, which are its own and those of older remote segments. Returns whether it moved.
@@ -54,15 +52,33 @@ impl Log {
         let unique = (epoch as u128) << 96 ^ (start.0 as u128) << 48 ^ self.log_end_offset.0 as u128;
         let dir =
             self.dir.with_file_name(partition_dir_name(&self.partition, PartitionDirState::Stray, unique));
+        self.copy_tail(start, dir, |first| FileName::live(first, FileKind::Log).to_string())
+    }
+
+    /// Copies the batches from `start` on to the partition's quarantine, and returns its folder. The log stays usable if that fails.
+    pub fn quarantine_tail(&mut self, start: Offset, now: Timestamp) -> Result<PathBuf, StorageError> {
+        self.check_usable()?;
+        self.damage.has_quarantine = true;
+        self.copy_tail(start, self.dir.join(QUARANTINE), |first| {
+            quarantine::file_name(first, now, quarantine::TRUNCATED)
+        })
+    }
+
+    fn copy_tail(
+        &mut self,
+        start: Offset,
+        dir: PathBuf,
+        name: impl Fn(Offset) -> String,
+    ) -> Result<PathBuf, StorageError> {
         let failed = |source| DiskError { action: "save records in", path: dir.clone(), source };
         self.disk.create_dir_all(&dir).map_err(failed)?;
         for index in self.segments.floor(start).unwrap_or(0)..self.segments.as_slice().len() {
-            let (first, from, size) = self.query_segment_and_release(index, |segment| {
+            let (first, from) = self.query_segment_and_release(index, |segment| {
                 let first = segment.translate_offset(start.max(segment.base_offset()))?;
-                Ok((first, segment.log_place().open(OpenMode::Read)?, segment.size()))
+                Ok((first, segment.reopened().reader()?))
             })?;
             let Some(first) = first else { continue };
-            let path = FileName::live(first.base_offset, FileKind::Log).in_dir(&dir);
+            let path = dir.join(name(first.base_offset));
 
             // An earlier attempt may have left a link, through which a copy would overwrite the segment.
             if self.disk.exists(&path).map_err(failed)? {
@@ -71,16 +87,12 @@ impl Log {
             // A truncation deletes later segments without changing them, so a log of any size is saved by copying one segment.
             let segment = &self.segments.as_slice()[index];
             if segment.base_offset() > start && self.disk.link(&segment.log_place().path(), &path).is_ok() {
-                from.sync().map_err(failed)?;
+                from.place().open(OpenMode::Read)?.sync().map_err(failed)?;
                 continue;
             }
 
-            let (to, mut piece) = (self.disk.open(&path, OpenMode::Create).map_err(failed)?, Vec::new());
-            for position in (first.position..size).step_by(PIECE_BYTES as usize) {
-                piece.resize(PIECE_BYTES.min(size - position) as usize, 0);
-                from.read_exact_at(&mut piece, position.into()).map_err(failed)?;
-                to.write_all_at(&piece, (position - first.position).into()).map_err(failed)?;
-            }
+            let to = self.disk.open(&path, OpenMode::Create).map_err(failed)?;
+            from.copy_to(first.position..from.size(), &*to, 0)?;
             to.sync().map_err(failed)?;
         }
         dir.ancestors().take(2).try_for_each(|dir| self.disk.sync_dir(dir)).map_err(failed)?;

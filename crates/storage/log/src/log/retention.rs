@@ -152,6 +152,13 @@ impl Log {
         now: Timestamp,
     ) -> Result<Timestamp, StorageError> {
         let largest = self.query_segment_and_release(index, Segment::largest_timestamp)?;
+        let segment = &self.segments.as_slice()[index];
+        let end = self.segments.base_offset_after(index).unwrap_or(self.log_end_offset);
+        if self.damage.hole_from(segment.base_offset()).is_some_and(|hole| hole.start < end) {
+            // The missing records may be newer than the others.
+            return Ok(largest.max(segment.modified()));
+        }
+
         let is_rolled = self.segments.base_offset_after(index).is_some();
         let is_ignored = largest > now && is_rolled && self.config.tiering.copying().is_some();
         Ok(if is_ignored { self.segments.as_slice()[index].modified() } else { largest })

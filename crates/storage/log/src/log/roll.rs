@@ -128,6 +128,7 @@ impl Log {
 
     pub(super) fn roll_to(&mut self, base_offset: Offset, now: Timestamp) -> Result<(), StorageError> {
         self.touched = true;
+        self.note_activity();
         let ended = self.segments.active_mut();
         ended.become_inactive()?;
         let flush = ended.prepare_flush()?;
@@ -141,6 +142,7 @@ impl Log {
         self.unsynced.note_roll(flush, base_offset);
         let segment = self.create_segment(base_offset, now)?;
         self.segments.push(segment);
+        self.close_index_files(self.segment_count() - 1);
         self.producers.update_map_end_offset(base_offset);
         if let Some(snapshot) = self.producers.write_snapshot()? {
             self.unsynced.note_snapshot(snapshot);

@@ -21,8 +21,10 @@ impl Log {
             // Records that were on stable storage must stay so. A log that has left the journal no longer knows how many these are.
             self.flush(now)?;
         }
-        if let Some(damage) = former.damage() {
-            self.add_damage(damage.clone());
+        // No copy passes a hole, so the tail is all that this log can lack.
+        self.note_damage(|damage| damage.lacks_tail |= former.damage.lacks_tail);
+        if !former.damage.losses().is_empty() {
+            self.add_losses(former.damage.losses()).map_err(StorageError::refused)?;
         }
         self.leader_epochs.replace(former.leader_epochs.entries());
         self.producers.take_over_from(&mut former.producers);

@@ -147,7 +147,9 @@ impl Log {
         else {
             return Ok(false);
         };
-        if next > self.last_stable_offset().min(self.recovery_point) {
+        if next > self.last_stable_offset().min(self.recovery_point)
+            || self.damaged_offsets().is_some_and(|damaged| damaged.start < next)
+        {
             return Ok(false);
         }
         let behind = self.uncopied_size() - u64::from(self.segments.as_slice()[index].size());

@@ -26,7 +26,6 @@ impl Log {
         self.check_usable()?;
         if target >= self.log_end_offset {
             self.leader_epochs.truncate_from_end(self.log_end_offset);
-            self.close_gap_from(self.log_end_offset);
             return Ok(false);
         }
         if target < self.high_watermark.offset {
@@ -42,7 +41,6 @@ impl Log {
             self.cut_to(target, now)
         };
         self.poison_on_failure(cut)?;
-        self.close_gap_from(target);
         Ok(true)
     }
 
@@ -66,12 +64,6 @@ impl Log {
         self.check_usable()?;
         let started = self.restart_at(new_offset, log_start_offset, None, now);
         self.poison_on_failure(started)
-    }
-
-    fn close_gap_from(&mut self, end: Offset) {
-        if self.gap().is_some_and(|gap| end <= gap.start) {
-            self.close_gap();
-        }
     }
 
     fn cut_to(&mut self, target: Offset, now: Timestamp) -> Result<(), StorageError> {
@@ -111,6 +103,13 @@ impl Log {
         self.decided_point = self.decided_point.min(decided);
         self.follow_log_end_with_high_watermark();
         self.update_first_unstable_offset();
+        self.close_index_files(last);
+
+        self.trim_damage();
+        if self.damage.holes().last().is_some_and(|hole| hole.end == end) {
+            // Without a last batch, only the name of a segment shows where the log ends.
+            self.roll(now)?;
+        }
         Ok(())
     }
 
@@ -161,13 +160,15 @@ impl Log {
         self.decided_point = self.decided_point.min(new_offset);
         self.producers.take_snapshot()?;
         self.set_high_watermark(self.log_end_offset_metadata());
-        self.close_gap();
+        self.trim_damage();
+        self.close_index_files(0);
         Ok(())
     }
 
     /// Renames the files of deleted segments, and the producer snapshots at their base offsets, and schedules their
     /// removal. Only a sync of the directory makes this durable.
     pub(super) fn retire(&mut self, segments: Vec<Segment>, now: Timestamp) -> Result<(), StorageError> {
+        self.inventory.remove(&*self.disk, &self.dir)?;
         let mut names = Vec::with_capacity(5 * segments.len());
         for mut segment in segments {
             segment.change_state(FileState::Deleted)?;
@@ -184,6 +185,7 @@ impl Log {
     pub(super) fn delete_later(&mut self, names: Vec<FileName>, now: Timestamp) {
         let due = Timestamp(now.0.saturating_add(self.config.file_delete_delay_ms));
         self.deletions.push(stay_from(now)..due, names);
+        self.note_activity();
     }
 }
 

@@ -3,7 +3,7 @@
 use ottla_record::{Offset, Timestamp};
 
 use super::{LogHandle, LogKind, LogManager, ManagerError, lock};
-use crate::log::{DeletionJob, RemoteStart, StorageError};
+use crate::log::{DeletionJob, InventorySync, RemoteStart, StorageError};
 use crate::paths::TopicPartition;
 
 /// Flushes a log to stable storage without holding its lock meanwhile.
@@ -57,8 +57,21 @@ impl LogManager {
     /// The logs to flush: those that were rolled, or that reached `flush.messages` or `flush.ms`. Pass each to
     /// [`flush_log`].
     pub fn due_flushes(&self, now: Timestamp) -> Vec<LogHandle> {
-        let due = self.all_logs().filter(|(_, handle)| lock(handle).is_flush_due(now));
-        due.map(|(_, handle)| handle.clone()).collect()
+        let is_due = |handle: &LogHandle| {
+            let log = lock(handle);
+            log.is_flush_due(now) && !log.poison().is_some_and(|poison| poison.is_retired)
+        };
+        self.active_logs().into_iter().filter(is_due).collect()
+    }
+
+    /// The logs that have changed recently or have background work left. Some may have been removed since.
+    pub fn active_logs(&self) -> Vec<LogHandle> {
+        self.active.all()
+    }
+
+    /// Lists the new segments of the active logs, and finds those that have become idle. Called every second.
+    pub fn sweep_active_logs(&self, now: Timestamp) -> Vec<InventorySync> {
+        self.active.sweep(now)
     }
 
     /// The logs to pass to [`free_room`]: all except those that are being cleaned or copied.
@@ -85,7 +98,7 @@ impl LogManager {
 
     /// The deleted files of segments that are due to be removed, one job for each log.
     pub fn due_file_deletions(&self, now: Timestamp) -> Vec<DeletionJob> {
-        self.all_logs().filter_map(|(_, handle)| lock(handle).due_deletions(now)).collect()
+        self.active_logs().iter().filter_map(|handle| lock(handle).due_deletions(now)).collect()
     }
 
     /// Removes idle producers. Called every `producer.id.expiration.check.interval.ms`.

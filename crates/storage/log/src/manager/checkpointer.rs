@@ -54,10 +54,11 @@ pub struct CheckpointRound {
 impl Checkpointer {
     /// Measures the backlogs and chooses logs.
     pub fn plan(&mut self, manager: &LogManager, now: Duration) -> CheckpointRound {
-        let backlogs = manager.all_logs().map(|(_, handle)| (handle, lock(handle).backlog(now)));
+        let active = manager.active_logs();
+        let backlogs = active.iter().map(|handle| (handle, lock(handle).backlog(now)));
         let logs = self.choose(backlogs, now).into_iter().cloned().collect();
         let interval = if now < self.busy_until { BUSY_INTERVAL } else { SECOND };
-        CheckpointRound { logs, next: now + interval.max(INTERVAL_PER_LOG * manager.logs.len() as u32) }
+        CheckpointRound { logs, next: now + interval.max(INTERVAL_PER_LOG * active.len() as u32) }
     }
 
     fn choose<T>(&mut self, backlogs: impl Iterator<Item = (T, Backlog)>, now: Duration) -> Vec<T> {

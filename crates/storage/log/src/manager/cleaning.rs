@@ -18,6 +18,8 @@ pub(super) struct Cleaning {
     pub(super) clean_to: BTreeMap<TopicPartition, Offset>,
     /// Logs that are being cleaned, or rewritten by an erasure.
     in_progress: BTreeSet<TopicPartition>,
+    /// Those of them that an erasure or a repair holds. These wait for each other.
+    reserved: BTreeSet<TopicPartition>,
     /// Logs that are being copied to another log directory and must not be cleaned meanwhile.
     paused: BTreeSet<TopicPartition>,
     /// Logs that cannot be cleaned; they are skipped until the next start.
@@ -110,10 +112,14 @@ impl LogManager {
     }
 
     /// Keeps cleanings away from a log until [`LogManager::end_erasure`], which must follow if this returns `true`. Otherwise a
-    /// cleaning is running; it will end soon.
+    /// cleaning is running, which will end soon, or a repair.
     pub fn begin_erasure(&mut self, partition: &TopicPartition) -> bool {
         let is_free = self.cleaning.in_progress.insert(partition.clone());
-        if !is_free && let Some(handle) = self.logs.get(partition) {
+        if is_free {
+            self.cleaning.reserved.insert(partition.clone());
+        } else if !self.cleaning.reserved.contains(partition)
+            && let Some(handle) = self.logs.get(partition)
+        {
             lock(handle).abort_cleaning();
         }
         is_free
@@ -121,7 +127,19 @@ impl LogManager {
 
     /// Ends an erasure.
     pub fn end_erasure(&mut self, partition: &TopicPartition) {
+        self.cleaning.reserved.remove(partition);
         self.cleaning.in_progress.remove(partition);
+    }
+
+    /// Called after a repair, which may have removed what made the log uncleanable, and added records that it had cleaned.
+    ///
+    /// # Errors
+    ///
+    /// If the directory is or goes offline.
+    pub fn note_repair(&mut self, partition: &TopicPartition) -> Result<(), ManagerError> {
+        self.cleaning.uncleanable.remove(partition);
+        let start = self.logs.get(partition).map(|handle| lock(handle).log_start_offset());
+        start.map_or(Ok(()), |start| self.lower_clean_to(partition, start))
     }
 
     /// Allows a log to be cleaned again.
@@ -223,7 +241,7 @@ impl LogManager {
         if changed { self.checkpoint_clean_to() } else { Ok(()) }
     }
 
-    /// Lowers the first dirty offset of a log that is truncated to `target`.
+    /// Lowers the first dirty offset of a log that changes from `target` on.
     pub(super) fn lower_clean_to(
         &mut self,
         partition: &TopicPartition,

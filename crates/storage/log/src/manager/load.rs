@@ -1,6 +1,6 @@
 //! Opening a log directory: its lock, its checkpoints, and all its logs, with several threads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -11,7 +11,7 @@ use ottla_record::{Offset, Timestamp};
 
 use super::checkpoints::Checkpoints;
 use super::cleaning::Cleaning;
-use super::inventory::Inventory;
+
 use super::removal::DirectoryDeletions;
 use super::threads::run_on;
 use super::{LockedError, LogHandle, LogManager, ManagerError, lock};
@@ -19,7 +19,7 @@ use crate::clean_shutdown::{CleanShutdownFile, Shutdown};
 use crate::config::LogConfig;
 use crate::error::DiskError;
 use crate::journal::{self, Journal};
-use crate::log::{Damage, LoadSummary, Log, OpenError, OpenOptions, stay_from};
+use crate::log::{ActiveLogs, LoadSummary, Log, OpenError, OpenOptions, Salvage, stay_from};
 use crate::offsets::LogOffsetMetadata;
 use crate::paths::{LOCK, PartitionDir, PartitionDirState, TopicPartition};
 
@@ -53,6 +53,15 @@ impl fmt::Debug for ManagerOptions<'_> {
     }
 }
 
+/// What a broker knows about the logs that it opens.
+#[derive(Debug, Clone, Copy)]
+pub struct Replicas<'a> {
+    /// The partitions of which other brokers have replicas, too.
+    pub replicated: &'a BTreeSet<TopicPartition>,
+    /// Whether the machine has restarted since the directory was last opened.
+    pub has_rebooted: bool,
+}
+
 /// Progress of loading.
 #[derive(Debug, Clone, Copy)]
 pub struct LoadProgress<'a> {
@@ -84,7 +93,7 @@ pub struct ManagerSummary {
     pub mended: Vec<LoadedLog>,
     /// Directories of deleted partitions, which are due to be removed.
     pub deleted_dirs: usize,
-    /// Whether a log [lacks records](Damage), or has vanished since a clean shutdown.
+    /// Whether a log [lacks records](crate::log::Damage), or has vanished since a clean shutdown.
     pub has_damage: bool,
 }
 
@@ -108,6 +117,20 @@ impl LogManager {
         disk: Arc<dyn Disk>,
         dir: &Path,
         options: &ManagerOptions<'_>,
+    ) -> Result<(Self, ManagerSummary), ManagerError> {
+        Self::open_with(disk, dir, options, None)
+    }
+
+    /// Opens a directory as [`LogManager::open`] does. With `replicas`, damaged logs are kept for a [repair](crate::repair).
+    ///
+    /// # Errors
+    ///
+    /// As of [`LogManager::open`].
+    pub fn open_with(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        options: &ManagerOptions<'_>,
+        replicas: Option<Replicas<'_>>,
     ) -> Result<(Self, ManagerSummary), ManagerError> {
         let lock = take_lock(&*disk, dir)?;
         let (tasks, mut others) = survey(&*disk, dir)?;
@@ -137,7 +160,7 @@ impl LogManager {
             log_starts: log_starts.clone(),
             clean_to: clean_to.as_ref(),
             high_watermarks: &high_watermarks,
-            inventory: Inventory::take(&*disk, dir, shutdown),
+            replicas,
             tasks: &tasks,
             next: AtomicUsize::new(0),
             done: Mutex::default(),
@@ -149,7 +172,9 @@ impl LogManager {
             logs: loaded.len(),
             mended: Vec::new(),
             deleted_dirs: others.deleted.len(),
-            has_damage: loaded.iter().any(|(_, log, _)| log.damage().is_some()),
+            has_damage: loaded
+                .iter()
+                .any(|(_, log, _)| log.damage().needs_repair() || log.damage().lacks_tail()),
         };
         let due = Timestamp(options.now.0.saturating_add(options.default_config.file_delete_delay_ms));
         let mut deletions = DirectoryDeletions::default();
@@ -170,6 +195,8 @@ impl LogManager {
             deletions,
             cleaning: Cleaning::default(),
             offline: None,
+            active: ActiveLogs::default(),
+            has_replicas: replicas.is_some(),
         };
         for (index, mut log, loaded) in loaded {
             // The log directory was synced by a clean shutdown, or else above.
@@ -223,7 +250,7 @@ impl LogManager {
             PartitionDirState::Future => &mut self.future_logs,
             _ => &mut self.logs,
         };
-        let previous: Option<LogHandle> = logs.insert(task.partition.clone(), Arc::new(Mutex::new(log)));
+        let previous: Option<LogHandle> = logs.insert(task.partition.clone(), self.active.add(log));
         match previous {
             None => Ok(()),
             Some(previous) => {
@@ -317,7 +344,7 @@ struct Loading<'a> {
     log_starts: BTreeMap<TopicPartition, Offset>,
     clean_to: Option<&'a BTreeMap<TopicPartition, Offset>>,
     high_watermarks: &'a BTreeMap<TopicPartition, Offset>,
-    inventory: Inventory,
+    replicas: Option<Replicas<'a>>,
     tasks: &'a [Task],
     next: AtomicUsize,
     done: Mutex<Vec<Loaded>>,
@@ -349,43 +376,15 @@ impl Loading<'_> {
     }
 
     fn open_log(&self, task: &Task) -> Result<(Log, LoadSummary), OpenError> {
-        let (mut log, summary) =
-            Log::open(Arc::clone(self.disk), &task.dir, &self.open_options(&task.partition))?;
-        if task.state == PartitionDirState::Live {
-            let mut incomplete = self.inventory.incomplete_segments(&log);
-            incomplete.iter().try_for_each(|base_offset| log.recover_shortened_segment(*base_offset))?;
-            incomplete.extend(&summary.incomplete_segments);
-            self.mark_damage(&mut log, &summary, incomplete);
-        }
-        Ok((log, summary))
-    }
-
-    /// Marks a log that lacks records which it had before this start. `incomplete` has base offsets of segments.
-    fn mark_damage(&self, log: &mut Log, summary: &LoadSummary, incomplete: Vec<Offset>) {
-        let offset = |offsets: &BTreeMap<_, _>| offsets.get(log.partition()).copied().unwrap_or(Offset(0));
-        let start = offset(&self.log_starts);
-        let high_watermark = offset(self.high_watermarks);
-
-        // A crash after a truncation also leaves the recovery point too high, but such records were not committed.
-        let is_short =
-            summary.lost_flushed.is_some_and(|lost| self.clean_shutdown || lost.end_offset < high_watermark);
-        // Behind the recovery point, the recovery from a crash ends the log at a missing segment.
-        if is_short || !self.clean_shutdown && incomplete.contains(&log.log_end_offset()) {
-            log.add_damage(Damage::Tail);
-        }
-
-        let gap_at = |base_offset: Offset| {
-            let (next, _) = log.segment_sizes().find(|(other, _)| *other > base_offset)?;
-            (next > start).then_some(base_offset.max(start)..next)
-        };
-        let gaps = incomplete.into_iter().filter_map(gap_at);
-        if let Some(gap) = gaps.reduce(|one, other| one.start.min(other.start)..one.end.max(other.end)) {
-            tracing::error!(
-                dir = %log.dir().display(), first = %gap.start, end = %gap.end,
-                "segments between these offsets are missing or incomplete; only another replica can restore them"
-            );
-            log.add_damage(Damage::Gap(gap));
-        }
+        let offset = |offsets: &BTreeMap<_, _>| offsets.get(&task.partition).copied().unwrap_or(Offset(0));
+        let salvage =
+            self.replicas.filter(|_| task.state == PartitionDirState::Live).map(|replicas| Salvage {
+                is_replicated: replicas.replicated.contains(&task.partition),
+                lost_unsynced: replicas.has_rebooted && !self.clean_shutdown,
+                high_watermark: offset(self.high_watermarks),
+                clean_to: self.clean_to.map_or(Offset(i64::MAX), offset),
+            });
+        Log::open_with(Arc::clone(self.disk), &task.dir, &self.open_options(&task.partition), salvage)
     }
 
     fn open_options(&self, partition: &TopicPartition) -> OpenOptions {

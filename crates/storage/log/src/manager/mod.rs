@@ -13,14 +13,13 @@ mod cleaning;
 mod close;
 mod created;
 mod error;
-mod inventory;
 mod load;
 mod removal;
 mod threads;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use ottla_io::{Disk, DiskLock};
 use ottla_record::{Offset, Timestamp};
@@ -32,12 +31,12 @@ pub use cleaning::{CompactedLog, LastCleaning};
 pub use close::CloseOptions;
 pub use created::CreatedLogs;
 pub use error::{CreateError, LockedError, ManagerError, OfflineError};
-pub use load::{LoadProgress, LoadedLog, ManagerOptions, ManagerSummary, REMOTE_INDEX_CACHE};
+pub use load::{LoadProgress, LoadedLog, ManagerOptions, ManagerSummary, REMOTE_INDEX_CACHE, Replicas};
 pub use removal::{DirectoryDeletionJob, RemoveLog};
 
 use crate::config::LogConfig;
 use crate::journal::Journal;
-use crate::log::{Log, OpenOptions, StorageError};
+use crate::log::{ActiveLogs, Log, OpenOptions, StorageError};
 pub use crate::log::{LogHandle, lock};
 use crate::paths::{PartitionDirState, TopicPartition, partition_dir_name};
 use checkpoints::Checkpoints;
@@ -64,6 +63,9 @@ pub struct LogManager {
     deletions: DirectoryDeletions,
     cleaning: Cleaning,
     offline: Option<OfflineError>,
+    active: ActiveLogs,
+    /// Whether a broker has opened the directory, which needs the logs' inventories at its next start.
+    has_replicas: bool,
 }
 
 /// Whether a log is the partition's own, or a copy that will replace one in another log directory.
@@ -177,7 +179,7 @@ impl LogManager {
                 self.remove_unfinished(&dir);
             }
         })?;
-        let handle = Arc::new(Mutex::new(log));
+        let handle = self.active.add(log);
         self.logs_of_mut(create.kind).insert(partition.clone(), Arc::clone(&handle));
         self.created.push(Arc::clone(&handle));
         Ok(handle)

@@ -333,11 +333,23 @@ impl ProducerStateManager {
         self.transactions = self.transactions.without_positions();
     }
 
+    /// Takes the producers and transactions of a state at the same offset.
+    pub(crate) fn adopt(&mut self, other: &Self) {
+        self.producers = other.producers.clone();
+        self.transactions = other.transactions.without_positions();
+    }
+
+    /// Replaces the snapshots above `start`, up to the end of `replayed`, with one of that state.
+    pub(crate) fn replace_snapshots(&mut self, start: Offset, replayed: &Self) -> Result<(), DiskError> {
+        let end = replayed.map_end_offset;
+        self.snapshots.remove_where(|offset| start < offset && offset < end)?;
+        self.snapshots.write(end, replayed.producers.values())?.sync()
+    }
+
     /// Takes over the state of `former`, which has the same records in another directory, and its pending
     /// verifications. The next snapshot is written even if there is one at that offset.
     pub(crate) fn take_over_from(&mut self, former: &mut Self) {
-        self.producers = former.producers.clone();
-        self.transactions = former.transactions.without_positions();
+        self.adopt(former);
         self.verifications = std::mem::take(&mut former.verifications);
         self.map_end_offset = former.map_end_offset;
         self.last_snapshot_offset = Offset(0);

@@ -249,6 +249,12 @@ impl Segment {
         Ok(())
     }
 
+    /// Closes the descriptors of the offset index and the time index, but keeps their newest entries in memory.
+    pub(crate) fn close_index_files(&mut self) {
+        self.offset_index.close_file();
+        self.time_index.close_file();
+    }
+
     /// Renames all files to the suffix of `state`.
     pub fn change_state(&mut self, state: FileState) -> Result<(), DiskError> {
         self.log.place_mut().rename(state)?;

@@ -24,22 +24,24 @@ pub(super) struct LogFile {
     file_len: u64,
     /// Whether the file has changed since it was last synced.
     dirty: bool,
+    /// Whether bytes that are missing or unreadable are read as zeros, so that a repair reaches the rest.
+    is_lenient: bool,
 }
 
 impl LogFile {
     pub(super) fn create(place: Place, preallocate: Option<u32>) -> Result<Self, DiskError> {
-        let file = place.open(OpenMode::Truncate)?;
+        let file = place.open(OpenMode::Truncate).map_err(|error| DiskError { action: "create", ..error })?;
         let file_len = preallocate.map_or(0, u64::from);
         if file_len > 0 {
             file.set_len(file_len).map_err(|source| place.failed("preallocate", source))?;
         }
-        Ok(Self { place, file: OnceLock::from(file), size: 0, file_len, dirty: true })
+        Ok(Self { place, file: OnceLock::from(file), size: 0, file_len, dirty: true, is_lenient: false })
     }
 
     /// An existing file. Positions have four bytes, so what follows the first 2 GiB is ignored.
     pub(super) fn found(place: Place, file_len: u64) -> Self {
         let size = file_len.min(i32::MAX as u64) as u32;
-        Self { place, file: OnceLock::new(), size, file_len, dirty: false }
+        Self { place, file: OnceLock::new(), size, file_len, dirty: false, is_lenient: false }
     }
 
     pub(super) fn place(&self) -> &Place {
@@ -74,13 +76,45 @@ impl LogFile {
     /// A handle to the same file with its current length, for a reader that ignores later appends and renames.
     pub(super) fn share(&self) -> Result<Self, DiskError> {
         let file = OnceLock::from(Arc::clone(self.file()?));
-        Ok(Self { place: self.place.clone(), file, size: self.size, file_len: self.file_len, dirty: false })
+        Ok(Self {
+            place: self.place.clone(),
+            file,
+            size: self.size,
+            file_len: self.file_len,
+            dirty: false,
+            is_lenient: false,
+        })
+    }
+
+    /// A reader for a repair, which gets zeros in place of missing and unreadable bytes. The file may have been removed.
+    pub(super) fn share_leniently(&self) -> Result<Self, DiskError> {
+        let file = match self.file() {
+            Err(error) if error.is_missing_data() => {
+                self.place.open(OpenMode::Create).map_err(|error| DiskError { action: "create", ..error })?
+            }
+            file => Arc::clone(file?),
+        };
+        Ok(Self {
+            file: OnceLock::from(file),
+            is_lenient: true,
+            ..Self::found(self.place.clone(), self.size.into())
+        })
+    }
+
+    /// A reader that bypasses the page cache. It needs no lock on the log.
+    pub(super) fn uncached(place: Place, size: u32) -> Result<Self, DiskError> {
+        let file = place.disk.open_uncached(&place.path()).map_err(|source| place.failed("open", source))?;
+        Ok(Self { file: OnceLock::from(file), ..Self::found(place, size.into()) })
     }
 
     /// Reads `bytes.len()` bytes from `position` on.
     pub(super) fn read(&self, bytes: &mut [u8], position: u32) -> Result<(), DiskError> {
-        let read = self.file()?.read_exact_at(bytes, u64::from(position));
-        read.map_err(|source| self.place.failed("read", source))
+        let file = self.file()?;
+        match file.read_exact_at(bytes, u64::from(position)) {
+            Err(_) if self.is_lenient => read_by_block(&**file, bytes, position.into()),
+            read => read.map_err(|source| self.place.failed("read", source))?,
+        }
+        Ok(())
     }
 
     /// Writes `bytes`, which are `len` bytes in total, after the last batch. If the volume has no room for them, the
@@ -170,5 +204,17 @@ impl LogFile {
 
     pub(super) fn corrupt(&self, position: u32, what: String) -> CorruptBatchError {
         CorruptBatchError { path: self.place.path(), position: u64::from(position), what }
+    }
+}
+
+/// Reads as many blocks as possible, and leaves zeros in place of the others.
+fn read_by_block(file: &dyn DiskFile, mut bytes: &mut [u8], mut position: u64) {
+    const BLOCK: u64 = 4096;
+    bytes.fill(0);
+    while !bytes.is_empty() {
+        let (block, rest) = bytes.split_at_mut(bytes.len().min((BLOCK - position % BLOCK) as usize));
+        let _ = file.read_exact_at(block, position);
+        position += block.len() as u64;
+        bytes = rest;
     }
 }

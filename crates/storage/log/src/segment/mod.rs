@@ -10,6 +10,7 @@ mod recent;
 mod recover;
 mod scan;
 mod split;
+mod survey;
 #[cfg(test)]
 mod tests;
 mod truncate;
@@ -23,7 +24,9 @@ use ottla_record::{Offset, Timestamp};
 pub(crate) use cleaned::SegmentReader;
 pub(crate) use prefix::{FilePrefix, PrefixFiles, SegmentPrefix};
 pub(crate) use read::RECORDS_BYTES_MAX;
+pub(crate) use recover::MARKER_BYTES_MAX;
 pub use scan::{BatchScanner, ScanEnd, ScannedBatch};
+pub(crate) use survey::{EPOCH_AT, Findings, Survey};
 pub use types::{
     AppendedBatch, BatchPosition, CreateSegment, FoundSegment, Recovered, RollParams, SegmentConfig,
     SegmentFlush, SegmentRead, SegmentSlice,

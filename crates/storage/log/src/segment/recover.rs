@@ -2,8 +2,9 @@
 
 use std::sync::OnceLock;
 
-use ottla_record::{BatchHeader, Decompressor, Magic, Offset, Timestamp};
+use ottla_record::{BatchHeader, Decompressor, LeaderEpoch, Magic, Offset, Timestamp};
 
+use super::survey::find_next_batch;
 use super::{BatchScanner, Recovered, ScannedBatch, Segment, SegmentConfig, SegmentPrefix};
 use crate::error::{CorruptBatchError, DiskError, IndexError, SegmentError};
 use crate::index::{OffsetIndex, OffsetPosition, TimeIndex, TimestampOffset, TransactionIndex};
@@ -11,7 +12,7 @@ use crate::leader_epoch::LeaderEpochCache;
 use crate::producer_state::ProducerStateManager;
 
 /// Largest size of a marker's batch after decompression. Markers are tiny and not compressed; this limits corrupt ones.
-const MARKER_BYTES_MAX: usize = 64 << 10;
+pub(crate) const MARKER_BYTES_MAX: usize = 64 << 10;
 
 impl Segment {
     /// Checks every batch, rebuilds all indexes, updates the producers' state and the leader epochs, and truncates the
@@ -30,14 +31,17 @@ impl Segment {
         producer_state: &mut ProducerStateManager,
         leader_epochs: &mut LeaderEpochCache,
     ) -> Result<Recovered, SegmentError> {
-        self.recover_after(None, next_segment, producer_state, leader_epochs)
+        self.recover_after(None, Offset(0), next_segment, producer_state, leader_epochs)
     }
 
     /// Recovers what follows a prefix that the segment [begins with](Segment::begins_with). The producers' state and the leader epochs
     /// must be those at its end.
+    ///
+    /// If a batch below `salvage_end` is corrupt and the log continues behind it, this fails with [`SegmentError::Batch`] and truncates nothing.
     pub(crate) fn recover_after(
         &mut self,
         prefix: Option<SegmentPrefix>,
+        salvage_end: Offset,
         next_segment: Option<Offset>,
         producer_state: &mut ProducerStateManager,
         leader_epochs: &mut LeaderEpochCache,
@@ -66,11 +70,20 @@ impl Segment {
         let mut scanner = BatchScanner::verifying(&self.log, valid_bytes);
         let fitting = Offset(self.base_offset.0.saturating_add(i64::from(i32::MAX)));
         let mut stopped = None;
+        let mut last_epoch = LeaderEpoch::NONE;
         while let Some(scanned) = scanner.next()? {
-            if let Some(what) = rebuild.order.objection(&scanned) {
+            let objection = rebuild.order.objection(&scanned);
+            let epoch = scanned.header.partition_leader_epoch;
+            let is_epoch_lower = epoch < std::mem::replace(&mut last_epoch, epoch);
+            if rebuild.order.next_offset < salvage_end && (objection.is_some() || is_epoch_lower) {
+                let what = objection.unwrap_or_else(|| format!("leader epoch {epoch} follows a higher one"));
+                return Err(self.log.corrupt(scanned.position, what).into());
+            }
+            if let Some(what) = objection {
                 stopped = Some(self.log.corrupt(scanned.position, what));
                 break;
             }
+
             let last_offset = scanned.header.last_offset();
             if last_offset > fitting {
                 return Err(self.overflow(last_offset).into());
@@ -80,6 +93,13 @@ impl Segment {
         }
         let stopped: Option<CorruptBatchError> = stopped.or_else(|| scanner.into_end().into());
         let (next_offset, max) = (rebuild.order.next_offset, rebuild.max);
+        if let Some(error) = stopped.as_ref().filter(|_| next_offset < salvage_end)
+            && (next_segment.is_some()
+                || find_next_batch(&self.log, valid_bytes, &(next_offset..fitting))?.is_some())
+        {
+            return Err(error.clone().into());
+        }
+
         self.time_index.append_closing(max)?;
         self.offset_index.trim()?;
         self.time_index.trim()?;

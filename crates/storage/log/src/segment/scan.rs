@@ -8,9 +8,9 @@ use crate::error::{CorruptBatchError, DiskError, SegmentError};
 
 /// Bytes that are read at once: large enough for the disk's full speed, small enough to stay in the CPU's cache for the
 /// checksum.
-const BUFFER_LEN: usize = 256 << 10;
+pub(super) const BUFFER_LEN: usize = 256 << 10;
 /// First byte that a batch's checksum covers.
-const CRC_FROM: usize = 21;
+pub(super) const CRC_FROM: usize = 21;
 /// First byte that a legacy message's checksum covers.
 const LEGACY_CRC_FROM: usize = 16;
 
@@ -69,6 +69,11 @@ impl<'a> BatchScanner<'a> {
     /// A scan that checks all checksums.
     pub(super) fn verifying(log: &'a LogFile, position: u32) -> Self {
         Self { verifies: true, ..Self::new(log, position) }
+    }
+
+    /// The same for a scan that probably ends after `len` bytes.
+    pub(super) fn verifying_some(log: &'a LogFile, position: u32, len: usize) -> Self {
+        Self { buffer_len: len.clamp(4096, BUFFER_LEN), ..Self::verifying(log, position) }
     }
 
     /// A scan that checks all checksums, returns every batch whole, and reads `buffer_len` bytes at once.

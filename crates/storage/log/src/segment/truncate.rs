@@ -36,7 +36,11 @@ impl Segment {
     /// The largest timestamp, from the time index and the batches after its last entry.
     fn read_max_timestamp(&self) -> Result<TimestampOffset, SegmentError> {
         let indexed = self.time_index.last_entry()?;
-        let behind = self.max_timestamp_from(self.offset_index.lookup(indexed.offset)?)?;
+        let behind = match self.max_timestamp_from(self.offset_index.lookup(indexed.offset)?) {
+            // The repair of the corrupt batch rebuilds the time index.
+            Err(SegmentError::Batch(_)) => indexed,
+            behind => behind?,
+        };
         Ok(if behind.timestamp > indexed.timestamp { behind } else { indexed })
     }
 }

@@ -448,7 +448,7 @@ fn read_all_interval(broker: &Broker) -> ReadAllInterval {
     let lag_time_max_ms = broker.config.keys.replication.replica_lag_time_max_ms;
     ReadAllInterval {
         min: READ_ALL_INTERVAL_MIN,
-        max: Duration::from_millis(lag_time_max_ms.unsigned_abs() / 10),
+        max: Duration::from_millis(lag_time_max_ms.unsigned_abs() / 3),
     }
 }
 

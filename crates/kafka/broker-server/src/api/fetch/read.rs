@@ -10,7 +10,7 @@ use ottla_broker::partitions::{
 use ottla_broker::remote::Arrival;
 use ottla_broker::request::RequestContext;
 use ottla_log::index::AbortedTransaction;
-use ottla_log::log::{FetchIsolation, LogSlice};
+use ottla_log::log::{FetchIsolation, LogSlice, ReadError};
 use ottla_log::offsets::OffsetAndEpoch;
 use ottla_record::Offset;
 use ottla_wire::{ErrorCode, KafkaString, Uuid};
@@ -152,7 +152,7 @@ struct Available {
     bytes: u32,
     /// Whether waiting cannot add to them.
     is_behind: bool,
-    /// Whether the remote store has failed. The client learns that with the records of other partitions, or at the end of its wait,
+    /// Whether the remote store has failed, or the log is being repaired. The client learns that with the records of other partitions, or at the end of its wait,
     /// since it would ask again at once.
     is_store_failing: bool,
 }
@@ -257,7 +257,8 @@ fn read_one(
             ErrorCode::UnknownServerError
         }
         Ok(read) => return PartitionResult::of(read, wanted.fetch_offset, limits.isolation),
-        Err(ReadFailure::Remote(failure)) => {
+        Err(failure @ (ReadFailure::Remote(_) | ReadFailure::Log(ReadError::Damaged(_)))) => {
+            log_failure(broker, partition, wanted.fetch_offset, &failure);
             return (
                 PartitionResult::error(failure.code()),
                 Available { is_store_failing: true, ..Available::default() },
@@ -283,11 +284,11 @@ fn read_one(
     (PartitionResult::error(error), Available::default())
 }
 
-/// Logs why a read failed: as an error if a batch is corrupt, which only an operator can repair.
+/// Logs why a read failed: as an error if the log is damaged.
 fn log_failure(broker: &Broker, partition: &Partition, offset: Offset, error: &ReadFailure) {
     let (topic, partition) = (partition.topic(), partition.index());
     let name = &topic.name;
-    let is_damage = error.code() == ErrorCode::CorruptMessage;
+    let is_damage = matches!(error, ReadFailure::Log(ReadError::Damaged(_)));
     if is_damage && broker.client_log_limiter.is_new_damage(topic.id, partition, broker.clock.monotonic()) {
         tracing::error!(topic = %name, partition, %offset, %error, "records cannot be read, since a batch is damaged");
     } else {

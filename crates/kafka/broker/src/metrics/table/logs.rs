@@ -37,6 +37,35 @@ family! { "Logs and disks":
         summary: "{{ $labels.instance }} refuses producers because {{ $labels.logDirectory }} is full.",
         remedy: "For tiered topics, check the store and lower local.retention.bytes. Enlarge the volume, or add a broker and run ottla balance. Only then lower retention.ms: that deletes records, also in the store.",
     });
+    DAMAGED_REPLICAS = Metric::gauge("ottla_damaged_replicas", Unit::Number, "Replicas that lack records or have corrupt batches")
+    .graph(Graph::Node)
+    .alert(Alert {
+        name: "OttlaReplicasAreDamaged",
+        expression: "ottla_damaged_replicas",
+        limit: Limit::Above(0.0),
+        minutes: 10,
+        severity: Severity::Critical,
+        summary: "{{ $value }} replicas of {{ $labels.instance }} are damaged and not repaired yet.",
+        remedy: "ottla scrub --status shows what each repair waits for. Start the brokers of the other replicas, and check the disk.",
+    });
+    CORRUPT_SEGMENTS = Metric::counter("ottla_corrupt_segments_total", Unit::Number, "Segments in which reads or the scrubber have found corrupt batches");
+    REPAIRS = Metric::counter("ottla_replica_repairs_total", Unit::Number, "Completed repairs of damaged replicas")
+        .advice("Repeated repairs on one broker indicate a failing disk.");
+    REPAIRED_BYTES = Metric::counter("ottla_repair_copied_bytes_total", Unit::Bytes, "Bytes that repairs have copied from other replicas and the object store");
+    QUARANTINE_BYTES = Metric::gauge("ottla_quarantine_bytes", Unit::Bytes, "Size of the damaged and truncated files that the broker keeps");
+    SCRUBBED_BYTES = Metric::counter("ottla_scrub_verified_bytes_total", Unit::Bytes, "Bytes that the scrubber has verified");
+    SCRUB_AGE = Metric::gauge("ottla_scrub_pass_age_seconds", Unit::Seconds, "Time since the scrubber last completed a pass over all replicas")
+        .advice("It is absent before the first pass. If it exceeds a few weeks, raise `ottla.scrub.bytes.per.second`.");
+    FILES_USED = Metric::gauge("ottla_open_files_ratio", Unit::Number, "File descriptors that the node needs, as a share of its limit")
+    .alert(Alert {
+        name: "OttlaRunsOutOfFiles",
+        expression: "ottla_open_files_ratio",
+        limit: Limit::Above(0.8),
+        minutes: 5,
+        severity: Severity::Warning,
+        summary: "{{ $labels.instance }} is close to its limit on open files.",
+        remedy: "Raise LimitNOFILE in its systemd unit, or ulimit -n, and restart the node.",
+    });
     OFFLINE_DIRECTORIES = Metric::gauge(
         "kafka_log_logmanager_offlinelogdirectorycount", Unit::Number, "Log directories that have failed"
     )

@@ -40,7 +40,7 @@ family! { "Node":
     .advice("The node's log names them.");
     STALLED_DISK = Metric::gauge("ottla_disk_stalled", Unit::Number, "1 while appends in a log directory stall, or the metadata log has no room")
     .advice("Other in-sync replicas lead the node's partitions meanwhile.");
-    RECENT_LOSSES = Metric::gauge("ottla_recent_record_losses", Unit::Number, "Elections of the last 24 hours in which a partition of the cluster may have lost records")
+    RECENT_LOSSES = Metric::gauge("ottla_recent_record_losses", Unit::Number, "Elections of the last 24 hours in which a partition of the cluster may have lost records, and ranges that this broker could not repair")
     .alert(Alert {
         name: "OttlaRecordsWereLost",
         expression: "max by (job) (ottla_recent_record_losses)",

@@ -6,14 +6,13 @@ use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use ottla_replica::{AnsweredProposal, TopicIdPartition};
+use ottla_replica::AnsweredProposal;
 use ottla_wire::api::alter_partition::AlterPartitionRequest;
 use ottla_wire::api::{RequestBody, ResponseBody};
 use tokio::sync::watch;
 
 use super::Partitions;
 use crate::internode::{Peer, Peers};
-use crate::partitions::Partition;
 
 /// The thread that sends AlterPartition requests and checks for followers that are behind.
 pub(in crate::partitions) struct IsrSender {
@@ -126,10 +125,5 @@ impl Partitions {
                 "in-sync replicas of partitions led by this broker have changed"
             );
         }
-    }
-
-    fn partition_of(&self, id: TopicIdPartition) -> Option<Arc<Partition>> {
-        let topics = self.topics();
-        topics.by_id(id.topic)?.partition(id.partition).ok().cloned()
     }
 }

@@ -110,6 +110,7 @@ impl Partitions {
     /// From now on, copies partitions that other brokers lead, and sends changes of in-sync replicas to the controller.
     /// Called once this node can connect to others.
     pub fn connect(self: &Arc<Self>, peers: Arc<dyn Peers>, pools: Arc<[IoPool]>) {
+        self.start_repairs(Arc::clone(&peers));
         self.fetchers.state.lock().connected = Some(Connected { peers, pools, alive: mpsc::channel() });
         for topic in self.topics().iter() {
             topic.partitions().for_each(|partition| self.assign_fetcher(partition));

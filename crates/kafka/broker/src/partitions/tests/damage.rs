@@ -1,169 +1,369 @@
-//! Replicas that have lost segment files.
+//! Replicas with missing or corrupt files, and their repair.
+
+use std::ops::ControlFlow;
 
 use ottla_controller::image::NO_LEADER;
 use ottla_io::OpenMode;
-use ottla_log::paths::{CLEAN_SHUTDOWN, FileKind, FileName, RECOVERY_POINT_CHECKPOINT};
+use ottla_io::sim::Corruption;
+use ottla_log::log::FollowerAppendOptions;
+use ottla_log::offsets::LogOffsetMetadata;
+use ottla_log::paths::{FileKind, FileName};
+use ottla_log::repair::quarantine;
+use ottla_record::{BatchSettings, EndTxnMarker, MarkerSettings, ProducerId, TransactionResult};
 use ottla_replica::Step;
 
 use super::*;
+use crate::internode::AskError;
+use crate::partitions::eligibility::{Candidates, PeerReplica};
+use crate::testing::batch_of;
 
 const LOG: &[FileKind] = &[FileKind::Log];
 const ALL_FILES: &[FileKind] = &[FileKind::Log, FileKind::OffsetIndex, FileKind::TimeIndex];
+const DIR: &str = "/data/a/topic-0";
+pub(crate) const OTHER: i32 = 2;
 
-const LEADER: i32 = 2;
-const THIRD: i32 = 3;
-
-/// A node whose partition has three segments, which begin at the offsets 0, 3 and 6.
-fn filled(node: i32) -> Rig {
-    let rig = Rig::with_config(&format!("node.id={node}\n"));
-    assign(&rig, &Assignment { replicas: vec![node], isr: vec![node], leader: node, ..assignment(0) });
+/// A node whose partition has three segments of three batches, which begin at the offsets 0, 3 and 6. They are no longer recent.
+fn filled_with(node: i32, config: &str) -> Rig {
+    let rig = Rig::with_config(&format!("node.id={node}\n{config}"));
+    assign_to(&rig, node);
     for _ in 0..3 {
         rig.partition(0).with_log(|log| log.roll(NOW)).unwrap();
-        rig.append(0, 3);
+        (0..3).for_each(|_| rig.append(0, 1));
     }
+
+    (0..6).for_each(|_| rig.partitions().run_tick());
+    rig.partitions().checkpoint_all_high_watermarks();
     rig
+}
+
+/// Creates the partition with this node as its only replica.
+pub(crate) fn assign_to(rig: &Rig, node: i32) {
+    rig.partitions().stop_background();
+    assign(rig, &Assignment { replicas: vec![node], isr: vec![node], leader: node, ..assignment(0) });
+}
+
+fn filled(node: i32) -> Rig {
+    filled_with(node, "")
 }
 
 fn assign(rig: &Rig, assignment: &Assignment) -> Arc<Partition> {
-    let settings = TopicSettings::new(&rig.broker.config.topic_defaults, &rig.broker.config);
-    let name = KafkaString::from_static(TOPIC);
-    rig.partitions().set_topic(&name, TOPIC_ID, &settings, std::slice::from_ref(assignment));
+    rig.partitions().set_topic(&name(), TOPIC_ID, &settings(rig), std::slice::from_ref(assignment));
     rig.partition(0)
 }
 
-fn led_by(leader: i32, isr: &[i32]) -> Assignment {
-    Assignment { replicas: vec![NODE, LEADER, THIRD], isr: isr.to_vec(), leader, ..assignment(1) }
+/// Gives the partition a second replica, and this leader as its only one in sync.
+pub(crate) fn lead(rig: &Rig, leader: i32) -> Arc<Partition> {
+    let peer = PeerReplica { broker: NODE + OTHER - rig.partitions().node_id(), is_leaving: false };
+    let candidates =
+        Candidates { peers: vec![peer], has_leader: leader != NO_LEADER, ..Candidates::default() };
+    let directory = Some(directory_id(0));
+    assign(
+        rig,
+        &Assignment {
+            replicas: vec![NODE, OTHER],
+            isr: vec![leader],
+            leader,
+            candidates,
+            directory,
+            ..assignment(1)
+        },
+    )
 }
 
-/// Stops the node, changes the partition's directory, and starts the node without a leader.
-fn restart(rig: Rig, change: impl FnOnce(&dyn Disk, &Path)) -> Rig {
-    let dir = rig.partition(0).with_log(|log| log.dir().to_owned());
-    rig.partitions().close();
-    change(&rig.disk, &dir);
-    rig.disk.sync_dir(&dir).unwrap();
+fn file(base_offset: i64, kind: FileKind) -> std::path::PathBuf {
+    FileName::live(Offset(base_offset), kind).in_dir(Path::new(DIR))
+}
 
-    let rig = rig.restarted();
-    assign(&rig, &led_by(NO_LEADER, &[]));
+/// Starts the node again without a leader, as after `kill -9` unless it was closed.
+fn restart(rig: Rig) -> Rig {
+    let rig = Rig::on(rig.disk.kill(), rig.clock, "");
+    lead(&rig, NO_LEADER);
     rig
 }
 
-fn without(base_offset: i64, kinds: &[FileKind]) -> Rig {
-    restart(filled(NODE), |disk, dir| {
-        for kind in kinds {
-            disk.remove_file(&FileName::live(Offset(base_offset), *kind).in_dir(dir)).unwrap();
-        }
-    })
+fn flip_bit(rig: &Rig, offset: i64) {
+    let end = (offset as u64 % 3 + 1) * batch(1).len() as u64;
+    rig.disk.corrupt(&file(offset / 3 * 3, FileKind::Log), end - 2..end, Corruption::FlipBit).unwrap();
 }
 
-/// The offset from which the replica reports a loss.
-fn lost_from(rig: &Rig) -> Option<i64> {
+/// One attempt with this other replica, if its broker runs. Returns whether damage is left.
+pub(crate) fn repair(rig: &Rig, other: Option<&Rig>) -> bool {
+    let ask = |_, request| {
+        Ok(other
+            .ok_or_else(|| AskError::Unreachable(String::new()))?
+            .partitions()
+            .answer_repair_request(request))
+    };
+    rig.partitions().repair_replicas(&ask, &mut |_| ControlFlow::Continue(()))
+}
+
+fn states(rig: &Rig) -> Vec<String> {
+    rig.partitions().scrub_report(|_| true).damaged.iter().map(|replica| replica.state.to_string()).collect()
+}
+
+fn lost(rig: &Rig) -> Vec<(i64, i64)> {
+    rig.partitions().scrub_report(|_| true).lost.iter().map(|lost| (lost.first, lost.last)).collect()
+}
+
+fn quarantined(rig: &Rig) -> usize {
+    quarantine::list(&rig.disk, Path::new(DIR)).len()
+}
+
+#[test]
+fn missing_segment_is_found_and_copied() {
+    let intact = filled(OTHER);
+    for (base_offset, kinds, is_closed) in [0, 3]
+        .into_iter()
+        .flat_map(|base| [(base, LOG, true), (base, ALL_FILES, true), (base, ALL_FILES, false)])
+    {
+        let rig = filled(NODE);
+        if is_closed {
+            rig.partitions().close();
+        }
+        kinds.iter().for_each(|kind| rig.disk.remove_file(&file(base_offset, *kind)).unwrap());
+
+        let rig = restart(restart(rig));
+        assert_eq!(states(&rig), [format!("lacks offsets {base_offset} to {}", base_offset + 2)]);
+        assert!(rig.partition(0).log_end().has_holes);
+
+        assert!(!repair(&rig, Some(&intact)));
+        assert_eq!(restart(rig).partition(0).all_batches(), intact.partition(0).all_batches());
+    }
+}
+
+#[test]
+fn missing_tail_is_reported_until_the_replica_is_in_sync() {
+    let rig = filled(NODE);
+    ALL_FILES.iter().for_each(|kind| rig.disk.remove_file(&file(6, *kind)).unwrap());
+
+    let rig = restart(restart(rig));
     let end = rig.partition(0).log_end();
-    end.is_lost.then_some(end.offset)
-}
+    assert_eq!((end.offset, end.is_lost, end.is_partial), (6, true, true));
 
-fn catch_up(follower: &Rig, leader: &Rig, isr: &[i32]) {
-    let [follower, leader] = [follower, leader].map(|rig| assign(rig, &led_by(LEADER, isr)));
-
-    assert!((0..10).any(|_| follower.fetch_once_from(&leader)));
-    assert_eq!(follower.all_batches(), leader.all_batches());
-}
-
-fn saved_copies(rig: &Rig) -> usize {
-    let listing = rig.disk.list(Path::new("/data/a")).unwrap();
-    listing.iter().filter(|entry| entry.name.ends_with("-stray")).count()
+    lead(&rig, NODE);
+    assert!(!rig.partition(0).may_lack_records());
 }
 
 #[test]
-fn missing_segment_is_reported_until_the_replica_is_in_sync() {
-    for base_offset in [0, 3, 6] {
-        for kinds in [LOG, ALL_FILES] {
-            let rig = without(base_offset, kinds);
-            assert_eq!(lost_from(&rig), Some(base_offset), "{kinds:?}");
+fn shortened_segment_needs_only_its_end() {
+    let len = batch(1).len() as u64;
+    for (kept, copied) in [(0, 3), (5, 3), (len, 2), (3 * len - 1, 1)] {
+        let rig = filled(NODE);
+        rig.partitions().close();
+        rig.disk.open(&file(3, FileKind::Log), OpenMode::Write).unwrap().set_len(kept).unwrap();
 
-            let rig = restart(rig, |_, _| {});
-            assert_eq!(lost_from(&rig), Some(base_offset), "after a second restart");
-
-            catch_up(&rig, &filled(LEADER), &[LEADER, THIRD]);
-            assert_eq!(saved_copies(&rig), usize::from(base_offset < 6), "records behind a gap are saved");
-
-            assign(&rig, &led_by(LEADER, &[LEADER, THIRD, NODE]));
-            assert_eq!(lost_from(&restart(rig, |_, _| {})), None);
-        }
+        let rig = restart(rig);
+        assert!(!repair(&rig, Some(&filled(OTHER))));
+        assert_eq!(rig.partitions().repairs().copied_bytes.value(), copied * len);
     }
 }
 
 #[test]
-fn missing_log_file_is_found_after_a_crash() {
-    // Without a recovery point, the gap is among the records that a crash can lose.
-    for lost in [&[CLEAN_SHUTDOWN][..], &[CLEAN_SHUTDOWN, RECOVERY_POINT_CHECKPOINT]] {
-        let rig = restart(filled(NODE), |disk, dir| {
-            disk.remove_file(&FileName::live(Offset(3), FileKind::Log).in_dir(dir)).unwrap();
-            lost.iter().for_each(|name| disk.remove_file(&dir.with_file_name(name)).unwrap());
-            disk.sync_dir(dir.parent().unwrap()).unwrap();
-        });
-
-        assert_eq!(lost_from(&rig), Some(3), "{lost:?}");
-    }
-}
-
-#[test]
-fn shortened_segment_is_copied_again() {
-    for len in [0, 5, batch(3).len() as u64 - 1] {
-        let rig = restart(filled(NODE), |disk, dir| {
-            let file =
-                disk.open(&FileName::live(Offset(3), FileKind::Log).in_dir(dir), OpenMode::Write).unwrap();
-            file.set_len(len).and_then(|()| file.sync()).unwrap();
-        });
-        assert_eq!(lost_from(&rig), Some(3));
-
-        catch_up(&rig, &filled(LEADER), &[LEADER]);
-        assert_eq!(saved_copies(&rig), 1);
-    }
-}
-
-#[test]
-fn deleted_records_are_no_loss() {
+fn deleted_records_are_no_damage() {
     let rig = filled(NODE);
     rig.partition(0).with_log(|log| {
         log.maybe_increment_log_start_offset(Offset(4)).unwrap();
         assert_eq!(log.delete_old_segments(NOW).unwrap(), 1);
     });
 
-    assert_eq!(lost_from(&restart(rig, |_, _| {})), None);
+    assert!(states(&restart(rig)).is_empty());
 }
 
 #[test]
-fn missing_head_needs_no_repair_if_the_leader_has_the_same_start() {
-    for (leader_start, copies) in [(3, 0), (6, 1)] {
-        let leader = filled(LEADER);
-        leader
-            .partition(0)
-            .with_log(|log| log.maybe_increment_log_start_offset(Offset(leader_start)))
-            .unwrap();
-        let rig = without(0, LOG);
-        catch_up(&rig, &leader, &[LEADER]);
+fn new_topic_does_not_inherit_the_high_watermark_of_a_deleted_one() {
+    let rig = filled(NODE);
+    rig.partitions().remove_topics(&[TOPIC_ID]);
+    rig.create_topic(1);
 
-        assert_eq!(saved_copies(&rig), copies);
-    }
+    assert!(!restart(rig).partition(0).may_lack_records());
 }
 
 #[test]
-fn copy_in_another_log_directory_inherits_the_loss() {
-    let damaged = without(3, LOG);
-    let copy = filled(NODE);
-    damaged
-        .partition(0)
-        .with_log(|former| copy.partition(0).with_log(|log| log.take_over_from(former, NOW)))
-        .unwrap();
+fn corrupt_batch_is_not_sent_and_waits_for_the_other_replica() {
+    let rig = filled(NODE);
+    let partition = lead(&rig, NODE);
+    flip_bit(&rig, 4);
+    let bytes_from = |offset| {
+        partition
+            .read_batches(Offset(offset), 1 << 20)
+            .map(|bytes| bytes.unwrap().len())
+            .map_err(|failure| failure.code())
+    };
+    assert_eq!(bytes_from(3), Err(ErrorCode::KafkaStorageError));
 
-    assert_eq!(lost_from(&copy), Some(3));
+    assert!(repair(&rig, None));
+    assert_eq!(
+        states(&rig),
+        ["lacks offsets 4 to 4 (broker 2 may have the records, but it cannot be reached)"]
+    );
+    assert_eq!(
+        [3, 4, 5].map(bytes_from),
+        [Ok(batch(1).len()), Err(ErrorCode::KafkaStorageError), Ok(batch(1).len())]
+    );
+
+    assert!(!repair(&rig, Some(&filled(OTHER))));
+    assert_eq!((bytes_from(3), quarantined(&rig), lost(&rig)), (Ok(3 * batch(1).len()), 1, vec![]));
+}
+
+#[test]
+fn replicas_repair_each_other_and_report_what_both_lack() {
+    let [leader, follower] = [(NODE, [6, 7]), (OTHER, [7, 8])].map(|(node, offsets)| {
+        let rig = filled(node);
+        lead(&rig, NODE);
+        offsets.into_iter().for_each(|offset| flip_bit(&rig, offset));
+        rig.partitions().scrub_all();
+        rig
+    });
+
+    assert!((0..3).any(|_| !(repair(&follower, Some(&leader)) | repair(&leader, Some(&follower)))));
+    assert_eq!(follower.partition(0).all_batches(), leader.partition(0).all_batches());
+    assert_eq!((lost(&follower), lost(&restart(leader))), (vec![], vec![(7, 7)]));
+}
+
+#[test]
+fn damaged_follower_is_not_electable_until_it_is_repaired() {
+    let rig = filled(NODE);
+    let partition = lead(&rig, OTHER);
+    flip_bit(&rig, 0);
+    rig.partitions().scrub_all();
+
+    repair(&rig, None);
+    assert_eq!(rig.partitions().relocations().take()[0].directory, Uuid::LOST_DIRECTORY);
+
+    repair(&rig, Some(&filled(OTHER)));
+    assert_eq!(partition.directory_to_tell(), directory_id(0));
+}
+
+#[test]
+fn quarantine_is_limited_in_size_and_age() {
+    let rig = filled_with(NODE, &format!("ottla.quarantine.bytes={}", 7 * batch(1).len()));
+    [0, 3, 6].into_iter().for_each(|offset| flip_bit(&rig, offset));
+    rig.partitions().scrub_all();
+
+    repair(&rig, None);
+    assert_eq!(quarantined(&rig), 2);
+
+    rig.clock.advance(Duration::from_secs(8 * 86_400));
+    repair(&rig, None);
+    assert_eq!(quarantined(&rig), 0);
 }
 
 #[test]
 fn follower_saves_committed_records_that_its_leader_lacks() {
-    let rig = filled(NODE);
-    let follower = assign(&rig, &led_by(LEADER, &[LEADER, THIRD]));
-    follower.apply_step(LeaderEpoch(1), &Step::Truncate(Offset(6)), &[], NOW).unwrap();
+    let rig = filled_with(NODE, "ottla.quarantine.bytes=1");
+    lead(&rig, OTHER).apply_step(LeaderEpoch(1), &Step::Truncate(Offset(6)), &[], NOW).unwrap();
+    repair(&rig, None);
 
-    assert_eq!(saved_copies(&rig), 1);
+    assert_eq!((quarantined(&rig), lost(&rig)), (1, vec![(6, 8)]));
+}
+
+#[test]
+fn power_loss_and_restored_copy_raise_doubts() {
+    let rig = filled(NODE);
+    rig.disk.settle();
+    let doubts = [rig.disk.kill(), rig.disk.crash(1), rig.disk.copy()].map(|disk| {
+        let end = restart(Rig::on(disk, rig.clock.clone(), "")).partition(0).log_end();
+        (end.may_lack_unsynced, end.is_lost)
+    });
+
+    assert_eq!(doubts, [(false, false), (true, false), (false, true)]);
+}
+
+#[test]
+fn idle_logs_are_not_visited() {
+    let rig = filled(NODE);
+    let active = || rig.partition(0).directory().manager().as_ref().unwrap().active_logs().len();
+    assert_eq!(active(), 0);
+
+    rig.append(0, 1);
+    assert_eq!(active(), 1);
+}
+
+/// An only replica in which each of these batches has its own segment: a producer's record, or its marker.
+fn with_transactions(batches: &[(i64, Option<TransactionResult>)]) -> Rig {
+    let rig = Rig::new();
+    assign_to(&rig, NODE);
+    let epoch = LeaderEpoch(0);
+    for (offset, (producer, result)) in (0..).map(Offset).zip(batches) {
+        let producer_id = ProducerId(*producer);
+        let bytes = match *result {
+            Some(result) => EndTxnMarker { result, coordinator_epoch: 0 }.to_batch(&MarkerSettings {
+                offset,
+                timestamp: NOW,
+                partition_leader_epoch: epoch,
+                producer_id,
+                producer_epoch: 0,
+            }),
+            None => batch_of(
+                1,
+                BatchSettings {
+                    base_offset: offset,
+                    partition_leader_epoch: epoch,
+                    producer_id,
+                    producer_epoch: 0,
+                    base_sequence: 0,
+                    is_transactional: true,
+                    ..BatchSettings::default()
+                },
+            )
+            .to_vec(),
+        };
+        rig.partition(0).with_log(|log| {
+            log.append_as_follower(&bytes, &FollowerAppendOptions { leader_epoch: epoch, now: NOW }).unwrap();
+            log.update_high_watermark(LogOffsetMetadata::offset_only(offset + 1));
+            log.roll(NOW).unwrap();
+        });
+    }
+    (0..6).for_each(|_| rig.partitions().run_tick());
+    rig
+}
+
+#[test]
+fn lost_marker_is_replaced_for_its_own_producer() {
+    let commit = Some(TransactionResult::Commit);
+    for [first, second] in [[1, 2], [2, 1]] {
+        let rig = with_transactions(&[(1, None), (2, None), (first, commit), (second, commit)]);
+        let before = rig.partition(0).all_batches();
+        rig.disk.corrupt(&file(2, FileKind::Log), 30..32, Corruption::FlipBit).unwrap();
+        rig.partitions().scrub_all();
+
+        assert!(!repair(&rig, None));
+        assert_eq!(rig.partition(0).all_batches(), before);
+    }
+}
+
+#[test]
+fn transaction_without_marker_and_index_is_aborted() {
+    let rig = with_transactions(&[(1, None), (1, Some(TransactionResult::Abort)), (2, None)]);
+    let before = rig.partition(0).all_batches();
+    for kind in [FileKind::Log, FileKind::TransactionIndex] {
+        rig.disk.remove_file(&file(1, kind)).unwrap();
+    }
+    rig.partitions().scrub_all();
+
+    assert!(!repair(&rig, None));
+    assert_eq!((rig.partition(0).all_batches(), lost(&rig)), (before, vec![(0, 1)]));
+}
+
+#[test]
+fn segment_with_many_holes_is_rewritten_once_for_them() {
+    let [rig, intact] = [NODE, OTHER].map(filled);
+    let len = batch(1).len() as u64;
+    for number in 1..=20 {
+        rig.append(0, 1);
+        intact.append(0, 1);
+        if number % 2 == 0 {
+            rig.disk
+                .corrupt(&file(6, FileKind::Log), number * len - 2..number * len, Corruption::FlipBit)
+                .unwrap();
+        }
+    }
+    let partition = lead(&rig, NODE);
+    rig.partitions().scrub_all();
+
+    assert!(!repair(&rig, Some(&intact)));
+    assert_eq!(
+        (partition.all_batches(), partition.with_log(|log| log.rewrites())),
+        (intact.partition(0).all_batches(), 2)
+    );
 }

@@ -196,3 +196,39 @@ fn replica_of_unknown_directory_waits_for_offline_one() {
         assert_eq!(rig.partitions().partition(TOPIC, index).err(), Some(PartitionError::Offline));
     }
 }
+
+#[test]
+fn definitions_are_synced_and_transactions_follow_the_synced_topics() {
+    let rig = Rig::new();
+    let mut loader = MetadataLoader::new();
+    let mut records = vec![topic_record(), partition_in(directory_id(0), 0)];
+    let topics = ["_schemas", "__transaction_state", "__consumer_offsets"];
+    for (number, topic) in (1..).zip(topics) {
+        let topic_id = Uuid::from_halves(77, number);
+        records.push(TopicRecord { name: topic.into(), topic_id, ..TopicRecord::default() }.into());
+        records.push(
+            PartitionRecord { directories: vec![directory_id(0)], ..partition_record(topic_id, 0) }.into(),
+        );
+    }
+    let synced = || {
+        topics.map(|name| {
+            let settings = rig
+                .partitions()
+                .topics()
+                .iter()
+                .find(|topic| topic.name.as_str() == name)
+                .unwrap()
+                .settings();
+            (settings.log.flush_messages == 1, settings.log.flushes_transactions)
+        })
+    };
+
+    publish(&rig, &mut loader, records);
+    assert_eq!(synced(), [(true, false), (false, false), (false, false)]);
+
+    publish(&rig, &mut loader, vec![config_record("flush.messages", "1")]);
+    assert_eq!(synced(), [(true, true), (true, true), (false, true)]);
+
+    publish(&rig, &mut loader, vec![config_record("flush.messages", "1000")]);
+    assert_eq!(synced(), [(true, false), (false, false), (false, false)]);
+}

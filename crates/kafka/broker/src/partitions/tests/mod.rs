@@ -1,6 +1,6 @@
 //! Partitions on simulated disks: reads and appends, failed and full directories, restarts.
 
-mod damage;
+pub(super) mod damage;
 mod eligibility;
 mod flush;
 mod metadata;

@@ -28,6 +28,17 @@ impl Controller {
         version: i16,
         next_offset: Offset,
     ) -> Outcome<BrokerRegistrationResponse> {
+        let last = self
+            .image
+            .cluster()
+            .broker(request.broker_id)
+            .filter(|last| last.incarnation_id != request.incarnation_id);
+        if let Some((last, active)) = last.zip(self.active.as_mut()) {
+            active
+                .survivors
+                .set_restored(request.broker_id, (0..last.epoch).contains(&request.previous_broker_epoch));
+        }
+
         self.register_broker(now, request, version, next_offset).unwrap_or_else(|error| {
             if self.is_new_refusal(request, error.code) {
                 let (broker, reason) = (request.broker_id, error.message.as_deref().unwrap_or_default());

@@ -7,11 +7,11 @@ use crate::image::NO_LEADER;
 use crate::incidents::IncidentReport;
 use crate::log_ends::{FEATURE, LogEnd, LogEndReport, ReplicaLogEnd};
 
-const LOST: LogEnd = LogEnd { epoch: -1, offset: 0, is_lost: true };
+const LOST: LogEnd = LogEnd { is_lost: true, ..LogEnd::intact(-1, 0) };
 const ORDERS: [[i32; 3]; 6] = [[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]];
 
 const fn at_offset(offset: i64) -> LogEnd {
-    LogEnd { epoch: 0, offset, is_lost: false }
+    LogEnd::intact(0, offset)
 }
 
 impl Cluster {
@@ -222,19 +222,62 @@ fn only_replica_leads_after_its_elr_was_cleared() {
 
 #[test]
 fn damaged_replica_leads_only_if_all_are_damaged() {
-    let damaged = |offset| LogEnd { is_lost: true, ..at_offset(offset) };
+    let damaged = |offset| LogEnd { is_lost: true, is_partial: true, ..at_offset(offset) };
     for last in [at_offset(100), damaged(30)] {
         for registrations in ORDERS {
             let mut cluster = Cluster::reporting("min.insync.replicas=2", 1, &[1, 2, 3]);
             cluster.fail_power();
             registrations.iter().for_each(|&broker| cluster.register_after_crash(broker));
-            let last_leader = cluster.partition("t", 0).last_known_elr[0];
 
             assert_eq!(cluster.report(1, damaged(10)), NO_LEADER);
             assert_eq!(cluster.report(2, damaged(20)), NO_LEADER);
-            let expected =
-                if last.is_lost { (last_leader, vec![i64::from(last_leader) * 10]) } else { (3, vec![]) };
+            let expected = (3, if last.is_lost { vec![30] } else { vec![] });
             assert_eq!((cluster.report(3, last), cluster.lost_from()), expected, "{registrations:?}");
         }
+    }
+}
+
+#[test]
+fn stale_replica_replaces_a_damaged_leader_once_all_have_reported() {
+    for elr in [0, 1] {
+        let mut cluster = Cluster::reporting("", elr, &[1, 2, 3]);
+        for broker in [2, 3, 1] {
+            cluster.register_after_crash(broker);
+        }
+        cluster.report(1, LogEnd { is_lost: true, is_partial: true, ..at_offset(10) });
+        cluster.now.0 += REPORT_WAIT_MS;
+
+        assert_eq!(cluster.report(2, at_offset(50)), NO_LEADER);
+        assert_eq!((cluster.report(3, at_offset(100)), cluster.lost_from()), (3, vec![100]));
+    }
+}
+
+#[test]
+fn power_loss_is_reported_unless_a_complete_replica_was_spared() {
+    let rebooted = |offset| LogEnd { may_lack_unsynced: true, ..at_offset(offset) };
+    for (third, lost) in [(rebooted(80), vec![100]), (at_offset(100), vec![])] {
+        for registrations in ORDERS {
+            let mut cluster = Cluster::reporting("min.insync.replicas=2", 1, &[1, 2, 3]);
+            cluster.fail_power();
+            registrations.iter().for_each(|&broker| cluster.register_after_crash(broker));
+            cluster.report(1, rebooted(100));
+            cluster.report(2, rebooted(90));
+
+            assert_ne!(cluster.report(3, third), NO_LEADER);
+            assert_eq!(cluster.lost_from(), lost, "{registrations:?}");
+        }
+    }
+}
+
+#[test]
+fn log_with_holes_leads_only_if_it_is_the_longest() {
+    for (offset, leader) in [(100, 1), (101, 2)] {
+        let mut cluster = Cluster::reporting("", 1, &[1, 2]);
+        cluster.fail_power();
+        cluster.register_after_crash(1);
+        cluster.register_after_crash(2);
+        cluster.report(2, LogEnd { has_holes: true, ..at_offset(offset) });
+
+        assert_eq!(cluster.report(1, at_offset(100)), leader);
     }
 }

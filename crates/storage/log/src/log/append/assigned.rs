@@ -10,11 +10,8 @@ use super::super::roll::Incoming;
 use super::leader::LeaderAppendOptions;
 use super::{AppendError, AppendInfo, Checked};
 use crate::producer_state::ProducerMarker;
-use crate::segment::AppendedBatch;
+use crate::segment::{AppendedBatch, MARKER_BYTES_MAX};
 use crate::validate::{CorruptBatch, RecordTooLargeError};
-
-/// Largest size of a marker's batch after decompression.
-const MARKER_BYTES_MAX: usize = 64 << 10;
 
 /// How a follower appends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,6 +31,7 @@ struct Analyzed {
     max_timestamp: Timestamp,
     bytes: usize,
     aborts: bool,
+    is_transactional: bool,
 }
 
 /// Which batches are accepted.
@@ -80,8 +78,16 @@ impl Log {
     ) -> Result<Option<AppendInfo>, AppendError> {
         self.check_usable()?;
         let Some(analyzed) = analyze(records, accept)? else { return Ok(None) };
-        let Analyzed { batches, first_offset, last_offset, last_leader_epoch, max_timestamp, bytes, aborts } =
-            analyzed;
+        let Analyzed {
+            batches,
+            first_offset,
+            last_offset,
+            last_leader_epoch,
+            max_timestamp,
+            bytes,
+            aborts,
+            is_transactional,
+        } = analyzed;
         let log_end_offset = self.log_end_offset;
         if first_offset < log_end_offset {
             return Err(UnexpectedOffsetError { first_offset, last_offset, log_end_offset }.into());
@@ -91,7 +97,8 @@ impl Log {
         let placement = self.placement(&incoming, now)?;
 
         let records = &records[..bytes];
-        let checked = Checked { bytes: records, batches: &batches, last_offset, placement, aborts };
+        let checked =
+            Checked { bytes: records, batches: &batches, last_offset, placement, aborts, is_transactional };
         let written = self.write(&checked, now).and_then(|()| self.follow_producers(records));
         self.poison_on_failure(written)?;
         // Not before the write: if there is no room, the same batches come again, and assigning their epoch twice would
@@ -208,6 +215,7 @@ impl Analyzed {
             max_timestamp: batch.max_timestamp,
             bytes: batch.size_in_bytes(),
             aborts: aborts(batch),
+            is_transactional: batch.attributes.is_transactional(),
         }
     }
 
@@ -223,6 +231,7 @@ impl Analyzed {
         self.max_timestamp = self.max_timestamp.max(batch.max_timestamp);
         self.bytes += batch.size_in_bytes();
         self.aborts |= aborts(batch);
+        self.is_transactional |= batch.attributes.is_transactional();
         Ok(())
     }
 }

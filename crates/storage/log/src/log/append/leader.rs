@@ -99,6 +99,7 @@ impl Log {
             last_offset,
             placement,
             aborts: completed.as_ref().is_some_and(|completed| completed.aborted),
+            is_transactional: batch.attributes.is_transactional(),
         };
         self.assign_epoch(options.leader_epoch, first_offset);
         let written = self.write(&checked, options.now);

@@ -42,7 +42,7 @@ pub struct AppendInfo {
     pub bytes: u32,
     /// Whether the batch was a duplicate: the offsets are those of the first append.
     pub is_duplicate: bool,
-    /// Whether `flush.messages` records are unflushed, so that the log must be flushed before the response is sent.
+    /// Whether `flush.messages` records or a durable transaction are unflushed, so that the log must be flushed before the response is sent.
     pub must_flush: bool,
 }
 
@@ -54,12 +54,14 @@ struct Checked<'a> {
     placement: Placement,
     /// Whether they abort a transaction.
     aborts: bool,
+    is_transactional: bool,
 }
 
 impl Log {
     /// Writes batches at the position that [`Log::placement`] chose, and moves the log end offset.
     fn write(&mut self, checked: &Checked<'_>, now: Timestamp) -> Result<(), StorageError> {
         self.touched = true;
+        self.note_activity();
         self.anchor()?;
         if let Some(base_offset) = checked.placement.roll_to {
             self.check_room_for_segment().map_err(StorageError::refused)?;
@@ -78,6 +80,10 @@ impl Log {
             appended => appended?,
         }
         self.log_end_offset = checked.last_offset + 1;
+        if checked.is_transactional && self.config.flushes_transactions {
+            self.flush_due_end = self.log_end_offset;
+        }
+        self.close_index_files(self.segment_count() - 1);
         Ok(())
     }
 

@@ -42,15 +42,20 @@ impl Watch {
 }
 
 impl Log {
-    /// Measures the backlog at the monotonic time `now`.
-    pub(crate) fn backlog(&mut self, now: Duration) -> Backlog {
+    /// Whether the backlog may be worth a checkpoint.
+    pub(in super::super) fn has_backlog(&self) -> bool {
+        self.backlog_bytes() >= BYTES_MIN
+    }
+
+    fn backlog_bytes(&self) -> u64 {
         let unflushed = &self.segments.as_slice()[self.segments.floor(self.recovery_point).unwrap_or(0)..];
         let covered = self.checkpointed_prefix(unflushed[0].base_offset()).map_or(0, |prefix| prefix.size);
-        let bytes = unflushed
-            .iter()
-            .map(|segment| u64::from(segment.size()))
-            .sum::<u64>()
-            .saturating_sub(covered.into());
+        unflushed.iter().map(|segment| u64::from(segment.size())).sum::<u64>().saturating_sub(covered.into())
+    }
+
+    /// Measures the backlog at the monotonic time `now`.
+    pub(crate) fn backlog(&mut self, now: Duration) -> Backlog {
+        let bytes = self.backlog_bytes();
         let watch = &mut self.checkpoints.watch;
         // A roll or a truncation lets the backlog shrink.
         let (since, first_bytes) =

@@ -106,7 +106,9 @@ impl Log {
         if self.poison.is_some() || self.segments.active().size() == 0 {
             return None;
         }
-        self.prepare_checkpoint(durable_bytes).inspect_err(|error| self.postpone_checkpoint(error)).ok()
+        let job = self.prepare_checkpoint(durable_bytes);
+        self.close_index_files(self.segment_count() - 1);
+        job.inspect_err(|error| self.postpone_checkpoint(error)).ok()
     }
 
     fn prepare_checkpoint(&mut self, durable_bytes: u32) -> Result<CheckpointJob, StorageError> {
@@ -192,7 +194,9 @@ impl Log {
 
     /// Must precede every change of a segment other than an append or its deletion by retention.
     pub(super) fn prepare_rewrite(&mut self) -> Result<(), DiskError> {
+        self.note_activity();
         self.leave_journal()?;
+        self.inventory.discard(&*self.disk, &self.dir)?;
         self.checkpoints.discard(&*self.disk, &self.dir)
     }
 }

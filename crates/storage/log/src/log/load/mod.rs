@@ -9,8 +9,10 @@ mod overflow;
 mod recover;
 mod replay;
 mod resume;
+mod salvage;
 mod summary;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,6 +21,7 @@ use ottla_io::{DirEntry, Disk};
 use ottla_record::{Offset, Timestamp};
 use ottla_wire::Uuid;
 
+pub(crate) use salvage::Salvage;
 pub use summary::{LoadSummary, LostFlushedRecords, OpenError, TopicIdMismatchError, TruncatedTail};
 
 use super::Log;
@@ -29,6 +32,7 @@ use super::deletions::Deletions;
 use super::directory::{LogDirectory, sync_dir};
 use super::error::StorageError;
 use super::flush::UnsyncedFiles;
+use super::inventory::Inventory;
 use super::journal::remove_mark;
 use super::open_segments::ReadSegments;
 use super::options::OpenOptions;
@@ -39,12 +43,14 @@ use crate::leader_epoch::LeaderEpochCache;
 use crate::offsets::LogOffsetMetadata;
 use crate::partition_metadata::read_topic_id;
 use crate::paths::{
-    FAILED_SYNC, FileName, FileState, MISSING_RECORDS, PARTITION_METADATA, PartitionDir, RECOVERY_CHECKPOINTS,
+    FAILED_SYNC, FileName, FileState, PARTITION_METADATA, PartitionDir, RECOVERY_CHECKPOINTS,
+    SEGMENT_INVENTORY,
 };
 use crate::producer_state::ProducerStateManager;
 use crate::segment::{CreateSegment, Segment};
 use files::PartitionFiles;
 use replay::Replay;
+use salvage::Salvaging;
 
 impl Log {
     /// Opens the log in `dir`, which is created if it is missing.
@@ -60,6 +66,16 @@ impl Log {
         dir: &Path,
         options: &OpenOptions,
     ) -> Result<(Self, LoadSummary), OpenError> {
+        Self::open_with(disk, dir, options, None)
+    }
+
+    /// With `salvage`, the log keeps the valid batches behind corrupt or missing ones, and notes its [`Damage`].
+    pub(crate) fn open_with(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        options: &OpenOptions,
+        salvage: Option<Salvage>,
+    ) -> Result<(Self, LoadSummary), OpenError> {
         let name = dir.file_name().and_then(|name| name.to_str()).and_then(PartitionDir::parse);
         let partition = name.ok_or_else(|| OpenError::Name(dir.to_owned()))?.partition;
         let dir: Arc<Path> = dir.into();
@@ -67,9 +83,15 @@ impl Log {
         let listing = list_or_create(&*disk, &dir)?;
         let topic_id = read_topic_id(&*disk, &dir)?;
         check_topic_id(&dir, topic_id, options.topic_id)?;
-        let is_marked = listing.iter().any(|entry| entry.name == MISSING_RECORDS);
-        let damage = is_marked.then(|| Damage::read(&*disk, &dir));
-        let loader = load(&disk, &dir, options, listing)?;
+        let has_inventory = salvage.is_some() && listing.iter().any(|entry| entry.name == SEGMENT_INVENTORY);
+        let salvaging = Salvaging {
+            options: salvage,
+            damage: Damage::read(&*disk, &dir, &listing),
+            listed: if has_inventory { Inventory::read(&*disk, &dir) } else { Vec::new() },
+            done: BTreeSet::new(),
+        };
+        let had_holes = salvaging.damage.needs_repair();
+        let loader = load(&disk, &dir, options, salvaging, listing)?;
         let Loader {
             disk,
             dir,
@@ -81,8 +103,12 @@ impl Log {
             summary,
             checkpoints,
             recovery_point,
+            inventory,
+            salvaging: Salvaging { mut damage, .. },
             ..
         } = loader;
+        damage.unsure_epochs_from =
+            damage.needs_repair().then_some(if had_holes { Offset(0) } else { options.recovery_point });
         let segments = Segments::new(segments);
         // If the log is empty, the process that created it may have crashed before [`Log::anchor`].
         let unanchored = Unanchored { name: segments.size() == 0, topic_id: false };
@@ -114,6 +140,7 @@ impl Log {
             recovery_point,
             decided_point: local_start_offset,
             last_flush: options.now,
+            flush_due_end: Offset(0),
             last_append_time: Timestamp::NONE,
             unsynced: UnsyncedFiles::default(),
             checkpoints,
@@ -126,6 +153,9 @@ impl Log {
             segments_version: 0,
             future_timestamp_segment: None,
             damage,
+            repairs: 0,
+            inventory,
+            activity: None,
             poison: None,
         };
         if let Some(topic_id) = options.topic_id {
@@ -133,6 +163,7 @@ impl Log {
         }
         log.delete_later(deletions, options.now);
         log.update_first_unstable_offset();
+        log.trim_damage();
         // Most partitions of a node are idle; their files are opened again at first use.
         for segment in log.segments.as_mut_slice() {
             segment.release()?;
@@ -153,20 +184,23 @@ fn start_offset(options: &OpenOptions, first: &Segment, epochs: &LeaderEpochCach
     options.log_start_offset.max(lowest)
 }
 
-/// Loads the log, and starts again after each segment that had to be split.
+/// Loads the log, and starts again after each segment that had to be split or salvaged.
 fn load<'a>(
     disk: &Arc<dyn Disk>,
     dir: &Arc<Path>,
     options: &'a OpenOptions,
+    mut salvaging: Salvaging,
     mut listing: Vec<DirEntry>,
 ) -> Result<Loader<'a>, StorageError> {
     loop {
-        let mut loader = Loader::new(Arc::clone(disk), Arc::clone(dir), options, listing)?;
+        let mut loader = Loader::new(Arc::clone(disk), Arc::clone(dir), options, salvaging, listing)?;
         match loader.load() {
             Ok(()) => return Ok(loader),
             Err(StorageError::Segment(SegmentError::OffsetOverflow(overflow))) => loader.split(&overflow)?,
+            Err(StorageError::Segment(SegmentError::Batch(error))) => loader.salvage(error)?,
             Err(error) => return Err(error),
         }
+        salvaging = loader.salvaging;
         listing = list_or_create(&**disk, dir)?;
     }
 }
@@ -219,6 +253,8 @@ struct Loader<'a> {
     log_end_offset: Offset,
     deletions: Vec<FileName>,
     summary: LoadSummary,
+    inventory: Inventory,
+    salvaging: Salvaging,
 }
 
 impl<'a> Loader<'a> {
@@ -227,6 +263,7 @@ impl<'a> Loader<'a> {
         disk: Arc<dyn Disk>,
         dir: Arc<Path>,
         options: &'a OpenOptions,
+        salvaging: Salvaging,
         mut listing: Vec<DirEntry>,
     ) -> Result<Self, StorageError> {
         let config = options.config.segment();
@@ -237,8 +274,16 @@ impl<'a> Loader<'a> {
         let mark = |entry: &DirEntry| FileName::parse(&entry.name).filter(FileName::is_journal_mark);
         listing.iter().filter_map(mark).try_for_each(|mark| remove_mark(&*disk, &dir, mark))?;
         listing.retain(|entry| mark(entry).is_none());
+
+        let is_inventory = |entry: &mut DirEntry| entry.name == SEGMENT_INVENTORY;
+        let mut inventory =
+            Inventory { may_exist: listing.extract_if(.., is_inventory).count() > 0, listed: 0 };
+        if salvaging.options.is_none() {
+            inventory.discard(&*disk, &dir)?;
+        }
+
         let mut files = PartitionFiles::new(&disk, &dir, &listing);
-        let incomplete_segments = files.segments_without_log();
+        let missing_segments = files.segments_without_log();
         files.settle(config, options.now)?;
         let mut segments = Vec::new();
         let mut lacking_indexes = Vec::new();
@@ -289,16 +334,14 @@ impl<'a> Loader<'a> {
             producers,
             log_end_offset: options.log_start_offset,
             deletions: Vec::new(),
-            summary: LoadSummary {
-                removed_files,
-                swapped_files,
-                incomplete_segments,
-                ..LoadSummary::default()
-            },
+            summary: LoadSummary { removed_files, swapped_files, missing_segments, ..LoadSummary::default() },
+            inventory,
+            salvaging,
         })
     }
 
     fn load(&mut self) -> Result<(), StorageError> {
+        self.check_inventory()?;
         let checkpoint = self.choose_checkpoint()?;
         if self.options.clean_shutdown {
             self.rebuild_lacking_indexes(self.segments.len())?;
@@ -311,8 +354,10 @@ impl<'a> Loader<'a> {
             failed_sync::forget(&*self.disk, &self.dir)?;
         }
         self.find_log_end()?;
+        self.check_last_offset()?;
         self.check_overflow()?;
         self.report_lost_flushed();
+        self.check_tail();
         let log_start_offset = start_offset(self.options, &self.segments[0], &self.leader_epochs);
         self.leader_epochs.truncate_from_end(self.log_end_offset);
         if (self.has_damaged_epochs || self.options.config.tiering.may_be_remote())
@@ -372,7 +417,9 @@ impl<'a> Loader<'a> {
             return Ok(segment.base_offset());
         }
         let what = match read_end(segment) {
-            Ok((end_offset, end)) if end == size => return Ok(end_offset),
+            Ok((end_offset, end)) if end == size && end_offset > segment.base_offset() => {
+                return Ok(end_offset);
+            }
             Ok((_, end)) => format!("its last batch ends at {end} of {size} bytes"),
             Err(error @ (SegmentError::Index(_) | SegmentError::Batch(_))) => error.to_string(),
             Err(error) => return Err(error.into()),

@@ -61,10 +61,13 @@ impl Loader<'_> {
         let mut prefix = checkpoint.map(|checkpoint| self.resume(checkpoint));
         for index in first..self.segments.len() {
             let recovered = self.recover_segment(index, prefix.take())?;
-            if recovered.truncated_bytes > 0 || self.has_gap_after(index, &recovered) {
+            let has_hole = recovered.truncated_bytes == 0 && self.bridges_gap(index, &recovered);
+            if recovered.truncated_bytes > 0 || !has_hole && self.has_gap_after(index, &recovered) {
                 return self.end_log_at(index, recovered);
             }
-            self.forget_producers_before_gap(index, &recovered)?;
+            if !has_hole {
+                self.forget_producers_before_gap(index, &recovered)?;
+            }
             // The next flush would open the files of all unsynced segments at once. And in the last one, a crash may have interrupted
             // a truncation: after a power loss, its records must not reappear among those that are appended from here on.
             // The segment before it is left to that flush, so that a crash soon after a roll does not delay the start.
@@ -139,14 +142,20 @@ impl Loader<'_> {
         prefix: Option<SegmentPrefix>,
     ) -> Result<Recovered, StorageError> {
         let next_segment = self.segments.get(index + 1).map(Segment::base_offset);
+        let salvage_end = self.salvage_end(index);
         let segment = &mut self.segments[index];
         self.producers
             .update_map_end_offset(prefix.map_or_else(|| segment.base_offset(), |prefix| prefix.end_offset));
         if self.has_failed_sync {
             segment.remove_indexes()?;
         }
-        let recovered =
-            segment.recover_after(prefix, next_segment, &mut self.producers, &mut self.leader_epochs)?;
+        let recovered = segment.recover_after(
+            prefix,
+            salvage_end,
+            next_segment,
+            &mut self.producers,
+            &mut self.leader_epochs,
+        )?;
         if next_segment.is_some() {
             segment.become_inactive()?;
         }
@@ -162,7 +171,7 @@ impl Loader<'_> {
 
     /// Whether records are missing between a segment and the next one: the end of this file was lost, but the next file
     /// was not. Compaction leaves such gaps as well, so they mean nothing in a log that may have been compacted.
-    fn has_gap_after(&self, index: usize, recovered: &Recovered) -> bool {
+    pub(super) fn has_gap_after(&self, index: usize, recovered: &Recovered) -> bool {
         let next = self.segments.get(index + 1).map(Segment::base_offset);
         let next = next.filter(|next| *next > self.options.log_start_offset);
         // A gap of offsets that do not fit this segment means nothing either.
@@ -196,6 +205,7 @@ impl Loader<'_> {
         if deleted.is_empty() {
             return Ok(());
         }
+        self.inventory.discard(&*self.disk, &self.dir)?;
         // Newest first, so that a crash on the way leaves a shorter log, not one with a gap.
         for mut segment in deleted.into_iter().rev() {
             let base_offset = segment.base_offset();
@@ -222,7 +232,15 @@ impl Loader<'_> {
         };
         let mut producers = self.producers_up_to(base_offset);
         let known_epochs = self.leader_epochs.entries().to_vec();
-        let recovered = rebuild(&mut self.segments, index, &replay, &mut producers, &mut self.leader_epochs)?;
+        let salvage_end = self.salvage_end(index);
+        let recovered = rebuild(
+            &mut self.segments,
+            index,
+            salvage_end,
+            &replay,
+            &mut producers,
+            &mut self.leader_epochs,
+        )?;
         let is_read =
             |later: &Segment| later.size() == 0 || self.lacking_indexes.contains(&later.base_offset());
         let all_later_are_read = self.segments[index + 1..].iter().all(is_read);
@@ -230,9 +248,6 @@ impl Loader<'_> {
         // Otherwise a crash could lose the new files, and the segment would be read again.
         sync_dir(&*self.disk, &self.dir)?;
         self.summary.rebuilt_indexes += 1;
-        if recovered.stopped.is_some() {
-            self.summary.incomplete_segments.push(base_offset);
-        }
         Ok(recovered.next_offset)
     }
 
@@ -252,7 +267,7 @@ impl Log {
         let (replay, mut producers) = self.replay_up_to(self.segments.as_slice()[index].base_offset());
         let segments = self.segments.as_mut_slice();
         let known_epochs = self.leader_epochs.entries().to_vec();
-        rebuild(segments, index, &replay, &mut producers, &mut self.leader_epochs)?;
+        rebuild(segments, index, Offset(0), &replay, &mut producers, &mut self.leader_epochs)?;
         self.leader_epochs.replace(&known_epochs);
         Ok(())
     }
@@ -264,9 +279,14 @@ impl Log {
         if let Ok(entries) = read_snapshot(&*self.disk, &path) {
             return Ok(encode_snapshot(entries.iter()));
         }
+        Ok(encode_snapshot(self.producers_at(offset)?.active_producers()))
+    }
+
+    /// A separate state of the producers at an earlier offset.
+    pub(crate) fn producers_at(&self, offset: Offset) -> Result<ProducerStateManager, StorageError> {
         let (replay, mut producers) = self.replay_up_to(offset);
         replay.run(&mut producers, self.segments.as_slice())?;
-        Ok(encode_snapshot(producers.active_producers()))
+        Ok(producers)
     }
 
     /// The producers' state counts records and snapshots above this offset.
@@ -290,6 +310,7 @@ impl Log {
 fn rebuild(
     segments: &mut [Segment],
     index: usize,
+    salvage_end: Offset,
     replay: &Replay,
     producers: &mut ProducerStateManager,
     leader_epochs: &mut LeaderEpochCache,
@@ -299,7 +320,7 @@ fn rebuild(
     let segment = &mut rest[0];
     replay.run(producers, before)?;
     producers.update_map_end_offset(segment.base_offset());
-    let recovered = segment.recover(next_segment, producers, leader_epochs)?;
+    let recovered = segment.recover_after(None, salvage_end, next_segment, producers, leader_epochs)?;
     if let Some(error) = &recovered.stopped {
         let bytes = recovered.truncated_bytes;
         tracing::error!(%error, bytes, "a segment that was complete is corrupt; the rest of it is lost");

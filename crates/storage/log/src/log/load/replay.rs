@@ -5,12 +5,10 @@ use ottla_record::{Decompressor, Offset, Timestamp};
 use super::super::Log;
 use super::super::checkpoint::Checkpoint;
 use super::super::error::StorageError;
-use crate::producer_state::ProducerStateManager;
-use crate::segment::Segment;
+use crate::error::SegmentError;
 
-/// Largest size of a marker's batch after decompression. Markers take some seventy bytes, and Kafka never compresses
-/// them.
-const MARKER_BYTES_MAX: usize = 64 << 10;
+use crate::producer_state::ProducerStateManager;
+use crate::segment::{MARKER_BYTES_MAX, Segment};
 
 /// Brings the producers' state to an offset.
 #[derive(Debug, Clone, Copy)]
@@ -121,6 +119,14 @@ impl Log {
     ) -> Result<(), StorageError> {
         let (first_offset, end_offset) = (self.first_known_offset(), self.log_end_offset);
         let replay = Replay { first_offset, end_offset, takes_snapshots: true, now };
-        replay.run_from(checkpoint, &mut self.producers, self.segments.as_slice())
+        match replay.run_from(checkpoint, &mut self.producers, self.segments.as_slice()) {
+            // The repair of the segment rebuilds the state.
+            Err(StorageError::Segment(SegmentError::Batch(error))) => {
+                self.suspect_file(&error.path);
+                self.producers.update_map_end_offset(end_offset);
+                Ok(())
+            }
+            replayed => replayed,
+        }
     }
 }

@@ -26,8 +26,8 @@ pub struct LoadSummary {
     /// Missing records that were on stable storage according to the checkpoint. A crash between a truncation and its
     /// checkpoint has the same effect.
     pub lost_flushed: Option<LostFlushedRecords>,
-    /// Base offsets of segments whose log file was missing, or was cut at a corrupt batch although the segment had been complete.
-    pub incomplete_segments: Vec<Offset>,
+    /// Base offsets of segments that had indexes, but no log file.
+    pub missing_segments: Vec<Offset>,
     /// Segments after the truncation, or of a log that ended below its start offset. Their files are removed later.
     pub deleted_segments: usize,
 }

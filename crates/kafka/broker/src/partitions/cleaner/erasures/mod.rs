@@ -55,22 +55,22 @@ struct ReplicaState {
     has_purged_journals: bool,
 }
 
-/// A log between two truncations. After one, a follower may copy the records again from a leader that has not erased them yet.
+/// A log between two truncations or repairs. After one, a follower may copy the records again from a leader that has not erased them yet.
 #[derive(Debug, Clone)]
 struct LogIdentity {
     handle: Weak<StdMutex<Log>>,
-    truncations: u64,
+    rewrites: u64,
 }
 
 impl LogIdentity {
     fn of(handle: &LogHandle) -> Self {
-        Self { handle: Arc::downgrade(handle), truncations: crate::io_pool::lock(handle).truncations() }
+        Self { handle: Arc::downgrade(handle), rewrites: crate::io_pool::lock(handle).rewrites() }
     }
 }
 
 impl PartialEq for LogIdentity {
     fn eq(&self, other: &Self) -> bool {
-        self.handle.ptr_eq(&other.handle) && self.truncations == other.truncations
+        self.handle.ptr_eq(&other.handle) && self.rewrites == other.rewrites
     }
 }
 
@@ -130,6 +130,25 @@ impl Partitions {
             Some(state) => state.obstacle.unwrap_or_else(not_yet),
             None => not_yet(),
         })
+    }
+
+    /// The records of a partition that all orders erase.
+    pub(in super::super) fn erased_offsets(&self, partition: &Partition) -> Arc<Offsets> {
+        self.erasures.orders.lock().of_partition(id_of(partition)).cloned().unwrap_or_default()
+    }
+
+    /// Whether a replica may still have records that an order erases.
+    pub(in super::super) fn has_pending_erasure(&self, partition: &Partition) -> bool {
+        let wanted = self.erased_offsets(partition);
+        let erased = self
+            .erasures
+            .replicas
+            .lock()
+            .get(&id_of(partition))
+            .map(|state| Arc::clone(&state.erased))
+            .unwrap_or_default();
+        partition
+            .with_log(|log| wanted.runs().iter().any(|run| log.has_reached(run) && !erased.covers_run(run)))
     }
 
     /// Makes an attempt at each partition that is not done, and at those that have failed if `retries_failed`.
@@ -265,7 +284,7 @@ impl Partitions {
                 )));
             }
             if !directory.manager().as_mut().is_some_and(|manager| manager.begin_erasure(&name)) {
-                return Ok(Err(Progress::waiting("a cleaning of the log is being stopped")));
+                return Ok(Err(Progress::waiting("a cleaning or a repair of the log has not ended yet")));
             }
             let rewritten = erasure.rewrite(self.now(), pace);
             if let Some(manager) = directory.manager().as_mut() {
@@ -328,6 +347,10 @@ impl Partitions {
         }
         result
     }
+}
+
+fn id_of(partition: &Partition) -> PartitionId {
+    PartitionId { topic_id: partition.topic().id, partition: partition.index() }
 }
 
 /// The offset below which a replica must purge its files. It never passes the replica's own start offset.

@@ -2,6 +2,7 @@ use std::path::Path;
 
 use ottla_forget::{Order, Run};
 use ottla_io::Disk;
+use ottla_io::sim::Corruption;
 use ottla_log::log::FollowerAppendOptions;
 use ottla_log::manager::LogKind;
 use ottla_log::offsets::LogOffsetMetadata;
@@ -9,7 +10,8 @@ use ottla_record::{BatchBuilder, BatchSettings, Compressor, LeaderEpoch, NewReco
 use ottla_wire::Uuid;
 
 use super::*;
-use crate::testing::{NOW, Rig, TOPIC, TOPIC_ID};
+use crate::partitions::tests::damage::{OTHER, assign_to, lead, repair};
+use crate::testing::{NODE, NOW, Rig, TOPIC, TOPIC_ID};
 
 const ID: PartitionId = PartitionId { topic_id: TOPIC_ID, partition: 0 };
 
@@ -197,4 +199,37 @@ fn purge_erases_only_below_the_start_offset_of_the_replica() {
     rig.partition(0).with_log(|log| log.maybe_increment_log_start_offset(Offset(2))).unwrap();
     assert!(!progress(&rig, &orders).is_done && round(&rig, &orders).is_done);
     assert_eq!(on_disk(), [false, false, true]);
+}
+
+#[test]
+fn repair_and_quarantine_keep_no_erased_record() {
+    let records = batch(0, 0, &["before", "secret", "after"]);
+    let orders = Arc::new(orders());
+    for is_erased_first in [true, false] {
+        let [rig, other] = [NODE, OTHER].map(|node| {
+            let rig = Rig::with_config(&format!("node.id={node}\n{CONFIG}"));
+            assign_to(&rig, node);
+            rig.append_batch(0, &records);
+            rig
+        });
+        let erase = || {
+            *rig.partitions().erasures.orders.lock() = Arc::clone(&orders);
+            assert!(round(&rig, &orders).is_done);
+        };
+        if is_erased_first {
+            erase();
+        }
+
+        lead(&rig, NODE);
+        let segment = Path::new("/data/a/topic-0/00000000000000000000.log");
+        rig.disk.corrupt(segment, 30..32, Corruption::FlipBit).unwrap();
+        rig.partitions().scrub_all();
+        assert!(!repair(&rig, Some(&other)));
+
+        if !is_erased_first {
+            erase();
+        }
+        assert!(!is_on_disk(&rig, "secret"));
+        assert!(rig.partition(0).all_batches().windows(5).any(|bytes| bytes == b"after"));
+    }
 }

@@ -26,6 +26,9 @@ use crate::partitions::follow::FollowError;
 /// How often all partitions are looked at, not only those of the last response: retention may have raised a log start offset.
 const CHECK_ALL_INTERVAL_MS: i64 = 5_000;
 
+/// With many partitions, each adds this much to the interval.
+const CHECK_ALL_PACE_MS: i64 = 10;
+
 /// How soon a partition is looked at again that is throttled or has no room.
 const PAUSE_MS: i64 = 50;
 
@@ -232,9 +235,8 @@ impl Fetcher {
     /// at all would cost more than copying the records of the few busy ones.
     fn request(&mut self, now: Timestamp, bytes_max: i32) -> FetchRequest {
         let Self { followed, session, changed, resting, .. } = self;
-        if session.has_begun()
-            && self.all_checked.is_some_and(|checked| now - checked < CHECK_ALL_INTERVAL_MS)
-        {
+        let interval_ms = CHECK_ALL_INTERVAL_MS.max(CHECK_ALL_PACE_MS * followed.len() as i64);
+        if session.has_begun() && self.all_checked.is_some_and(|checked| now - checked < interval_ms) {
             changed.extend(std::iter::from_fn(|| resting.take_due(now)));
             changed.sort_unstable();
             changed.dedup();

@@ -1,0 +1,292 @@
+//! Loading a replica whose files are damaged.
+//!
+//! Apache Kafka ends a log at its first corrupt batch. The batches behind that may be the last intact copies, so a replica keeps them, and
+//! notes a hole for the [repair](crate::repair).
+
+use std::collections::BTreeSet;
+use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
+
+use ottla_io::OpenMode;
+use ottla_record::Offset;
+
+use super::super::cleaning::SegmentBounds;
+use super::super::damage::Damage;
+use super::super::directory::sync_dir;
+use super::super::error::StorageError;
+use super::Loader;
+use crate::error::{CorruptBatchError, DiskError, SegmentError};
+use crate::leader_epoch::LeaderEpochCache;
+use crate::paths::{FileName, FileState};
+use crate::repair::quarantine;
+use crate::segment::{CreateSegment, EPOCH_AT, Findings, Recovered, Segment, SegmentReader, Survey};
+
+/// What distinguishes damage from the traces of a crash.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Salvage {
+    /// Whether other brokers have replicas.
+    pub(crate) is_replicated: bool,
+    /// Whether the machine has failed, so that unsynced writes may be lost.
+    pub(crate) lost_unsynced: bool,
+    /// The offset in the checkpoint of high watermarks.
+    pub(crate) high_watermark: Offset,
+    /// The cleaner has left no gaps from this offset on.
+    pub(crate) clean_to: Offset,
+}
+
+/// What the attempts to load a log have in common.
+#[derive(Debug)]
+pub(super) struct Salvaging {
+    pub(super) options: Option<Salvage>,
+    pub(super) damage: Damage,
+    /// The entries of the inventory, ascending.
+    pub(super) listed: Vec<SegmentBounds>,
+    /// The segments that have only valid batches left.
+    pub(super) done: BTreeSet<Offset>,
+}
+
+impl Loader<'_> {
+    /// Damage below this offset leaves a hole in the segment with this base offset. Later damage ends the log, so that an only replica keeps a prefix
+    /// of its records after a power loss.
+    fn holes_end(&self, base_offset: Offset) -> Offset {
+        match self.salvaging.options {
+            None => Offset(0),
+            Some(salvage)
+                if salvage.is_replicated
+                    || self.options.clean_shutdown
+                    || self.listed_size(base_offset).is_some() =>
+            {
+                Offset(i64::MAX)
+            }
+            Some(salvage) if salvage.lost_unsynced => self.recovery_point,
+            Some(salvage) => self.recovery_point.max(salvage.high_watermark),
+        }
+    }
+
+    /// The argument of [`Segment::recover_after`].
+    pub(super) fn salvage_end(&self, index: usize) -> Offset {
+        let base_offset = self.segments[index].base_offset();
+        if self.salvaging.done.contains(&base_offset) { Offset(0) } else { self.holes_end(base_offset) }
+    }
+
+    fn listed_size(&self, base_offset: Offset) -> Option<u32> {
+        let listed = &self.salvaging.listed;
+        Some(listed[listed.binary_search_by_key(&base_offset, |listed| listed.base_offset).ok()?].size)
+    }
+
+    fn is_shortened(&self, segment: &Segment) -> bool {
+        self.listed_size(segment.base_offset()).is_some_and(|size| segment.size() < size)
+    }
+
+    /// Puts empty segments in the place of missing ones. Fails with [`SegmentError::Batch`] if a segment was shortened.
+    pub(super) fn check_inventory(&mut self) -> Result<(), StorageError> {
+        let Some(salvage) = self.salvaging.options else { return Ok(()) };
+        let mut expected: BTreeSet<Offset> = self.summary.missing_segments.iter().copied().collect();
+        expected.extend(self.salvaging.listed.iter().map(|listed| listed.base_offset));
+        let bounds =
+            |segment: &Segment| SegmentBounds { base_offset: segment.base_offset(), size: segment.size() };
+        let listed = &self.salvaging.listed;
+        let is_unchanged = self.segments.len() > listed.len()
+            && self.segments.iter().zip(listed).all(|(segment, listed)| bounds(segment) == *listed);
+
+        for base_offset in expected.into_iter().rev() {
+            let Err(index) = self.segments.binary_search_by_key(&base_offset, Segment::base_offset) else {
+                continue;
+            };
+            match self.segments.get(index).map(Segment::base_offset) {
+                Some(next) if next <= self.options.log_start_offset => {}
+                Some(next) if base_offset < self.holes_end(base_offset) => {
+                    self.replace_missing(index, base_offset..next)?
+                }
+                // After a clean shutdown, the recovery point shows whether the segment had records.
+                _ if self.options.clean_shutdown => {}
+                _ if salvage.lost_unsynced && self.listed_size(base_offset).is_none() => {}
+                _ => self.note_damage(|damage| damage.lacks_tail = true),
+            }
+        }
+
+        let is_due = |segment: &&Segment| {
+            self.is_shortened(segment) && !self.salvaging.done.contains(&segment.base_offset())
+        };
+        if let Some(segment) = self.segments.iter().find(is_due) {
+            return Err(segment.reader()?.corrupt(segment.size(), "the file was longer".to_owned()).into());
+        }
+
+        if is_unchanged && self.inventory.may_exist && !self.salvaging.listed.is_empty() {
+            self.inventory.listed = self.salvaging.listed.len();
+            return Ok(());
+        }
+        Ok(self.inventory.discard(&*self.disk, &self.dir)?)
+    }
+
+    /// The empty segment keeps the start offset and the producer snapshot of the missing one.
+    fn replace_missing(&mut self, index: usize, offsets: Range<Offset>) -> Result<(), DiskError> {
+        let base_offset = offsets.start;
+        self.add_hole(offsets);
+        self.salvaging.done.insert(base_offset);
+
+        let create =
+            CreateSegment { base_offset, state: FileState::Live, preallocate: None, now: self.options.now };
+        let mut segment = Segment::create(&self.disk, &self.dir, create, self.options.config.segment())?;
+        segment.release()?;
+        self.segments.insert(index, segment);
+        sync_dir(&*self.disk, &self.dir)
+    }
+
+    /// Notes a hole if records are missing between a recovered segment and the next one. Returns whether the log has a hole there.
+    pub(super) fn bridges_gap(&mut self, index: usize, recovered: &Recovered) -> bool {
+        let Some(next) = self.segments.get(index + 1).map(Segment::base_offset) else { return false };
+        let gap = recovered.next_offset..next;
+        let base_offset = self.segments[index].base_offset();
+        if gap.is_empty() || next <= self.options.log_start_offset {
+            return false;
+        }
+
+        // Another replica can tell whether compaction has left the gap.
+        let may_be_torn = |salvage: Salvage| {
+            salvage.is_replicated
+                && salvage.lost_unsynced
+                && next > salvage.clean_to
+                && self.listed_size(base_offset).is_none()
+        };
+        let is_missing =
+            self.has_gap_after(index, recovered) || self.salvaging.options.is_some_and(may_be_torn);
+        if is_missing && gap.start < self.holes_end(base_offset) {
+            self.add_hole(gap.clone());
+        }
+        self.salvaging.damage.hole_from(gap.start).is_some_and(|hole| hole.start < gap.end)
+    }
+
+    /// Fails if the checkpoints contradict the end of the last segment, which no later batch can confirm.
+    pub(super) fn check_last_offset(&self) -> Result<(), StorageError> {
+        let Some(last) =
+            self.segments.last().filter(|last| !self.salvaging.done.contains(&last.base_offset()))
+        else {
+            return Ok(());
+        };
+        let closed_at = Some(self.options.recovery_point).filter(|end| {
+            self.options.clean_shutdown && self.salvaging.options.is_some() && *end > Offset(0)
+        });
+        match closed_at.filter(|end| *end != self.log_end_offset).or_else(|| self.former_end(last)) {
+            Some(end) => {
+                Err(last.reader()?.corrupt(last.size(), format!("the log ended at offset {end}")).into())
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// The end offset according to the checkpoints, if the last batch would end there but for a wrong offset.
+    fn former_end(&self, last: &Segment) -> Option<Offset> {
+        let salvage = self.salvaging.options?;
+        let known = self.options.recovery_point.max(salvage.high_watermark);
+        if known == self.log_end_offset || known <= last.base_offset() {
+            return None;
+        }
+
+        let mut scanner = last.scan(last.offset_index().lookup(Offset(known.0 - 2)).ok()?.position);
+        let mut floor = last.base_offset();
+        while floor < known {
+            let header = scanner.next().ok()??.header;
+            if scanner.position() == last.size() {
+                return (header.base_offset != floor
+                    && known - floor == i64::from(header.last_offset_delta) + 1)
+                    .then_some(known);
+            }
+            floor = header.next_offset();
+        }
+        None
+    }
+
+    /// Removes the corrupt bytes from the segment of this error, for the next attempt to load the log.
+    pub(super) fn salvage(&mut self, error: CorruptBatchError) -> Result<(), StorageError> {
+        let index = self.segments.iter().position(|segment| segment.log_place().path() == error.path);
+        let is_new = |index: &usize| {
+            self.salvaging.options.is_some()
+                && self.salvaging.done.insert(self.segments[*index].base_offset())
+        };
+        let Some(index) = index.filter(is_new) else { return Err(SegmentError::from(error).into()) };
+        tracing::error!(%error, "a segment is damaged; its valid batches are kept");
+
+        let segment = &self.segments[index];
+        let next = self.segments.get(index + 1).map(Segment::base_offset);
+        let end = next.or_else(|| self.former_end(segment));
+        // The failed attempt may have taken a corrupt epoch from a batch.
+        let epochs = LeaderEpochCache::open(Arc::clone(&self.disk), Arc::clone(&self.dir));
+        let survey = Survey {
+            reader: segment.reader()?,
+            bytes: 0..segment.size(),
+            offsets: segment.base_offset()
+                ..end.unwrap_or_else(|| Offset(segment.base_offset().0.saturating_add(1 << 31))),
+            epochs: epochs.map(|epochs| epochs.entries().to_vec()).unwrap_or_default(),
+            epochs_end: self.options.recovery_point,
+        };
+        let findings = survey.run(&mut |_| ControlFlow::Continue(()))?.unwrap_or_default();
+
+        let (valid_end, end_offset) = findings.end;
+        let lacks_end = valid_end < segment.size() || self.is_shortened(segment);
+        let inner =
+            findings.flaws.iter().filter(|flaw| flaw.bytes.end < valid_end).map(|flaw| flaw.offsets.clone());
+        for hole in inner.chain(next.filter(|_| lacks_end).map(|next| end_offset..next)) {
+            self.add_hole(hole);
+        }
+
+        self.checkpoints.may_exist = true;
+        self.checkpoints.discard(&*self.disk, &self.dir)?;
+        self.segments[index].remove_indexes()?;
+        sync_dir(&*self.disk, &self.dir)?;
+        if !findings.is_intact() {
+            self.salvaging.damage.store(&*self.disk, &self.dir)?;
+            self.salvaging.damage.has_quarantine = true;
+            quarantine::keep(&survey.reader, self.options.now);
+            self.keep_valid_batches(&survey.reader, &findings)?;
+        }
+        Ok(())
+    }
+
+    fn keep_valid_batches(&self, reader: &SegmentReader, findings: &Findings) -> Result<(), DiskError> {
+        let mut place =
+            reader.place().sibling(FileName { state: FileState::Cleaned, ..reader.place().name() });
+        let file = place.open(OpenMode::Truncate)?;
+        let failed = |source| place.failed("write", source);
+
+        let mut size = 0;
+        for run in findings.valid_runs() {
+            reader.copy_to(run.clone(), &*file, size)?;
+            for (position, epoch) in findings.epochs.range(run.clone()) {
+                let position = size + position - run.start + EPOCH_AT;
+                file.write_all_at(&epoch.0.to_be_bytes(), position.into()).map_err(failed)?;
+            }
+            size += run.end - run.start;
+        }
+
+        file.sync().map_err(failed)?;
+        place.rename(FileState::Live)?;
+        sync_dir(&*self.disk, &self.dir)
+    }
+
+    /// Notes if the log ends below an offset that it had reached.
+    pub(super) fn check_tail(&mut self) {
+        let Some(salvage) = self.salvaging.options else { return };
+        let lacks_flushed = self.summary.lost_flushed.is_some();
+        let lacks_committed = self.log_end_offset < salvage.high_watermark;
+        let were_durable = lacks_flushed || !salvage.lost_unsynced || self.options.config.flush_messages == 1;
+
+        // A crash after a truncation also leaves the recovery point too high, but such records were not committed.
+        if lacks_flushed && self.options.clean_shutdown || lacks_committed && were_durable {
+            let end = salvage.high_watermark.max(self.options.recovery_point);
+            tracing::error!(dir = %self.dir.display(), first = %self.log_end_offset, %end, "this replica has lost the end of its log");
+            self.note_damage(|damage| damage.lacks_tail = true);
+        }
+    }
+
+    fn add_hole(&mut self, hole: Range<Offset>) {
+        if !hole.is_empty() {
+            tracing::error!(dir = %self.dir.display(), first = %hole.start, end = %hole.end, "this replica lacks the records between these offsets");
+            self.note_damage(|damage| damage.add_hole(hole));
+        }
+    }
+
+    fn note_damage(&mut self, change: impl FnOnce(&mut Damage)) {
+        self.salvaging.damage.note(&*self.disk, &self.dir, change);
+    }
+}

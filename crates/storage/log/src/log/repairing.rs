@@ -1,0 +1,108 @@
+//! What a [repair](crate::repair) needs from a log.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use ottla_record::Offset;
+
+use super::directory::sync_dir;
+use super::{Log, StorageError};
+use crate::index::AbortedTransaction;
+use crate::leader_epoch::EpochEntry;
+use crate::paths::{FileKind, FileName};
+use crate::producer_state::{ProducerStateEntry, ProducerStateManager, read_snapshot};
+use crate::segment::Segment;
+
+impl Log {
+    /// The offsets of the segment that has `offset`, or of the first one if that is later.
+    pub fn segment_offsets(&self, offset: Offset) -> Range<Offset> {
+        let index = self.segments.floor(offset).unwrap_or(0);
+        self.segments.as_slice()[index].base_offset()
+            ..self.segments.base_offset_after(index).unwrap_or(self.log_end_offset)
+    }
+
+    /// The segment that has `offset`, without the checks and repairs of a query.
+    pub(crate) fn segment_at(&self, offset: Offset) -> &Segment {
+        &self.segments.as_slice()[self.segments.floor(offset).unwrap_or(0)]
+    }
+
+    /// Called after a repair has replaced a segment.
+    pub(crate) fn count_repair(&mut self) {
+        self.repairs += 1;
+    }
+
+    /// Adds the leader epochs of restored batches, which a recovery could not read.
+    pub(crate) fn restore_leader_epochs(&mut self, found: &[EpochEntry]) -> Result<(), StorageError> {
+        let mut entries = self.leader_epochs.entries().to_vec();
+        entries.extend(found.iter().map(|entry| EpochEntry {
+            start_offset: entry.start_offset.max(self.log_start_offset),
+            ..*entry
+        }));
+        entries.sort_by_key(|entry| (entry.epoch, entry.start_offset));
+        entries.dedup_by_key(|entry| entry.epoch);
+
+        if entries != self.leader_epochs.entries() {
+            self.leader_epochs.clear();
+            for entry in entries {
+                self.leader_epochs.assign(entry);
+            }
+        }
+        self.leader_epochs.flush().map_err(StorageError::refused)
+    }
+
+    /// Whether the snapshot at the end of a replay agrees with it. Either may lack idle producers, since they expire.
+    pub(crate) fn has_snapshot_of(&self, replayed: &ProducerStateManager) -> bool {
+        let path = FileName::live(replayed.map_end_offset(), FileKind::ProducerSnapshot).in_dir(&self.dir);
+        let Ok(stored) = read_snapshot(&*self.disk, &path) else { return false };
+        let state = |entry: &ProducerStateEntry| {
+            (entry.producer_epoch(), entry.last_data_offset(), entry.current_transaction_first_offset())
+        };
+        let is_idle = |entry: &ProducerStateEntry| entry.current_transaction_first_offset().is_none();
+        let has_expired = |entry: &ProducerStateEntry| {
+            self.last_flush.0.saturating_sub(entry.last_timestamp().0)
+                >= self.config.producer_id_expiration_ms
+        };
+
+        let ids: BTreeSet<_> = stored.iter().map(ProducerStateEntry::producer_id).collect();
+        stored.iter().all(|entry| {
+            replayed
+                .entry(entry.producer_id())
+                .map_or_else(|| is_idle(entry), |other| state(entry) == state(other))
+        }) && replayed
+            .active_producers()
+            .all(|entry| ids.contains(&entry.producer_id()) || is_idle(entry) && has_expired(entry))
+    }
+
+    /// Takes the result of replaying a segment: its transaction index, and the producers at its end.
+    pub(crate) fn replace_derived_state(
+        &mut self,
+        base_offset: Offset,
+        aborted: &[AbortedTransaction],
+        replayed: &ProducerStateManager,
+    ) -> Result<(), StorageError> {
+        self.check_room_for_segment().map_err(StorageError::refused)?;
+        let replaced = self.try_replace_derived_state(base_offset, aborted, replayed);
+        self.poison_on_failure(replaced)
+    }
+
+    fn try_replace_derived_state(
+        &mut self,
+        base_offset: Offset,
+        aborted: &[AbortedTransaction],
+        replayed: &ProducerStateManager,
+    ) -> Result<(), StorageError> {
+        self.touched = true;
+        self.prepare_rewrite()?;
+        let index = self.segments.floor(base_offset).unwrap_or(0);
+        self.segments.as_mut_slice()[index].replace_aborted(aborted)?;
+
+        if !self.has_snapshot_of(replayed) {
+            self.producers.replace_snapshots(base_offset, replayed)?;
+        }
+        if index + 1 == self.segment_count() {
+            self.producers.adopt(replayed);
+            self.set_high_watermark(self.high_watermark);
+        }
+        Ok(sync_dir(&*self.disk, &self.dir)?)
+    }
+}
