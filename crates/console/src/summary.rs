@@ -17,6 +17,8 @@ pub struct ClusterSummary {
     pub topics: Vec<(String, usize, i64)>,
     /// Problems with their remedies, urgent ones first.
     pub concerns: Vec<(String, String)>,
+    /// What the brokers have verified and repaired.
+    pub scrubber: Option<String>,
 }
 
 /// Describes a cluster repeatedly. It remembers the committed offsets of groups, and so finds stuck ones.
@@ -47,6 +49,7 @@ impl ClusterObserver {
                 .map(|topic| (topic.name.clone(), topic.partitions, topic.bytes.unwrap_or_default()))
                 .collect(),
             concerns: concerns.chain(failures).collect(),
+            scrubber: view.incidents.scrubs.summary(now_ms),
         })
     }
 }

@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use ottla_client::admin::{IsolationLevel, LogDir, OffsetSpec, Results};
 use ottla_client::{Admin, ClientError, TopicPartition};
 use ottla_controller::incidents::IncidentReport;
+use ottla_controller::scrub::{ScrubReport, ScrubRequest};
 use ottla_tiered::report::TierReport;
 use ottla_wire::KafkaString;
 
@@ -30,6 +31,7 @@ impl Tiers {
         let (mut tiers, mut log_dirs) = (Self::default(), Results::new());
         let mut wanted = TierReport::default().to_fields();
         IncidentReport::default().add_to(&mut wanted);
+        ScrubRequest::default().add_to(&mut wanted);
         for (broker, found) in admin.describe_log_dirs_with(brokers, &wanted).await {
             if let Some(report) = found.as_ref().ok().and_then(|found| IncidentReport::within(&found.fields))
             {
@@ -37,6 +39,9 @@ impl Tiers {
             }
             if let Some(report) = found.as_ref().ok().and_then(|found| TierReport::within(&found.fields)) {
                 tiers.add(broker, &report);
+            }
+            if let Some(report) = found.as_ref().ok().and_then(|found| ScrubReport::within(&found.fields)) {
+                incidents.scrubs.0.insert(broker, report);
             }
             log_dirs.insert(broker, found.map(|found| found.directories));
         }

@@ -58,6 +58,7 @@ pub(crate) static GROUPS: &[(&str, &[&Tool])] = &[
         "Clusters",
         &[
             &node::disk::TOOL,
+            &node::scrub::TOOL,
             &daily::cost::TOOL,
             &node::balance::BALANCE,
             &node::balance::DRAIN,

@@ -6,6 +6,10 @@ use ottla_controller::incidents::{CertificateProblem, IncidentReport, OpenRestor
 use ottla_wire::KafkaString;
 
 use super::concern::{Concern, Moment, count, names};
+use super::scrub::ScrubReports;
+
+/// After a power failure, every partition of a cluster may be affected.
+const LOSSES_NAMED_MAX: usize = 100;
 
 /// The reports of all brokers, with each incident once.
 #[derive(Debug, Clone, Default)]
@@ -16,6 +20,7 @@ pub(crate) struct Incidents {
     restores: BTreeMap<KafkaString, OpenRestore>,
     /// Each with its nodes.
     certificates: Vec<(CertificateProblem, Vec<i32>)>,
+    pub(crate) scrubs: ScrubReports,
 }
 
 impl Incidents {
@@ -36,16 +41,23 @@ impl Incidents {
 
     pub(crate) fn concerns(&self, now_ms: i64) -> impl Iterator<Item = Concern> {
         let certificates = self.certificates.iter().map(|(problem, nodes)| certificate(problem, nodes));
-        certificates.chain(self.restores.values().map(restore)).chain(self.loss(now_ms))
+        certificates
+            .chain(self.restores.values().map(restore))
+            .chain(self.loss(now_ms))
+            .chain(self.scrubs.concerns())
     }
 
-    /// Names every partition of users, since they need each offset to send records again.
+    /// Names the partitions of users, since they need each offset to send records again.
     fn loss(&self, now_ms: i64) -> Option<Concern> {
         let (mut own, mut internal) = (Vec::new(), Vec::new());
         for ((topic, partition), from) in &self.losses {
             let offset = if *from < 0 { "an unknown offset".to_owned() } else { format!("offset {from}") };
             let list = if is_of_brokers(topic) { &mut internal } else { &mut own };
             list.push(format!("{topic}-{partition} from {offset}"));
+        }
+        if own.len() > LOSSES_NAMED_MAX {
+            own.truncate(LOSSES_NAMED_MAX);
+            own.push("others that ottla scrub --status lists".to_owned());
         }
         own.extend((!internal.is_empty()).then(|| names(&internal)));
         if own.is_empty() {
@@ -58,9 +70,9 @@ impl Incidents {
             own.join(", "),
             since.text
         );
-        let remedy = "A replica that was out of sync, or had a new disk, became the leader; new records take these offsets. Records in \
+        let remedy = "A replica that was out of sync, had a new or damaged disk, or had lost power became the leader; new records take these offsets. Records in \
                       tiered storage are kept. Produce the others again, or get them from a backup: ottla restore URL --until TIME \
-                      --topics TOPIC --rename TOPIC=COPY. This is shown for 24 hours.";
+                      --topics TOPIC --rename TOPIC=COPY. If read_committed consumers are stalled, run ottla transactions find-hanging. This is shown for 24 hours.";
         Some(Concern { since: Some(since), ..Concern::urgent(text, remedy) })
     }
 }

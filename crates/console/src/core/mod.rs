@@ -29,6 +29,7 @@ pub(crate) mod range;
 pub(crate) mod reset;
 pub(crate) mod roles;
 pub(crate) mod script;
+pub(crate) mod scrub;
 pub(crate) mod secrets;
 pub(crate) mod tail;
 pub(crate) mod tiers;

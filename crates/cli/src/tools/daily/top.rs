@@ -147,6 +147,9 @@ fn page(
     for (text, remedy) in &summary.concerns {
         let _ = writeln!(page, "! {text}\n  {remedy}");
     }
+    if let Some(line) = &summary.scrubber {
+        let _ = writeln!(page, "{line}");
+    }
     let rate = |name: &str| rates.get(name).copied().unwrap_or_default();
     let mut busiest: Vec<_> = summary.topics.iter().collect();
     busiest.sort_by(|one, other| rate(&other.0).total_cmp(&rate(&one.0)).then(other.2.cmp(&one.2)));
@@ -183,6 +186,7 @@ mod tests {
         let summary = ClusterSummary {
             brokers: 3,
             bytes: 30 << 20,
+            scrubber: None,
             topics: vec![("idle".to_owned(), 1, 20 << 20), ("orders".to_owned(), 2, 10 << 20)],
             concerns: vec![(
                 "The disk of /data on node 1 is nearly full: 7 % is free.".to_owned(),

@@ -7,6 +7,7 @@ pub(crate) mod disk;
 pub(crate) mod join;
 pub(crate) mod recover;
 pub(crate) mod scripts;
+pub(crate) mod scrub;
 pub(crate) mod server;
 pub(crate) mod server_stop;
 pub(crate) mod start;
