@@ -12,6 +12,7 @@ const BALANCE_ROUNDS: &str = "200";
 const LOG_ROUNDS: &str = "1000";
 const COMPACTION_ROUNDS: &str = "300";
 const ERASURE_ROUNDS: &str = "10";
+const REPAIR_ROUNDS: &str = "200";
 const RESIDENCY_ROUNDS: &str = "100";
 const ZONES_ROUNDS: &str = "100";
 const QUORUM_ROUNDS: &str = "100";
@@ -37,6 +38,7 @@ pub(crate) fn smoke() -> anyhow::Result<()> {
     simulate(For::Ci, ["log", "--seed", "1", "--rounds", LOG_ROUNDS])?;
     simulate(For::Ci, ["compaction", "--seed", "1", "--rounds", COMPACTION_ROUNDS])?;
     simulate(For::Ci, ["erasure", "--seed", "1", "--rounds", ERASURE_ROUNDS])?;
+    simulate(For::Ci, ["repair", "--seed", "1", "--rounds", REPAIR_ROUNDS])?;
     simulate(For::Ci, ["residency", "--seed", "1", "--rounds", RESIDENCY_ROUNDS])?;
     simulate(For::Ci, ["zones", "--seed", "1", "--rounds", ZONES_ROUNDS])?;
     simulate(For::Ci, ["cluster", "--seed", "1", "--rounds", QUORUM_ROUNDS])?;

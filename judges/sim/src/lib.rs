@@ -7,7 +7,7 @@
 //!
 //! Start at [`log`], the log of one partition. The others: [`compaction`] (a log that the cleaner compacts),
 //! [`erasure`] (a log from which records are erased), [`journal`] (logs that are flushed through a journal),
-//! [`cluster`] (the quorum of controllers), [`replicas`] (replication between brokers), [`group`] (the groups of one
+//! [`cluster`] (the quorum of controllers), [`replicas`] (replication between brokers), [`repair`] (replicas with damaged files), [`group`] (the groups of one
 //! coordinator), [`txn`] (transactions), [`share`] (a share group), [`remote`] (tiered storage), [`residency`] (regions of topics),
 //! [`zones`] (records that cross through the store) and [`balance`] (plans
 //! that move partitions).
@@ -21,6 +21,7 @@ pub mod group;
 pub mod journal;
 pub mod log;
 pub mod remote;
+pub mod repair;
 pub mod replicas;
 pub mod residency;
 mod rounds;

@@ -9,7 +9,7 @@ use clap::{Parser, Subcommand};
 use ottla_sim::group::{self, run_operations};
 use ottla_sim::txn::{self, run_events, trace_world};
 use ottla_sim::{
-    balance, cluster, compaction, erasure, journal, log, remote, replicas, residency, share, zones,
+    balance, cluster, compaction, erasure, journal, log, remote, repair, replicas, residency, share, zones,
 };
 
 /// Runs Ottla's real code in a simulated environment, from one seed
@@ -32,6 +32,8 @@ enum Simulation {
     Compaction(RoundOptions<compaction::Plant>),
     /// An erasure of records, with a crash at each change of the disk
     Erasure(RoundOptions<erasure::Plant>),
+    /// Three brokers whose files are damaged, and whose machines lose power
+    Repair(RoundOptions<repair::Plant>),
     /// Logs that are flushed through a journal, with a crash at each change of the disk
     Journal(RoundOptions<journal::Plant>),
     /// The groups of one coordinator, with clients that join, leave and hang, and writes that fail
@@ -119,8 +121,8 @@ macro_rules! planted {
 }
 
 planted!(
-    balance, cluster, compaction, erasure, group, journal, log, remote, replicas, residency, share, txn,
-    zones
+    balance, cluster, compaction, erasure, group, journal, log, remote, repair, replicas, residency, share,
+    txn, zones
 );
 
 fn parse_plant<P: Planted>(name: &str) -> Result<P, String> {
@@ -151,6 +153,10 @@ fn main() -> ExitCode {
             trace(options.seed, erasure::trace_round(options.seed, options.plant))
         }
         Simulation::Erasure(options) => run("erasure", &options, erasure::run_rounds),
+        Simulation::Repair(options) if options.trace => {
+            trace(options.seed, repair::trace_round(options.seed, options.plant))
+        }
+        Simulation::Repair(options) => run("repair", &options, repair::run_rounds),
         Simulation::Journal(options) if options.trace => {
             trace(options.seed, journal::trace_round(options.seed, options.plant))
         }

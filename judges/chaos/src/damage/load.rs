@@ -1,12 +1,15 @@
 //! The producers of a round.
 
+use std::slice;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
+use ottla_client::admin::HangingTransaction;
 use ottla_client::producer::{Producer, ProducerRecord};
+use ottla_client::{Admin, TopicPartition};
 use tokio::time::{sleep, timeout};
 
 use super::ledger::{self, Ledger, Outcome, Sent};
@@ -80,6 +83,35 @@ pub(super) fn during(ledger: &mut Ledger, action: impl FnOnce() -> anyhow::Resul
 pub(super) fn fence(limit: Duration) -> anyhow::Result<()> {
     within(limit, async { Producers::start().await.map(drop) })
         .context("cannot restart the transactional producer")
+}
+
+/// Aborts the transactions that are open although their producer has restarted. Returns their number.
+///
+/// A partition that loses the end of its log can lose a marker. As in Apache Kafka, only the operator can end the transaction then.
+pub(super) fn abort_hanging(topic: &str, limit: Duration) -> anyhow::Result<usize> {
+    let partition = TopicPartition::new(topic.to_owned(), 0);
+    let mut aborted = 0;
+    within(limit, async {
+        let admin = Admin::from_properties([("bootstrap.servers", network::bootstrap().as_str())])?;
+        let producers = admin
+            .describe_producers(slice::from_ref(&partition))
+            .await
+            .remove(&partition)
+            .context("no answer")??;
+        for producer in producers.iter().filter(|producer| producer.current_transaction_start.is_some()) {
+            let transaction = HangingTransaction {
+                partition: partition.clone(),
+                producer_id: producer.producer_id,
+                producer_epoch: producer.producer_epoch.try_into()?,
+                coordinator_epoch: producer.coordinator_epoch.unwrap_or(0),
+            };
+            admin.abort_transaction(&transaction).await?;
+            aborted += 1;
+        }
+        Ok(())
+    })
+    .context("cannot abort hanging transactions")?;
+    Ok(aborted)
 }
 
 fn within(limit: Duration, work: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {

@@ -40,6 +40,7 @@ pub(super) fn verify(
     let mut scrubs = 0;
     let mut next_scrub = Instant::now();
     let mut is_fenced = false;
+    let mut hanging = 0;
     loop {
         if (next_scrub..deadline).contains(&Instant::now()) {
             report::scrub(terminal, deadline.saturating_duration_since(Instant::now()));
@@ -51,12 +52,21 @@ pub(super) fn verify(
         if !is_fenced {
             is_fenced = or_finding(load::fence(CLIENT_TIMEOUT), &mut findings).is_some();
         }
-        let missing = check_topics(cluster, terminal, expected, &mut findings)?;
+        let report = or_finding(Report::fetch(terminal), &mut findings);
+        for topic in expected.iter().map(|topic| &topic.ledger.topic) {
+            if is_fenced && report.as_ref().is_some_and(|report| report.has_lost_tail(topic)) {
+                hanging += or_finding(load::abort_hanging(topic, CLIENT_TIMEOUT), &mut findings).unwrap_or(0);
+            }
+        }
+
+        let missing = check_topics(cluster, report.as_ref(), expected, &mut findings)?;
         check_alive(cluster)?;
 
         if findings.is_empty() {
             let committed: usize = expected.iter().map(|topic| topic.promised().count()).sum();
-            return Ok(format!("{committed} records, {missing} lost and reported, scrubs: {scrubs}"));
+            return Ok(format!(
+                "{committed} records, {missing} lost and reported, scrubs: {scrubs}, hanging transactions: {hanging}"
+            ));
         }
 
         let findings = findings.join("\n");
@@ -91,12 +101,10 @@ fn are_brokers_registered() -> bool {
 /// Adds the findings that a repair may still resolve, and fails for the others. Returns the number of missing records.
 fn check_topics(
     cluster: &Cluster<'_>,
-    terminal: &Terminal,
+    report: Option<&Report>,
     expected: &[Expected],
     findings: &mut Vec<String>,
 ) -> anyhow::Result<usize> {
-    let report = or_finding(Report::fetch(terminal), findings);
-
     let mut missing = 0;
     for topic in expected {
         let name = &topic.ledger.topic;

@@ -37,6 +37,10 @@ impl Report {
         self.lost.iter().filter(|(name, _)| name == topic).map(|(_, offsets)| offsets.clone()).collect()
     }
 
+    pub(super) fn has_lost_tail(&self, topic: &str) -> bool {
+        self.lost_in(topic).iter().any(|offsets| *offsets.end() == i64::MAX)
+    }
+
     fn of_status(json: &str) -> Option<Self> {
         let status: Value = serde_json::from_str(json).ok()?;
         let topic = |entry: &Value| entry["topic"].as_str().map(str::to_owned);

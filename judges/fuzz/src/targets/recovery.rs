@@ -1,13 +1,18 @@
 //! Recovery of a partition from files with arbitrary content.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 
 use ottla_io::sim::{SimClock, SimDisk};
 use ottla_io::{Disk, OpenMode};
 use ottla_log::config::LogConfig;
-use ottla_log::log::{FetchIsolation, LeaderAppendOptions, Log, OpenOptions, ReadOptions};
+use ottla_log::log::{FetchIsolation, LeaderAppendOptions, Log, OpenOptions, ReadOptions, scrub_segment};
+use ottla_log::manager::{LogKind, LogManager, ManagerOptions, Replicas};
+use ottla_log::paths::TopicPartition;
 use ottla_log::producer_state::AppendOrigin;
+use ottla_log::repair::{Repair, RepairOptions};
 use ottla_log::validate::ValidationScratch;
 use ottla_record::{
     Batch, BatchBuilder, BatchSettings, Batches, Compressor, EndTxnMarker, LeaderEpoch, MarkerSettings,
@@ -19,7 +24,7 @@ use crate::Target;
 /// The input is a byte of options and the files of two segments, each after two bytes with its length. The log is
 /// opened three times: after a clean shutdown, after a crash, and after a crash with correct checksums, since mutations
 /// would never hit them. A recovered log must only hold whole batches in order, accept new ones, and need no recovery
-/// when it is opened again.
+/// when it is opened again. It is also opened as a replica, and repaired without a source.
 pub(super) const TARGET: Target = Target::new("recovery", run, seeds);
 
 pub(super) const DIR: &str = "/data/topic-0";
@@ -41,12 +46,14 @@ fn run(input: &[u8]) {
     let mut files = split(rest);
     open_after_clean_shutdown(&files);
     recover(*choices, &files);
+    salvage(*choices, &files);
     for (name, bytes) in &mut files {
         if name.ends_with(".log") {
             make_checksums_right(bytes);
         }
     }
     recover(*choices, &files);
+    salvage(*choices, &files);
 }
 
 fn split(mut rest: &[u8]) -> Vec<(&'static str, Vec<u8>)> {
@@ -128,6 +135,42 @@ fn recover(choices: u8, files: &[(&str, Vec<u8>)]) {
         assert!(log.log_end_offset() >= end, "recovery lost batches that it had kept");
     }
     read_from(&mut log, end, FetchIsolation::LogEnd);
+}
+
+fn salvage(choices: u8, files: &[(&str, Vec<u8>)]) {
+    let partition = TopicPartition { topic: "topic".to_owned(), partition: 0 };
+    let options = ManagerOptions {
+        default_config: options(false, 0).config,
+        topic_configs: BTreeMap::new(),
+        threads: 1,
+        now: NOW,
+        progress: &|_| {},
+    };
+    let replicas =
+        Replicas { replicated: &BTreeSet::from([partition.clone()]), has_rebooted: choices & 8 != 0 };
+    let Ok((manager, _)) =
+        LogManager::open_with(disk_with(files), Path::new("/data"), &options, Some(replicas))
+    else {
+        return;
+    };
+    let Some(handle) = manager.log(LogKind::Current, &partition) else { return };
+
+    let mut pace = |_| ControlFlow::Continue(());
+    let mut next = Some(Offset(0));
+    while let Some(offset) = next {
+        next = scrub_segment(handle, offset, &mut pace).expect("the disk is sound");
+    }
+
+    let erased = Default::default();
+    let mut repair =
+        Repair::new(handle, RepairOptions { erased: &erased, clean_to: None, now: NOW }, &mut pace);
+    let repaired = repair
+        .remove_corrupt_batches()
+        .and_then(|_| repair.give_up_holes())
+        .and_then(|_| repair.rebuild_derived_state());
+    if repaired.is_ok() {
+        check_batches(&mut handle.lock().expect("no repair has panicked"));
+    }
 }
 
 pub(super) fn check_batches(log: &mut Log) {
