@@ -18,3 +18,17 @@ fn planted_bugs_are_found() {
         );
     }
 }
+
+#[test]
+fn rare_histories_end_equal() {
+    let seeds = [
+        (17, "an abort marker is lost with its index"),
+        (769, "a restored replica has missed a tombstone"),
+        (794, "a segment is removed before its flush"),
+        (1787, "a broker is killed after its log start has passed a hole"),
+        (1795, "the leader has lost an epoch that a follower knows"),
+    ];
+    for (seed, history) in seeds {
+        run_round(seed, None).unwrap_or_else(|failure| panic!("{history}: {failure}"));
+    }
+}

@@ -51,6 +51,7 @@ const NAMES: &[&str] = &[
     "ottla_log.log",
     "ottla_log.manager",
     "ottla_log.producer_state",
+    "ottla_log.repair",
     "ottla_query",
     "ottla_quorum",
     "ottla_quorum.dead_brokers",

@@ -43,10 +43,21 @@ pub struct ScrubReport {
     pub lost: Vec<LostRecords>,
     /// The size of its quarantined files.
     pub quarantine_bytes: i64,
+    /// The replicas that have such files.
+    pub quarantines: Vec<Quarantine>,
     /// The file descriptors that it has open, or needs once all its replicas are in use if that is more.
     pub files_needed: i64,
     /// Its limit on open files; 0 if it has none.
     pub files_max: i64,
+}
+
+/// A replica with quarantined files.
+#[derive(Clone, Debug, PartialEq, Eq, Struct)]
+pub struct Quarantine {
+    /// Its topic.
+    pub topic: KafkaString,
+    /// Its partition.
+    pub partition: i32,
 }
 
 /// A replica that lacks records.

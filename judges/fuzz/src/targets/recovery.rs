@@ -146,11 +146,14 @@ fn salvage(choices: u8, files: &[(&str, Vec<u8>)]) {
         now: NOW,
         progress: &|_| {},
     };
+    // Without this file, any gap could be one of compaction.
+    let disk = disk_with(files);
+    disk.write_atomically(Path::new("/data/cleaner-offset-checkpoint"), b"0\n0\n")
+        .expect("the disk takes a file");
+
     let replicas =
         Replicas { replicated: &BTreeSet::from([partition.clone()]), has_rebooted: choices & 8 != 0 };
-    let Ok((manager, _)) =
-        LogManager::open_with(disk_with(files), Path::new("/data"), &options, Some(replicas))
-    else {
+    let Ok((manager, _)) = LogManager::open_with(disk, Path::new("/data"), &options, Some(replicas)) else {
         return;
     };
     let Some(handle) = manager.log(LogKind::Current, &partition) else { return };

@@ -117,10 +117,7 @@ async fn scrub(
     let broker = Arc::clone(broker);
     let context = context.clone();
     let elections =
-        IncidentReport::of(&broker.metadata.image(), Timestamp(broker.clock.now_ms()), |_| {
-            true
-        })
-        .losses;
+        IncidentReport::of(&broker.metadata.image(), Timestamp(broker.clock.now_ms()), |_| true).losses;
     let report = move || {
         broker.partitions.scrub_report(|topic| is_visible(&broker, &context, topic)).without(&elections)
     };

@@ -64,10 +64,7 @@ fn repairs(out: &mut Exposition, broker: &Broker, report: &ScrubReport) {
     let gauges = [
         (&logs::DAMAGED_REPLICAS, Some(report.damaged.len() as f64)),
         (&logs::QUARANTINE_BYTES, Some(report.quarantine_bytes as f64)),
-        (
-            &logs::SCRUB_AGE,
-            (report.last_pass_ms > 0).then(|| (broker.clock.now_ms() - report.last_pass_ms) as f64 / 1000.0),
-        ),
+        (&logs::SCRUB_TIME, Some(report.last_pass_ms as f64 / 1000.0)),
         (
             &logs::FILES_USED,
             (report.files_max > 0).then(|| report.files_needed as f64 / report.files_max as f64),

@@ -247,7 +247,7 @@ impl Partition {
     /// Decides whether it is intact enough to lead. Returns the directory to report to the controller, if the metadata differ.
     fn check_damage(&self) -> Option<Uuid> {
         let assigned = self.assigned_directory()?;
-        let is_damaged = self.needs_repair();
+        let is_damaged = self.needs_repair() && !self.replication.repairs.has_no_copy(self.id());
         let mut eligibility = self.eligibility.lock();
         let before = eligibility.ineligible;
         if !is_damaged {

@@ -167,7 +167,13 @@ impl Partition {
                 self.with_log(|log| {
                     self.check_follows(epoch)?;
                     let starts_here = log.log_start_offset().max(leader_start) == log.log_end_offset();
-                    Ok::<_, FollowError>((log.append_as_follower(records, options), starts_here))
+                    let missed = log.missed_compaction(records, options.now).filter(|_| !self.is_mirrored());
+                    let appended = log.append_as_follower(records, options);
+                    if let Some(offsets) = missed {
+                        log.align_with_leader(offsets);
+                        self.replication.repairs.note(self.id(), log);
+                    }
+                    Ok::<_, FollowError>((appended, starts_here))
                 })
             })
         };

@@ -52,6 +52,8 @@ if let Err(error) = log.add_losses(&[LostRange { offsets: target..log.high_water
 tracing::warn!(%error, "cannot store a loss");
 }
 
+self.replication.repairs.note(self.id(), log);
+
 let saved = match directory.has_room_for(log.tail_bytes(target)) {
                 true => log.quarantine_tail(target, now).map_err(|error| error.to_string()),
                 false => Err("the volume has no room for a copy".to_owned()),

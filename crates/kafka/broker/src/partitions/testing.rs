@@ -72,7 +72,7 @@ impl Partition {
                 step => step,
             });
         let step = step.unwrap();
-        match self.apply_step(epoch, &step, &records, NOW) {
+        match self.apply_step(epoch, &step, &records, self.replication.wall_time()) {
             // A fetcher tries again after these.
             Err(FollowError::Damaged(_) | FollowError::Append(AppendError::Corrupt(_))) => return false,
             applied => applied.unwrap().into_iter().for_each(|end| self.sync_segments(end, NOW).unwrap()),

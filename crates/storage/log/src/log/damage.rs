@@ -41,6 +41,8 @@ pub struct Damage {
     pub(crate) lacks_aborts: bool,
     /// The offsets within holes at which followers have fetched. They cannot append a batch that spans their end.
     pub(crate) follower_ends: BTreeSet<Offset>,
+    /// Whether the log was loaded with records, and has not followed its leader across a gap since.
+    pub(super) may_be_outdated: bool,
     pub(crate) has_quarantine: bool,
     losses: Vec<LostRange>,
 }
@@ -193,7 +195,7 @@ impl Log {
     }
 
     /// The offsets from the first to the last segment that needs a repair.
-    pub(super) fn damaged_offsets(&self) -> Option<Range<Offset>> {
+    pub(crate) fn damaged_offsets(&self) -> Option<Range<Offset>> {
         let stale = self.damage.stale.iter().flat_map(|stale| [stale.start, Offset(stale.end.0 - 1)]);
         let offsets = stale.chain(self.damage.suspects.iter().copied());
         Some(self.segment_offsets(offsets.clone().min()?).start..self.segment_offsets(offsets.max()?).end)

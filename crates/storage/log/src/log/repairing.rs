@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use ottla_record::Offset;
+use ottla_record::{Batches, Offset, Timestamp};
 
 use super::directory::sync_dir;
 use super::{Log, StorageError};
@@ -26,14 +26,55 @@ impl Log {
         &self.segments.as_slice()[self.segments.floor(offset).unwrap_or(0)]
     }
 
+    /// The first offsets that the leader has compacted in these fetched batches, if this log is so old that they may have had a tombstone
+    /// or marker for its records. After the append, pass them to [`Log::align_with_leader`].
+    pub fn missed_compaction(&mut self, records: &[u8], now: Timestamp) -> Option<Range<Offset>> {
+        if !self.damage.may_be_outdated || !self.config.cleanup_policy.compact {
+            return None;
+        }
+
+        let mut next = self.log_end_offset;
+        let sparse = Batches::new(records).map_while(Result::ok).find_map(|batch| {
+            let offsets = std::mem::replace(&mut next, batch.next_offset())..batch.next_offset();
+            (i64::from(batch.records_count) < offsets.end - offsets.start).then_some(offsets)
+        })?;
+
+        let last = self.segments.as_slice().iter().rposition(|segment| segment.size() > 0);
+        let time = last.and_then(|index| self.time_of_segment(index, now).ok());
+        self.damage.may_be_outdated =
+            time.is_some_and(|time| now.0.saturating_sub(time.0) >= self.config.delete_retention_ms);
+        self.damage.may_be_outdated.then_some(sparse)
+    }
+
+    /// Makes a repair copy these offsets again, and with them the earlier records as its source has compacted them.
+    pub fn align_with_leader(&mut self, offsets: Range<Offset>) {
+        if offsets.end <= self.log_end_offset {
+            tracing::warn!(partition = %self.partition, "this replica may have missed tombstones, and copies its older records again");
+            self.damage.may_be_outdated = false;
+            self.note_damage(|damage| damage.add_hole(offsets));
+        }
+    }
+
     /// Called after a repair has replaced a segment.
     pub(crate) fn count_repair(&mut self) {
         self.repairs += 1;
     }
 
-    /// Adds the leader epochs of restored batches, which a recovery could not read.
-    pub(crate) fn restore_leader_epochs(&mut self, found: &[EpochEntry]) -> Result<(), StorageError> {
+    /// Adds the leader epochs of restored batches, which a recovery could not read. No other epoch starts within the ascending ranges of `replaced`.
+    pub(crate) fn restore_leader_epochs(
+        &mut self,
+        found: &[EpochEntry],
+        replaced: &[Range<Offset>],
+    ) -> Result<(), StorageError> {
         let mut entries = self.leader_epochs.entries().to_vec();
+        for entry in &mut entries {
+            let mut later =
+                replaced[replaced.partition_point(|offsets| offsets.end <= entry.start_offset)..].iter();
+            while let Some(offsets) = later.next().filter(|offsets| offsets.contains(&entry.start_offset)) {
+                entry.start_offset = offsets.end;
+            }
+        }
+
         entries.extend(found.iter().map(|entry| EpochEntry {
             start_offset: entry.start_offset.max(self.log_start_offset),
             ..*entry

@@ -137,12 +137,24 @@ impl Log {
             if largest > now && self.future_timestamp_segment.replace(segment) != Some(segment) {
                 tracing::warn!(partition = %self.partition, %segment, %largest, "a timestamp in the future keeps a segment");
             }
-            if now.0.saturating_sub(largest.0) <= retention_ms {
+            if now.0.saturating_sub(largest.0) <= retention_ms || self.has_wrong_age(index)? {
                 break;
             }
             count += 1;
         }
         Ok(count)
+    }
+
+    /// Whether a damaged time index makes a segment look older than it is. It must not expire before its repair then.
+    pub(super) fn has_wrong_age(&mut self, index: usize) -> Result<bool, StorageError> {
+        // Other damage does not keep a segment.
+        let is_wrong = self.query_segment_and_release(index, |segment| {
+            Ok(segment.has_unindexed_timestamp().unwrap_or(false))
+        })?;
+        if is_wrong {
+            self.suspect(self.segments.as_slice()[index].base_offset());
+        }
+        Ok(is_wrong)
     }
 
     /// The time from which a segment's age counts. A timestamp in the future keeps a rolled segment in a tiered log, but not on the disk.

@@ -165,7 +165,7 @@ impl Log {
 
     /// The next segment to copy, if it is [due](Log::is_copy_due).
     pub fn segment_to_copy(&mut self, now: Timestamp) -> Result<Option<SegmentToCopy>, StorageError> {
-        if !self.is_copy_due(now)? {
+        if !self.is_copy_due(now)? || self.has_wrong_age(self.first_uncopied_segment())? {
             return Ok(None);
         }
         let index = self.first_uncopied_segment();

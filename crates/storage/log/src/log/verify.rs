@@ -4,12 +4,12 @@
 
 use std::ops::{ControlFlow, Range};
 
-use ottla_record::Offset;
+use ottla_record::{Offset, Timestamp};
 
 use super::{Log, LogHandle, LogRead, ReadError, StorageError, lock};
 use crate::cleaner::Pace;
 use crate::error::DiskError;
-use crate::index::{AbortedTransaction, TransactionIndex};
+use crate::index::{AbortedTransaction, TimeIndex, TransactionIndex};
 use crate::offsets::SegmentPosition;
 use crate::segment::{Findings, Segment, SegmentReader, Survey};
 
@@ -123,6 +123,7 @@ pub fn scrub_segment(
     let segment = log.segments.as_slice()[index].reopened();
     let next = log.segments.base_offset_after(index);
     let version = log.segments_version;
+    let is_sealed = next.is_some_and(|next| next <= log.recovery_point);
     if log.poison.is_some() || segment.size() == 0 {
         return Ok(next.filter(|_| log.poison.is_none()));
     }
@@ -135,7 +136,9 @@ pub fn scrub_segment(
     let is_intact = match surveyed {
         Ok(None) => return Ok(None),
         Ok(Some(findings)) => {
-            findings.is_intact() && aborted_in(&segment).is_some_and(|index| is_indexed(&findings, &index))
+            findings.is_intact()
+                && aborted_in(&segment).is_some_and(|index| is_indexed(&findings, &index))
+                && (!is_sealed || has_right_time(&segment, &findings))
         }
         Err(error) if error.is_missing_data() => false,
         Err(error) => return Err(error),
@@ -150,6 +153,14 @@ pub fn scrub_segment(
     }
     log.suspect(segment.base_offset());
     Ok(next)
+}
+
+/// Whether the last entry of the time index, from which retention counts, agrees with the batches.
+fn has_right_time(segment: &Segment, findings: &Findings) -> bool {
+    let [of_records, of_all] = findings.max_timestamps;
+    // An unreadable index is rebuilt at its next use.
+    let last = TimeIndex::read_last_entry(segment.time_index().place().clone()).ok();
+    last.is_none_or(|last| (of_records..=of_all.max(Some(Timestamp::NONE))).contains(&Some(last.timestamp)))
 }
 
 /// The entries that the file of the transaction index has now; `None` if it is corrupt.

@@ -138,8 +138,16 @@ impl LogManager {
     /// If the directory is or goes offline.
     pub fn note_repair(&mut self, partition: &TopicPartition) -> Result<(), ManagerError> {
         self.cleaning.uncleanable.remove(partition);
-        let start = self.logs.get(partition).map(|handle| lock(handle).log_start_offset());
-        start.map_or(Ok(()), |start| self.lower_clean_to(partition, start))
+        let Some(log) = self.logs.get(partition).map(lock) else { return Ok(()) };
+        let start = log.log_start_offset();
+        let has_earlier_segment = log.segment_offsets(Offset(0)).start < start;
+        drop(log);
+
+        // A hole below the start offset would return after a crash.
+        if has_earlier_segment {
+            self.checkpoint_log_starts()?;
+        }
+        self.lower_clean_to(partition, start)
     }
 
     /// Allows a log to be cleaned again.
@@ -190,7 +198,11 @@ impl LogManager {
         let bytes = |partition: &TopicPartition| {
             let log = self.logs.get(partition)?;
             let clean_to = self.cleaning.clean_to.get(partition).copied();
-            Some(Cleanable::of(&mut lock(log), clean_to, now).ok()?.cleanable_bytes)
+            let mut log = lock(log);
+            if log.damage().needs_repair() {
+                return Some(log.tail_bytes(clean_to.unwrap_or(Offset(0))));
+            }
+            Some(Cleanable::of(&mut log, clean_to, now).ok()?.cleanable_bytes)
         };
         self.cleaning.uncleanable.iter().filter_map(bytes).sum()
     }

@@ -30,6 +30,8 @@ pub(super) struct Feed<'a> {
     pub(super) covered: Range<Offset>,
     /// The first offset of each epoch in them.
     pub(super) epochs: Vec<EpochEntry>,
+    /// The offsets of the leader's empty batches and markers. Their epochs replace those that the log knows.
+    pub(super) placeholders: Vec<Range<Offset>>,
     pub(super) records: i64,
     pub(super) stop: Option<Stop>,
 }
@@ -57,6 +59,7 @@ impl<'a> Feed<'a> {
             known_epochs: if log.damage().has_wrong_epochs { Vec::new() } else { known_epochs },
             covered: offsets.start..offsets.start,
             epochs: Vec::new(),
+            placeholders: Vec::new(),
             records: 0,
             stop: None,
         }
@@ -98,7 +101,11 @@ impl<'a> Feed<'a> {
         if batch.last_offset() < next {
             return Err(corrupt());
         }
-        if !self.has_right_epoch(batch) {
+
+        // The leader may have lost an epoch together with its records.
+        let has_other_epoch = !self.has_right_epoch(batch);
+        let may_be_placeholder = batch.records_count == 0 || batch.attributes.is_control();
+        if has_other_epoch && !(may_be_placeholder && self.source.is_leader()) {
             return Err(Stop::Lacks(Offset(i64::MAX)));
         }
 
@@ -124,6 +131,9 @@ impl<'a> Feed<'a> {
             self.epochs.push(EpochEntry { epoch, start_offset: offsets.start });
         }
         self.records += i64::from(batch.records_count);
+        if may_be_placeholder && self.source.is_leader() {
+            self.placeholders.push(offsets.clone());
+        }
         self.covered = self.covered.start.min(offsets.start)..offsets.end;
         Ok(())
     }

@@ -4,15 +4,13 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use ottla_record::{
-    Attributes, BatchHeader, EndTxnMarker, LeaderEpoch, Magic, MarkerSettings, Offset, ProducerId, Timestamp,
-    write_empty_batch,
+    Attributes, BatchHeader, LeaderEpoch, Magic, Offset, ProducerId, Timestamp, write_empty_batch,
 };
 
-use super::markers::Marker;
-use super::{IO_BUFFER_BYTES, RangeReply, RangeRequest, Repair, Source};
+use super::markers::Markers;
+use super::{IO_BUFFER_BYTES, RangeReply, RangeRequest, Repair, Source, read_range};
 use crate::cleaner::{CleanError, check_end};
-use crate::leader_epoch::EpochEntry;
-use crate::log::{LostRange, lock};
+use crate::log::{LogHandle, LostRange, lock};
 
 impl Repair<'_> {
     /// Stores the holes as [losses](crate::log::Damage::losses) and closes them. Returns the lost offsets.
@@ -21,8 +19,7 @@ impl Repair<'_> {
     ///
     /// See [`CleanError`].
     pub fn give_up_holes(&mut self) -> Result<Vec<Range<Offset>>, CleanError> {
-        let checked = self.holes().iter().try_for_each(|hole| self.keep_present(hole));
-        let lost = checked.and_then(|()| self.holes().into_iter().map(|hole| self.give_up(hole)).collect());
+        let lost = self.give_up();
         self.rewrite.conclude(lost)
     }
 
@@ -48,59 +45,71 @@ impl Repair<'_> {
         present.iter().try_for_each(|offsets| self.close_hole(offsets))
     }
 
-    fn give_up(&mut self, hole: Range<Offset>) -> Result<Range<Offset>, CleanError> {
-        let now = self.options.now;
-        let (markers, first_lost) = self.lost_markers(&hole)?;
-        let lost = first_lost..hole.end;
+    fn give_up(&mut self) -> Result<Vec<Range<Offset>>, CleanError> {
+        self.holes().iter().try_for_each(|hole| self.keep_present(hole))?;
+        let holes = self.holes();
+        let Some(first) = holes.first() else { return Ok(Vec::new()) };
+
+        let (markers, lost) = self.lost_markers(&holes)?;
+        let handle = self.rewrite.handle;
         let mut placeholders = self.rewrite.unchanged(|log| {
-            log.add_losses(&[LostRange { offsets: lost.clone(), time: now }])?;
-            let epochs = log.leader_epochs().entries().to_vec();
+            let losses =
+                lost.iter().map(|offsets| LostRange { offsets: offsets.clone(), time: self.options.now });
+            log.add_losses(&losses.collect::<Vec<_>>())?;
+
             let mut boundaries = log.damage().follower_ends.clone();
-            boundaries.extend(epochs.iter().map(|entry| entry.start_offset));
-            Ok(Placeholders { start: hole.start, markers, epochs, boundaries, now })
+            boundaries.extend(log.leader_epochs().entries().iter().map(|entry| entry.start_offset));
+            boundaries.extend(holes.iter().map(|hole| hole.end));
+            Ok(Placeholders { handle, markers, boundaries })
         })?;
 
         let copied_bytes = self.copied_bytes;
-        let copied = self.copy(&mut placeholders, &hole)?;
-        self.copied_bytes = copied_bytes;
-        self.close_hole(&copied.offsets)?;
+        // The second pass takes the holes behind a batch of the log that the first one has refused.
+        for count in [usize::MAX, 1] {
+            for group in self.holes_by_segment().iter().flat_map(|holes| holes.chunks(count)) {
+                let copied = self.copy(&mut placeholders, &(group[0].start..group[group.len() - 1].end))?;
+                self.copied_bytes = copied_bytes;
+                self.close_hole(&copied.offsets)?;
+            }
+        }
 
         // Without its oldest segments, the log starts later, as in Apache Kafka.
-        let mut log = lock(self.rewrite.handle);
-        if hole.start <= log.log_start_offset() && log.segment_offsets(hole.end).start == hole.end {
-            let _ = log.maybe_increment_log_start_offset(hole.end);
+        let mut log = lock(handle);
+        if first.start <= log.log_start_offset() && log.segment_offsets(first.end).start == first.end {
+            let _ = log.maybe_increment_log_start_offset(first.end);
         }
         Ok(lost)
     }
 }
 
-/// The batches that take the place of lost ones: a marker for each transaction that may have ended among them, and then empty batches.
-struct Placeholders {
-    start: Offset,
-    markers: Vec<Marker>,
-    epochs: Vec<EpochEntry>,
+/// The log's own batches, and in each hole the markers of the transactions that may have ended there, followed by empty batches.
+struct Placeholders<'a> {
+    handle: &'a LogHandle,
+    markers: Markers,
     /// The offsets at which a batch must begin.
     boundaries: BTreeSet<Offset>,
-    now: Timestamp,
 }
 
-impl Source for Placeholders {
+impl Source for Placeholders<'_> {
     fn read(&mut self, request: &RangeRequest) -> RangeReply {
         let offset = request.offsets.start;
-        let earlier = &self.epochs[..self.epochs.partition_point(|entry| entry.start_offset <= offset)];
-        let partition_leader_epoch = earlier.last().map_or(LeaderEpoch::NONE, |entry| entry.epoch);
+        if let Some(marker) = self.markers.get(&offset) {
+            return RangeReply::Records(marker.clone());
+        }
 
-        if let Some((producer, result)) = self.markers.get((offset - self.start) as usize) {
-            let marker =
-                EndTxnMarker { result: *result, coordinator_epoch: producer.coordinator_epoch().max(0) };
-            return RangeReply::Records(marker.to_batch(&MarkerSettings {
-                offset,
-                // A later time would keep the segment beyond its retention.
-                timestamp: producer.last_timestamp().clamp(Timestamp(0), self.now),
-                partition_leader_epoch,
-                producer_id: producer.producer_id(),
-                producer_epoch: producer.producer_epoch(),
-            }));
+        let log = lock(self.handle);
+        let partition_leader_epoch =
+            log.leader_epochs().epoch_for_offset(offset).unwrap_or(LeaderEpoch::NONE);
+        let next_hole = log.damage().hole_from(offset).map_or(request.offsets.end, |hole| hole.start);
+        drop(log);
+        if offset < next_hole {
+            return match read_range(
+                self.handle,
+                &RangeRequest { offsets: offset..next_hole, later_epoch: None },
+            ) {
+                Ok(RangeReply::Lacks(_)) => RangeReply::Compacted(next_hole),
+                reply => reply.unwrap_or_else(|error| RangeReply::Unavailable(error.to_string())),
+            };
         }
 
         let end = self

@@ -137,7 +137,7 @@ impl<'a> Repair<'a> {
             for flaw in &findings.flaws {
                 tracing::error!(
                     file = %survey.reader.place().path().display(), position = flaw.bytes.start, bytes = flaw.bytes.len(),
-                    first = %flaw.offsets.start, end = %flaw.offsets.end, "the records between these offsets are corrupt"
+                    first = %flaw.offsets.start, end = %flaw.offsets.end, "the records between these offsets are corrupt or missing"
                 );
             }
             Ok(log.store_damage(|damage| {
@@ -186,15 +186,19 @@ impl<'a> Repair<'a> {
         self.rewrite.conclude(filled)
     }
 
-    fn joined_holes(&self) -> Vec<Range<Offset>> {
+    fn holes_by_segment(&self) -> Vec<Vec<Range<Offset>>> {
         let log = lock(self.rewrite.handle);
         let groups =
             log.damage().holes().chunk_by(|hole, next| next.start < log.segment_offsets(hole.start).end);
+        groups.map(<[_]>::to_vec).collect()
+    }
+
+    fn joined_holes(&self) -> Vec<Range<Offset>> {
         let mut joined = Vec::new();
-        for group in groups {
-            match group {
+        for group in self.holes_by_segment() {
+            match &group[..] {
                 [first, .., last] if group.len() > SEPARATE_HOLES_MAX => joined.push(first.start..last.end),
-                _ => joined.extend_from_slice(group),
+                _ => joined.extend(group),
             }
         }
         joined
@@ -314,7 +318,9 @@ impl<'a> Repair<'a> {
                     batches = feed.next(&bounds);
                 }
                 copy_own(rewrite, new, &segment, |batch| batch.base_offset >= feed.covered.end)?;
-                rewrite.unchanged(|log| Ok(log.restore_leader_epochs(&feed.epochs)?))
+                rewrite.unchanged(|log| {
+                    Ok(log.restore_leader_epochs(&feed.epochs, &std::mem::take(&mut feed.placeholders))?)
+                })
             })?;
             self.copied_bytes += bytes;
         }
@@ -354,7 +360,11 @@ impl<'a> Repair<'a> {
         let aborted = self.rewrite.unchanged(|log| {
             let index = log.segment_at(base_offset).transaction_index();
             let aborted = index.sanity_check().and_then(|()| index.all());
-            log.damage_mut().lacks_aborts |= aborted.is_err();
+            // A flush creates a removed index again, without entries.
+            let is_lost = aborted
+                .as_ref()
+                .map_or(true, |aborted| aborted.is_empty() && index.place().exists().unwrap_or(true));
+            log.damage_mut().lacks_aborts |= is_lost;
             Ok(aborted.unwrap_or_default())
         })?;
 

@@ -14,6 +14,11 @@ pub const REPLY_BYTES_MAX: u32 = 1 << 20;
 pub trait Source {
     /// What the source has at the first of the requested offsets. May block.
     fn read(&mut self, request: &RangeRequest) -> RangeReply;
+
+    /// Whether it is the partition's leader, whose placeholders for lost records all replicas take.
+    fn is_leader(&self) -> bool {
+        false
+    }
 }
 
 /// The records that a repair needs.

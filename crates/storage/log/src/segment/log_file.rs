@@ -192,9 +192,13 @@ impl LogFile {
         if !self.dirty {
             return Ok(None);
         }
-        let file = Arc::clone(self.file()?);
+        let file = match self.file() {
+            // A removed file needs a repair, but its log directory has not failed.
+            Err(error) if error.is_missing_data() => None,
+            file => Some(Arc::clone(file?)),
+        };
         self.dirty = false;
-        Ok(Some(file))
+        Ok(file)
     }
 
     /// Closes the file until it is used again.

@@ -182,6 +182,23 @@ impl Segment {
         BatchScanner::new(&self.log, position.min(self.size()))
     }
 
+    /// Whether batches are newer than the time index says, which has no checksum. It reads the headers at the index's last entry and at
+    /// the end of the log file.
+    pub(crate) fn has_unindexed_timestamp(&self) -> Result<bool, SegmentError> {
+        let max = self.max_timestamp_and_offset()?;
+        for offset in [max.offset, Offset(i64::MAX)] {
+            let mut walk = self.walk_from(self.offset_index.lookup(offset)?)?;
+            while let Some(Found { header, .. }) =
+                walk.next()?.filter(|found| found.header.base_offset <= offset)
+            {
+                if header.records_count > 0 && header.max_timestamp > max.timestamp {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
+    }
+
     /// Largest timestamp from `position` on, with the last offset of its batch.
     pub(super) fn max_timestamp_from(&self, from: OffsetPosition) -> Result<TimestampOffset, SegmentError> {
         let mut max = TimestampOffset { timestamp: Timestamp::NONE, offset: Offset::NONE };

@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crc_fast::{CrcAlgorithm, Digest};
-use ottla_record::{BatchHeader, Decompressor, HEADER_SIZE, LeaderEpoch, Magic, Offset, ProducerId};
+use ottla_record::{
+    BatchHeader, Decompressor, HEADER_SIZE, LeaderEpoch, Magic, Offset, ProducerId, Timestamp,
+};
 
 use super::log_file::LogFile;
 use super::recover::MARKER_BYTES_MAX;
@@ -56,6 +58,8 @@ pub(crate) struct Findings {
     /// The position and the offset after the last valid batch.
     pub(crate) end: (u32, Offset),
     pub(crate) has_transactions: bool,
+    /// The largest timestamp of the batches with records, and that of all batches.
+    pub(crate) max_timestamps: [Option<Timestamp>; 2],
     /// By the offset of each abort marker: its producer, and the first offset of the transaction's batches in these bytes.
     pub(crate) aborts: BTreeMap<Offset, (ProducerId, Option<Offset>)>,
 }
@@ -157,6 +161,9 @@ impl<'a> Walk<'a> {
         let header = &batch.header;
         self.skip_to(batch.position, header.base_offset);
         self.findings.end = (batch.position + header.size_in_bytes() as u32, header.next_offset());
+        let [of_records, of_all] = &mut self.findings.max_timestamps;
+        *of_records = (*of_records).max((header.records_count > 0).then_some(header.max_timestamp));
+        *of_all = (*of_all).max(Some(header.max_timestamp));
         if header.magic != Magic::V2 {
             return;
         }

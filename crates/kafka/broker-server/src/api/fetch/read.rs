@@ -278,7 +278,8 @@ fn read_one(
             failure.code()
         }
     };
-    if matches!(error, ErrorCode::UnknownServerError | ErrorCode::CorruptMessage) {
+    let is_damaged = error == ErrorCode::KafkaStorageError && partition.needs_repair();
+    if is_damaged || matches!(error, ErrorCode::UnknownServerError | ErrorCode::CorruptMessage) {
         partition.topic().metrics.failed_fetch_requests.add(1);
     }
     (PartitionResult::error(error), Available::default())

@@ -175,7 +175,8 @@ async fn corrupt_batch_counts_as_failed_fetch() {
     let second = batch(1).len() as u64;
     rig.disk.corrupt(&log, second..2 * second, Corruption::Zeros).unwrap();
     let data = fetch_one(&rig, 12, &request(12, vec![partition(0, 1)])).await;
-    assert_eq!(data.error_code, ErrorCode::CorruptMessage.number());
+    assert_eq!(data.error_code, ErrorCode::KafkaStorageError.number(), "clients retry until the repair ends");
+    assert!(rig.partition(0).needs_repair());
     assert_eq!(rig.partition(0).topic().metrics.failed_fetch_requests.value(), 1);
 }
 

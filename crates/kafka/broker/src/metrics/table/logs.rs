@@ -54,8 +54,8 @@ family! { "Logs and disks":
     REPAIRED_BYTES = Metric::counter("ottla_repair_copied_bytes_total", Unit::Bytes, "Bytes that repairs have copied from other replicas and the object store");
     QUARANTINE_BYTES = Metric::gauge("ottla_quarantine_bytes", Unit::Bytes, "Size of the damaged and truncated files that the broker keeps");
     SCRUBBED_BYTES = Metric::counter("ottla_scrub_verified_bytes_total", Unit::Bytes, "Bytes that the scrubber has verified");
-    SCRUB_AGE = Metric::gauge("ottla_scrub_pass_age_seconds", Unit::Seconds, "Time since the scrubber last completed a pass over all replicas")
-        .advice("It is absent before the first pass. If it exceeds a few weeks, raise `ottla.scrub.bytes.per.second`.");
+    SCRUB_TIME = Metric::gauge("ottla_scrub_last_pass_timestamp_seconds", Unit::Seconds, "When the scrubber last completed a pass over all replicas, since 1970")
+        .advice("It is 0 before the first pass. If it is weeks old, raise `ottla.scrub.bytes.per.second`.");
     FILES_USED = Metric::gauge("ottla_open_files_ratio", Unit::Number, "File descriptors that the node needs, as a share of its limit")
     .alert(Alert {
         name: "OttlaRunsOutOfFiles",

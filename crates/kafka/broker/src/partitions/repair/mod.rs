@@ -11,7 +11,7 @@ mod sources;
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Weak};
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
@@ -39,6 +39,9 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 /// The pause after an attempt that has failed with an error, since each may read whole segments.
 const FAILURE_PAUSE: Duration = Duration::from_secs(60);
 
+/// The obstacle of a follower whose leader has not given up the records. One of Apache Kafka never does.
+const NO_COPY: &str = "no other replica has these records; if that lasts, make this broker the leader, so that it gives them up";
+
 /// Sends a request to another broker, and blocks until it is answered.
 pub type AskBroker<'a> = dyn Fn(i32, RequestBody) -> Result<ResponseBody, AskError> + 'a;
 
@@ -55,7 +58,6 @@ pub(crate) struct Repairs {
     pub(crate) copied_bytes: Counter,
     completed: Counter,
     last_completed_ms: AtomicI64,
-    quarantine_bytes: AtomicU64,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -75,6 +77,11 @@ impl Repairs {
                 self.has_work.notify_one();
             }
         }
+    }
+
+    /// Whether the last attempt has found that all replicas lack what this one does.
+    pub(super) fn has_no_copy(&self, id: TopicIdPartition) -> bool {
+        self.watched.lock().get(&id).is_some_and(|watched| watched.obstacle.as_deref() == Some(NO_COPY))
     }
 
     pub(super) fn concerns(log: &Log) -> bool {
@@ -206,7 +213,7 @@ impl Partitions {
             }
             // The leader alone decides, so that all replicas get the same placeholders.
             if epoch.is_none() || partition.leader_epoch() != epoch {
-                return Ok(Some("no other replica has these records".to_owned()));
+                return Ok(Some(NO_COPY.to_owned()));
             }
             for lost in repair.give_up_holes()? {
                 let name = partition.name();

@@ -1,7 +1,6 @@
 //! Limits the size and the age of the [quarantined files](ottla_log::repair::quarantine) in each log directory.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use ottla_log::repair::quarantine;
 
@@ -13,7 +12,6 @@ impl Partitions {
     pub(super) fn trim_quarantines(&self) {
         let partitions = self.watched_partitions();
         let bytes_max = self.config().keys.log.ottla_quarantine_bytes.unsigned_abs();
-        let mut total = 0;
 
         for directory in self.online_directories() {
             let here =
@@ -38,8 +36,6 @@ impl Partitions {
                     bytes -= file.bytes;
                 }
             }
-            total += bytes;
         }
-        self.repairs().quarantine_bytes.store(total, Ordering::Relaxed);
     }
 }

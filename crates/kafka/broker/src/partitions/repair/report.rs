@@ -3,8 +3,9 @@
 use std::sync::atomic::Ordering;
 
 use ottla_controller::incidents::LOSS_SHOWN_MS;
-use ottla_controller::scrub::{DamagedReplica, LostRecords, ScrubReport};
+use ottla_controller::scrub::{DamagedReplica, LostRecords, Quarantine, ScrubReport};
 use ottla_log::log::Damage;
+use ottla_log::repair::quarantine;
 use rustix::process::{Resource, getrlimit};
 
 use super::super::Partitions;
@@ -20,7 +21,6 @@ impl Partitions {
         let mut report = ScrubReport {
             repairs: repairs.completed.value() as i64,
             last_repair_ms: repairs.last_completed_ms.load(Ordering::Relaxed),
-            quarantine_bytes: repairs.quarantine_bytes.load(Ordering::Relaxed) as i64,
             files_needed: open_files().max(replicas + OTHER_FILES) as i64,
             files_max: getrlimit(Resource::Nofile)
                 .current
@@ -37,6 +37,12 @@ impl Partitions {
             }
 
             let damage = replica.with_log(|log| log.damage().clone());
+            let files = quarantine::list(&*self.disk, &replica.with_log(|log| log.dir().to_owned()));
+            report.quarantine_bytes += files.iter().map(|file| file.bytes as i64).sum::<i64>();
+            report
+                .quarantines
+                .extend((!files.is_empty()).then(|| Quarantine { topic: topic.clone(), partition }));
+
             let is_blocked = watched.obstacle.is_some() || !damage.needs_repair();
             let state = state_of(&damage, watched.obstacle.as_deref());
             report.damaged.extend(state.map(|state| DamagedReplica {

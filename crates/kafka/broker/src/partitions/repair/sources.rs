@@ -136,8 +136,7 @@ impl<'a> ReplicaSource<'a> {
         match ErrorCode::from_number(data.error_code).unwrap_or(ErrorCode::UnknownServerError) {
             ErrorCode::None if !records.is_empty() => {
                 let is_compacted = self.partition.topic().settings().log.cleanup_policy.compact;
-                let is_leader = self.partition.source().is_some_and(|(leader, _)| leader == self.broker);
-                Ok(if is_compacted || is_leader && self.is_last_resort {
+                Ok(if is_compacted || self.is_leader() && self.is_last_resort {
                     RangeReply::Records(records.to_vec())
                 } else {
                     up_to_gap(offset, records)
@@ -163,6 +162,10 @@ impl<'a> ReplicaSource<'a> {
 impl Source for ReplicaSource<'_> {
     fn read(&mut self, request: &RangeRequest) -> RangeReply {
         self.try_read(request).unwrap_or_else(RangeReply::Unavailable)
+    }
+
+    fn is_leader(&self) -> bool {
+        self.partition.source().is_some_and(|(leader, _)| leader == self.broker)
     }
 }
 

@@ -286,7 +286,7 @@ fn with_transactions(batches: &[(i64, Option<TransactionResult>)]) -> Rig {
     let epoch = LeaderEpoch(0);
     for (offset, (producer, result)) in (0..).map(Offset).zip(batches) {
         let producer_id = ProducerId(*producer);
-        let bytes = match *result {
+        let mut bytes = match *result {
             Some(result) => EndTxnMarker { result, coordinator_epoch: 0 }.to_batch(&MarkerSettings {
                 offset,
                 timestamp: NOW,
@@ -297,7 +297,6 @@ fn with_transactions(batches: &[(i64, Option<TransactionResult>)]) -> Rig {
             None => batch_of(
                 1,
                 BatchSettings {
-                    base_offset: offset,
                     partition_leader_epoch: epoch,
                     producer_id,
                     producer_epoch: 0,
@@ -308,6 +307,8 @@ fn with_transactions(batches: &[(i64, Option<TransactionResult>)]) -> Rig {
             )
             .to_vec(),
         };
+        bytes[..8].copy_from_slice(&offset.0.to_be_bytes());
+
         rig.partition(0).with_log(|log| {
             log.append_as_follower(&bytes, &FollowerAppendOptions { leader_epoch: epoch, now: NOW }).unwrap();
             log.update_high_watermark(LogOffsetMetadata::offset_only(offset + 1));
@@ -337,7 +338,8 @@ fn transaction_without_marker_and_index_is_aborted() {
     let rig = with_transactions(&[(1, None), (1, Some(TransactionResult::Abort)), (2, None)]);
     let before = rig.partition(0).all_batches();
     for kind in [FileKind::Log, FileKind::TransactionIndex] {
-        rig.disk.remove_file(&file(1, kind)).unwrap();
+        // An open file would outlast its removal.
+        rig.disk.open(&file(1, kind), OpenMode::Write).unwrap().set_len(0).unwrap();
     }
     rig.partitions().scrub_all();
 
@@ -347,23 +349,54 @@ fn transaction_without_marker_and_index_is_aborted() {
 
 #[test]
 fn segment_with_many_holes_is_rewritten_once_for_them() {
-    let [rig, intact] = [NODE, OTHER].map(filled);
-    let len = batch(1).len() as u64;
-    for number in 1..=20 {
-        rig.append(0, 1);
-        intact.append(0, 1);
-        if number % 2 == 0 {
-            rig.disk
-                .corrupt(&file(6, FileKind::Log), number * len - 2..number * len, Corruption::FlipBit)
-                .unwrap();
+    for has_peer in [true, false] {
+        let [rig, intact] = [NODE, OTHER].map(filled);
+        let len = batch(1).len() as u64;
+        for number in 1..=20 {
+            rig.append(0, 1);
+            intact.append(0, 1);
+            if number % 2 == 0 {
+                rig.disk
+                    .corrupt(&file(6, FileKind::Log), number * len - 2..number * len, Corruption::FlipBit)
+                    .unwrap();
+            }
         }
-    }
-    let partition = lead(&rig, NODE);
-    rig.partitions().scrub_all();
+        let partition = if has_peer { lead(&rig, NODE) } else { rig.partition(0) };
+        rig.partitions().scrub_all();
 
-    assert!(!repair(&rig, Some(&intact)));
-    assert_eq!(
-        (partition.all_batches(), partition.with_log(|log| log.rewrites())),
-        (intact.partition(0).all_batches(), 2)
-    );
+        assert!(!repair(&rig, Some(&intact)));
+        assert_eq!(partition.with_log(|log| log.rewrites()), 2);
+        let bytes = partition.all_batches();
+        let records: i32 = ottla_record::Batches::new(&bytes).map(|batch| batch.unwrap().records_count).sum();
+        assert_eq!((records, lost(&rig).len()), if has_peer { (29, 0) } else { (19, 10) });
+    }
+}
+
+#[test]
+fn wrong_time_index_expires_nothing_and_is_rebuilt() {
+    for timestamp in [1, NOW.0 * 2] {
+        let rig = filled(NODE);
+        rig.partitions().close();
+        let path = file(0, FileKind::TimeIndex);
+        let intact = rig.disk.read(&path, 12).unwrap();
+        rig.disk.open(&path, OpenMode::Write).unwrap().write_all_at(&timestamp.to_be_bytes(), 0).unwrap();
+
+        let rig = restart(rig);
+        assert_eq!(lead(&rig, NODE).with_log(|log| log.delete_old_segments(NOW)).unwrap(), 0);
+
+        rig.partitions().scrub_all();
+        assert!(!repair(&rig, None));
+        assert_eq!(rig.disk.read(&path, 12).unwrap()[..8], intact[..8]);
+    }
+}
+
+#[test]
+fn malformed_topic_id_is_written_again() {
+    let rig = filled(NODE);
+    let path = Path::new(DIR).join("partition.metadata");
+    let intact = rig.disk.read(&path, 100).unwrap();
+    rig.disk.write_atomically(&path, &[0; 43]).unwrap();
+
+    let rig = restart(rig);
+    assert_eq!((rig.partition(0).log_end().offset, rig.disk.read(&path, 100).unwrap()), (9, intact));
 }

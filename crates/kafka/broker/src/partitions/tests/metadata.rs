@@ -211,14 +211,9 @@ fn definitions_are_synced_and_transactions_follow_the_synced_topics() {
         );
     }
     let synced = || {
-        topics.map(|name| {
-            let settings = rig
-                .partitions()
-                .topics()
-                .iter()
-                .find(|topic| topic.name.as_str() == name)
-                .unwrap()
-                .settings();
+        [1, 2, 3].map(|number| {
+            let id = ottla_replica::TopicIdPartition { topic: Uuid::from_halves(77, number), partition: 0 };
+            let settings = rig.partitions().partition_of(id).unwrap().topic().settings();
             (settings.log.flush_messages == 1, settings.log.flushes_transactions)
         })
     };

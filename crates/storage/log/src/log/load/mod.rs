@@ -81,7 +81,13 @@ impl Log {
         let dir: Arc<Path> = dir.into();
 
         let listing = list_or_create(&*disk, &dir)?;
-        let topic_id = read_topic_id(&*disk, &dir)?;
+        let topic_id = match read_topic_id(&*disk, &dir) {
+            Err(CheckpointError::Malformed(error)) if salvage.is_some() => {
+                tracing::warn!(%error, "the topic id is taken from the cluster's metadata");
+                None
+            }
+            read => read?,
+        };
         check_topic_id(&dir, topic_id, options.topic_id)?;
         let has_inventory = salvage.is_some() && listing.iter().any(|entry| entry.name == SEGMENT_INVENTORY);
         let salvaging = Salvaging {
@@ -107,6 +113,7 @@ impl Log {
             salvaging: Salvaging { mut damage, .. },
             ..
         } = loader;
+        damage.may_be_outdated = salvage.is_some() && segments.iter().any(|segment| segment.size() > 0);
         damage.unsure_epochs_from =
             damage.needs_repair().then_some(if had_holes { Offset(0) } else { options.recovery_point });
         let segments = Segments::new(segments);

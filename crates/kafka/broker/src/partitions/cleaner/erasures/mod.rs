@@ -230,6 +230,11 @@ impl Partitions {
         state: &mut ReplicaState,
         pace: &mut Pace<'_>,
     ) -> Result<(), Progress> {
+        // No search has read the quarantine, so any order removes it.
+        if lock(&home.log).damage().has_quarantine() {
+            remove_deleted_files(&home.log).map_err(|error| obstacle(home, error))?;
+        }
+
         // The offsets must be reached before they are read: until then a follower may get the records from its leader.
         let open = state.wanted.runs().iter().filter(|run| !state.erased.covers_run(run));
         let (reached, ahead): (Vec<_>, Vec<_>) = {

@@ -233,3 +233,15 @@ fn repair_and_quarantine_keep_no_erased_record() {
         assert!(rig.partition(0).all_batches().windows(5).any(|bytes| bytes == b"after"));
     }
 }
+
+#[test]
+fn order_without_records_removes_the_quarantine() {
+    let rig = rig();
+    rig.append_batch(0, &batch(0, 0, &["secret"]));
+    let folder = rig.partition(0).with_log(|log| log.quarantine_tail(Offset(0), NOW)).unwrap();
+    let mut orders = Orders::default();
+    let partitions = [(ID, Offsets::purging(Offset(0)))].into();
+    orders.insert(Order { id: Uuid::from_halves(1, 1), principal: String::new(), time: NOW, partitions });
+
+    assert!(round(&rig, &orders).is_done && !rig.disk.exists(&folder).unwrap());
+}
