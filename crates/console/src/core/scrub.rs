@@ -6,6 +6,9 @@ use ottla_controller::scrub::ScrubReport;
 
 use super::concern::{Concern, Moment, count, grouped, names};
 
+const LOST_SCHEMAS: &str =
+    "First import the lost schemas with their old ids, or the registry may give these ids to other schemas. ";
+
 /// The reports by broker.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ScrubReports(pub(crate) BTreeMap<i32, ScrubReport>);
@@ -57,17 +60,20 @@ impl ScrubReports {
     }
 
     fn lost(&self) -> Option<Concern> {
-        let lost = self.0.values().flat_map(|report| &report.lost);
-        let ranges = lost
-            .map(|lost| format!("{}-{} offsets {} to {}", lost.topic, lost.partition, lost.first, lost.last));
         // Each follower reports the same truncation.
-        let ranges =
-            Some(Vec::from_iter(ranges.collect::<BTreeSet<_>>())).filter(|ranges| !ranges.is_empty())?;
+        let lost = self.0.values().flat_map(|report| &report.lost);
+        let lost: BTreeSet<_> =
+            lost.map(|lost| (lost.topic.as_str(), lost.partition, lost.first, lost.last)).collect();
+        let ranges = lost
+            .iter()
+            .map(|(topic, partition, first, last)| format!("{topic}-{partition} offsets {first} to {last}"));
+        let ranges = Some(ranges.collect::<Vec<_>>()).filter(|ranges| !ranges.is_empty())?;
 
         let text = format!("Records were lost: {}.", names(&ranges));
         let remedy = "No replica had an intact copy, or a shorter log became the leader. Produce the records again, or get them from a backup: ottla restore URL --topics TOPIC \
                       --rename TOPIC=COPY. ottla scrub --status lists all lost ranges. This is shown for 24 hours.";
-        Some(Concern::urgent(text, remedy))
+        let has_schemas = lost.iter().any(|(topic, ..)| *topic == "_schemas");
+        Some(Concern::urgent(text, [if has_schemas { LOST_SCHEMAS } else { "" }, remedy].concat()))
     }
 }
 

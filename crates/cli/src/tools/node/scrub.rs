@@ -13,8 +13,8 @@ use ottla_client::Admin;
 use ottla_client::admin::{DescribeClusterOptions, DescribeTopicsOptions, TopicSelector};
 use ottla_controller::incidents::IncidentReport;
 use ottla_controller::scrub::{ScrubReport, ScrubRequest};
-use ottla_wire::KafkaString;
 use ottla_wire::codec::UnknownTaggedFields;
+use ottla_wire::{ErrorCode, KafkaString};
 use serde_json::{Value, json};
 
 use super::disk::size;
@@ -111,6 +111,13 @@ impl Findings {
         for (broker, answer) in admin.describe_log_dirs_with(brokers, &fields).await {
             let fields = match answer {
                 Ok(answer) => answer.fields,
+                Err(error) if error.code() == ErrorCode::ClusterAuthorizationFailed => {
+                    findings.failures.insert(
+                        broker,
+                        "you need the permission ALTER on the cluster, or DESCRIBE with --status".to_owned(),
+                    );
+                    continue;
+                }
                 Err(error) => {
                     findings.failures.insert(broker, error.to_string());
                     continue;
@@ -198,7 +205,10 @@ impl Findings {
                 None if *first < 0 => {
                     writeln!(out, "{topic}-{partition} may have lost records from an unknown offset on.")?
                 }
-                None => writeln!(out, "{topic}-{partition} may have lost records from offset {first} on.")?,
+                None => writeln!(
+                    out,
+                    "{topic}-{partition} may have lost records from offset {first} on, except those in tiered storage."
+                )?,
             }
         }
         for (broker, cause) in &self.failures {
@@ -257,7 +267,7 @@ mod tests {
         let mut out = Vec::new();
         findings.write(&mut out).unwrap();
 
-        let expected = "a-0 has lost offsets 5 to 9.\nb-1 may have lost records from offset 7 on.\nBroker 2 was not checked: it is stopped\n";
+        let expected = "a-0 has lost offsets 5 to 9.\nb-1 may have lost records from offset 7 on, except those in tiered storage.\nBroker 2 was not checked: it is stopped\n";
         assert!(out.ends_with(expected.as_bytes()) && !findings.is_healthy());
         assert_eq!(
             findings.to_json()["lost"][1],

@@ -1,6 +1,7 @@
 //! `forget`: finds the records of a person and what the platform has derived from them, and lets all replicas erase them.
 
 mod copies;
+mod quarantines;
 mod readers;
 mod search;
 mod services;
@@ -161,6 +162,10 @@ async fn forget(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), 
         time: Timestamp::NONE,
         partitions: searcher.offsets(),
     };
+    for partition in quarantines::find(&admin, &topics).await {
+        order.partitions.entry(partition).or_insert_with(|| Offsets::purging(Offset(0)));
+    }
+
     let mut notes = [searcher.notes, services.notes.clone()].concat();
     notes.extend(preview.clone().err().filter(|_| services.sql.is_expected || lineage.is_ok()));
     let preview = preview.unwrap_or_default();
