@@ -42,6 +42,22 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses producers because {{ $labels.logDirectory }} is full."
           description: "For tiered topics, check the store and lower local.retention.bytes. Enlarge the volume, or add a broker and run ottla balance. Only then lower retention.ms: that deletes records, also in the store."
+      - alert: OttlaReplicasAreDamaged
+        expr: "ottla_damaged_replicas > 0"
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} replicas of {{ $labels.instance }} are damaged and not repaired yet."
+          description: "ottla scrub --status shows what each repair waits for. Start the brokers of the other replicas, and check the disk."
+      - alert: OttlaRunsOutOfFiles
+        expr: "ottla_open_files_ratio > 0.8"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is close to its limit on open files."
+          description: "Raise LimitNOFILE in its systemd unit, or ulimit -n, and restart the node."
       - alert: OttlaDiskHasFailed
         expr: "kafka_log_logmanager_offlinelogdirectorycount > 0"
         for: 0m
