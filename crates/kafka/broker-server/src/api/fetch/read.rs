@@ -258,6 +258,9 @@ fn read_one(
         }
         Ok(read) => return PartitionResult::of(read, wanted.fetch_offset, limits.isolation),
         Err(failure @ (ReadFailure::Remote(_) | ReadFailure::Log(ReadError::Damaged(_)))) => {
+            if matches!(failure, ReadFailure::Log(_)) {
+                partition.topic().metrics.failed_fetch_requests.add(1);
+            }
             log_failure(broker, partition, wanted.fetch_offset, &failure);
             return (
                 PartitionResult::error(failure.code()),
@@ -278,8 +281,7 @@ fn read_one(
             failure.code()
         }
     };
-    let is_damaged = error == ErrorCode::KafkaStorageError && partition.needs_repair();
-    if is_damaged || matches!(error, ErrorCode::UnknownServerError | ErrorCode::CorruptMessage) {
+    if matches!(error, ErrorCode::UnknownServerError | ErrorCode::CorruptMessage) {
         partition.topic().metrics.failed_fetch_requests.add(1);
     }
     (PartitionResult::error(error), Available::default())
