@@ -10,14 +10,14 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
-use ottla_io::{Disk, OpenMode};
+use ottla_io::{DirEntry, Disk, OpenMode};
 use ottla_record::{Offset, crc32c};
 
 use super::Log;
 use super::cleaning::SegmentBounds;
 use super::directory::sync_dir;
 use crate::error::DiskError;
-use crate::paths::SEGMENT_INVENTORY;
+use crate::paths::{FileKind, FileName, SEGMENT_INVENTORY};
 
 const ENTRY_LEN: usize = 12;
 const FILE_LEN_MAX: u64 = 64 << 20;
@@ -44,6 +44,21 @@ impl Inventory {
             size: u32::from_be_bytes([a, b, c, d]),
         };
         entries.iter().map(segment).filter(|segment| segment.base_offset.is_some()).collect()
+    }
+
+    /// The segments that the log had at a clean shutdown; none if its directory has others, and so was replaced by another replica's.
+    pub(super) fn of_shutdown(closed: &[(Offset, u32)], listing: &[DirEntry]) -> Vec<SegmentBounds> {
+        let names = listing.iter().filter_map(|entry| FileName::parse(&entry.name));
+        let mut logs = names.filter(|name| *name == FileName::live(name.offset, FileKind::Log));
+        let is_foreign = |name: FileName| {
+            closed
+                .binary_search_by_key(&name.offset, |(base_offset, _)| *base_offset)
+                .is_err_and(|index| index < closed.len())
+        };
+        if logs.any(is_foreign) {
+            return Vec::new();
+        }
+        closed.iter().map(|&(base_offset, size)| SegmentBounds { base_offset, size }).collect()
     }
 
     /// Removes the file. The next sync of the directory makes that durable.
@@ -74,6 +89,14 @@ impl Inventory {
 }
 
 impl Log {
+    /// Removes the list of a closed log, and returns the base offsets and sizes of its rolled segments.
+    pub(crate) fn take_inventory(&mut self) -> Vec<(Offset, u32)> {
+        // A list that stays is still right.
+        let _ = self.inventory.remove(&*self.disk, &self.dir);
+        let rolled = &self.segments.as_slice()[..self.segment_count() - 1];
+        rolled.iter().map(|segment| (segment.base_offset(), segment.size())).collect()
+    }
+
     /// Lists the segments if the file lacks some. A failure only leaves the next start with less evidence.
     pub(crate) fn update_inventory(&mut self) -> Option<InventorySync> {
         let flushed = self.segments.floor(self.recovery_point).unwrap_or(0);

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use ottla_record::Timestamp;
 
+use super::inventory::Inventory;
 use super::threads::run_on;
 use super::{LogHandle, LogManager, ManagerError, flush_log, lock};
 use crate::clean_shutdown::CleanShutdownFile;
@@ -30,33 +31,25 @@ impl LogManager {
     pub fn close(mut self, options: &CloseOptions) -> Result<(), ManagerError> {
         self.check_online()?;
         let handles: Vec<_> = self.all_logs().map(|(_, handle)| Arc::clone(handle)).collect();
-        let closed = close_all(&handles, options, self.has_replicas)
+        let closed = close_all(&handles, options)
             .and_then(|()| self.journal.close(&|log| flush_log(log, options.now)));
         self.offline_on_storage_failure(closed)?;
         self.checkpoint_all()?;
+        if self.has_replicas {
+            Inventory::write(&*self.disk, &self.dir, options.broker_epoch, &handles);
+        }
         let file = CleanShutdownFile::new(Arc::clone(&self.disk), &self.dir);
         Ok(file.write(options.broker_epoch)?)
     }
 }
 
 /// Closes the logs with several threads. Tries all and returns one of the failures.
-fn close_all(
-    handles: &[LogHandle],
-    options: &CloseOptions,
-    lists_segments: bool,
-) -> Result<(), StorageError> {
+fn close_all(handles: &[LogHandle], options: &CloseOptions) -> Result<(), StorageError> {
     let next = AtomicUsize::new(0);
     run_on(options.threads, handles.len(), || {
         let mut result = Ok(());
         while let Some(handle) = handles.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let mut log = lock(handle);
-            let closed = log.close(options.now);
-            if closed.is_ok()
-                && lists_segments
-                && let Some(sync) = log.update_inventory()
-            {
-                sync.run();
-            }
+            let closed = lock(handle).close(options.now);
             result = result.and(closed);
         }
         result

@@ -12,6 +12,7 @@ use ottla_record::{Offset, Timestamp};
 use super::checkpoints::Checkpoints;
 use super::cleaning::Cleaning;
 
+use super::inventory::Inventory;
 use super::removal::DirectoryDeletions;
 use super::threads::run_on;
 use super::{LockedError, LogHandle, LogManager, ManagerError, lock};
@@ -160,6 +161,7 @@ impl LogManager {
             log_starts: log_starts.clone(),
             clean_to: clean_to.as_ref(),
             high_watermarks: &high_watermarks,
+            inventory: Inventory::take(&*disk, dir, shutdown),
             replicas,
             tasks: &tasks,
             next: AtomicUsize::new(0),
@@ -344,6 +346,7 @@ struct Loading<'a> {
     log_starts: BTreeMap<TopicPartition, Offset>,
     clean_to: Option<&'a BTreeMap<TopicPartition, Offset>>,
     high_watermarks: &'a BTreeMap<TopicPartition, Offset>,
+    inventory: Inventory,
     replicas: Option<Replicas<'a>>,
     tasks: &'a [Task],
     next: AtomicUsize,
@@ -384,7 +387,13 @@ impl Loading<'_> {
                 high_watermark: offset(self.high_watermarks),
                 clean_to: self.clean_to.map_or(Offset(i64::MAX), offset),
             });
-        Log::open_with(Arc::clone(self.disk), &task.dir, &self.open_options(&task.partition), salvage)
+        Log::open_with(
+            Arc::clone(self.disk),
+            &task.dir,
+            &self.open_options(&task.partition),
+            salvage,
+            self.inventory.of(&task.dir),
+        )
     }
 
     fn open_options(&self, partition: &TopicPartition) -> OpenOptions {

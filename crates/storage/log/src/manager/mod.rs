@@ -13,6 +13,7 @@ mod cleaning;
 mod close;
 mod created;
 mod error;
+mod inventory;
 mod load;
 mod removal;
 mod threads;

@@ -128,8 +128,9 @@ fn missing_object_is_named() {
 #[test]
 fn copy_that_was_deleted_as_abandoned_begins_under_a_new_id() {
     let (rig, mut copier) = (Rig::new(plain()), Copier::default());
-    rig.disk.add_fault(FaultRule::once(Operation::Read, ".log", Fault::Fail(Failure::InputOutput)));
+    rig.disk.add_fault(FaultRule::always(Operation::Read, ".log", Fault::Fail(Failure::InputOutput)));
     run(copier.copy_next(&rig)).unwrap_err();
+    rig.disk.clear_faults();
     let abandoned = Arc::clone(rig.segments().iter().next().unwrap());
     rig.pass(rig.settings().abandoned_copy_ms);
     let deletion = [SegmentState::DeleteStarted, SegmentState::DeleteFinished]

@@ -66,7 +66,7 @@ impl Log {
         dir: &Path,
         options: &OpenOptions,
     ) -> Result<(Self, LoadSummary), OpenError> {
-        Self::open_with(disk, dir, options, None)
+        Self::open_with(disk, dir, options, None, &[])
     }
 
     /// With `salvage`, the log keeps the valid batches behind corrupt or missing ones, and notes its [`Damage`].
@@ -75,6 +75,7 @@ impl Log {
         dir: &Path,
         options: &OpenOptions,
         salvage: Option<Salvage>,
+        closed_segments: &[(Offset, u32)],
     ) -> Result<(Self, LoadSummary), OpenError> {
         let name = dir.file_name().and_then(|name| name.to_str()).and_then(PartitionDir::parse);
         let partition = name.ok_or_else(|| OpenError::Name(dir.to_owned()))?.partition;
@@ -93,7 +94,11 @@ impl Log {
         let salvaging = Salvaging {
             options: salvage,
             damage: Damage::read(&*disk, &dir, &listing),
-            listed: if has_inventory { Inventory::read(&*disk, &dir) } else { Vec::new() },
+            listed: if has_inventory {
+                Inventory::read(&*disk, &dir)
+            } else {
+                Inventory::of_shutdown(closed_segments, &listing)
+            },
             done: BTreeSet::new(),
         };
         let had_holes = salvaging.damage.needs_repair();
