@@ -214,6 +214,15 @@ pub(super) fn read_all(
             // As in Kafka, an unknown topic or partition does not end the wait.
             Err(error) => (PartitionResult::error(error.code()), Available::default()),
         };
+        // A fetch of damaged records waits and reads again, but counts once.
+        if is_first_look
+            && available.is_store_failing
+            && let Ok(partition) = &target.partition
+            && partition.needs_repair()
+        {
+            partition.topic().metrics.failed_fetch_requests.add(1);
+        }
+
         let is_failed_read =
             target.partition.is_ok() && result.error != ErrorCode::None && !available.is_store_failing;
         reading.is_urgent |= is_failed_read || result.diverging.is_some() || available.is_behind;
@@ -258,9 +267,6 @@ fn read_one(
         }
         Ok(read) => return PartitionResult::of(read, wanted.fetch_offset, limits.isolation),
         Err(failure @ (ReadFailure::Remote(_) | ReadFailure::Log(ReadError::Damaged(_)))) => {
-            if matches!(failure, ReadFailure::Log(_)) {
-                partition.topic().metrics.failed_fetch_requests.add(1);
-            }
             log_failure(broker, partition, wanted.fetch_offset, &failure);
             return (
                 PartitionResult::error(failure.code()),
