@@ -174,13 +174,17 @@ impl Log {
         self.touched = true;
         self.segments_version += 1;
         let base_offset = cleaned.base_offset();
+        let bounds = SegmentBounds { base_offset, size: cleaned.size() };
         let first = self.segment_index(base_offset).expect("the first segment to replace is there");
         let last = self.segment_index(last).expect("the last segment to replace is there");
 
         self.prepare_rewrite()?;
+        self.unlist_replaced(bounds, self.segments.as_slice()[last].base_offset())?;
         cleaned.change_state(FileState::Swap)?;
         // All files must have the new suffix before the first old one is removed.
         sync_dir(&*self.disk, &self.dir)?;
+        self.list_segment(bounds)?;
+
         let mut names = Vec::new();
         for segment in &mut self.segments.as_mut_slice()[first..=last] {
             segment.change_state(FileState::Deleted)?;

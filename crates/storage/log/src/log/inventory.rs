@@ -1,12 +1,15 @@
 //! The list of a log's rolled and flushed segments.
 //!
 //! A gap between two segments does not prove a loss, since compaction leaves gaps, too. A listed segment that has vanished or shrunk does.
-//! The log removes the list before it changes or deletes a segment, and so does other software, because of
+//! The log takes a segment off the list before it changes or deletes it. Other software removes the whole list, because of
 //! [the file's name](SEGMENT_INVENTORY).
 //!
-//! The file has a CRC-32C of its rest, and then the base offset (8 bytes) and the size (4 bytes) of each segment.
+//! The file consists of slots in any order. Each has a base offset (8 bytes), a size (4 bytes) and their CRC-32C, or else it is free.
+//! An entry never moves, so an interrupted write cannot harm the entries that it does not change.
 
-use std::io::ErrorKind;
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind};
+use std::ops::RangeBounds;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -20,30 +23,44 @@ use crate::error::DiskError;
 use crate::paths::{FileKind, FileName, SEGMENT_INVENTORY};
 
 const ENTRY_LEN: usize = 12;
+const SLOT_LEN: usize = ENTRY_LEN + 4;
 const FILE_LEN_MAX: u64 = 64 << 20;
 
 /// What a log knows of its list.
 #[derive(Debug, Default)]
 pub(super) struct Inventory {
+    /// Whether the next load of the log reads the list.
+    pub(super) is_used: bool,
     /// Whether the file exists, or a power loss could bring it back.
     pub(super) may_exist: bool,
-    /// The number of listed segments, which are the oldest ones.
+    /// The number of oldest segments that are known to be listed.
     pub(super) listed: usize,
 }
 
 impl Inventory {
-    /// The listed segments; none if the file is missing or torn.
+    /// The listed segments, ascending.
     pub(super) fn read(disk: &dyn Disk, dir: &Path) -> Vec<SegmentBounds> {
         let bytes = disk.read(&dir.join(SEGMENT_INVENTORY), FILE_LEN_MAX).unwrap_or_default();
-        let checked =
-            bytes.split_first_chunk().filter(|(crc, rest)| u32::from_be_bytes(**crc) == crc32c(rest));
-        let (entries, _) = checked.map_or(&[][..], |(_, rest)| rest).as_chunks::<ENTRY_LEN>();
+        let mut listed: Vec<_> = bytes.as_chunks().0.iter().filter_map(decode).collect();
+        listed.sort_unstable_by_key(|segment| segment.base_offset);
+        listed
+    }
 
-        let segment = |&[offset @ .., a, b, c, d]: &[u8; ENTRY_LEN]| SegmentBounds {
-            base_offset: Offset(i64::from_be_bytes(offset)),
-            size: u32::from_be_bytes([a, b, c, d]),
-        };
-        entries.iter().map(segment).filter(|segment| segment.base_offset.is_some()).collect()
+    /// Durably gives each entry the size that `new_size` returns, or removes it, and then adds entries. If that fails, the whole list is removed.
+    pub(super) fn revise(
+        &mut self,
+        disk: &dyn Disk,
+        dir: &Path,
+        new_size: impl Fn(SegmentBounds) -> Option<u32>,
+        added: &[SegmentBounds],
+    ) -> Result<(), DiskError> {
+        self.listed = 0;
+        if !self.is_used || !self.may_exist && added.is_empty() {
+            return Ok(());
+        }
+
+        self.may_exist = true;
+        write(disk, dir, new_size, added).and_then(|()| sync(disk, dir)).or_else(|_| self.discard(disk, dir))
     }
 
     /// The segments that the log had at a clean shutdown; none if its directory has others, and so was replaced by another replica's.
@@ -62,7 +79,7 @@ impl Inventory {
     }
 
     /// Removes the file. The next sync of the directory makes that durable.
-    pub(super) fn remove(&mut self, disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
+    fn remove(&mut self, disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
         self.listed = 0;
         if !self.may_exist {
             return Ok(());
@@ -88,7 +105,94 @@ impl Inventory {
     }
 }
 
+fn encode(segment: SegmentBounds) -> [u8; SLOT_LEN] {
+    let mut slot = [0; SLOT_LEN];
+    let (entry, crc) = slot.split_at_mut(ENTRY_LEN);
+    entry[..8].copy_from_slice(&segment.base_offset.0.to_be_bytes());
+    entry[8..].copy_from_slice(&segment.size.to_be_bytes());
+    crc.copy_from_slice(&crc32c(entry).to_be_bytes());
+    slot
+}
+
+fn decode(slot: &[u8; SLOT_LEN]) -> Option<SegmentBounds> {
+    let (base_offset, rest) = slot.split_first_chunk()?;
+    let segment = SegmentBounds {
+        base_offset: Offset(i64::from_be_bytes(*base_offset)),
+        size: u32::from_be_bytes(*rest.first_chunk()?),
+    };
+    (segment.base_offset.is_some() && encode(segment) == *slot).then_some(segment)
+}
+
+/// The content of the file after the changes of [`Inventory::revise`].
+fn revised(
+    bytes: &[u8],
+    new_size: impl Fn(SegmentBounds) -> Option<u32>,
+    added: &[SegmentBounds],
+) -> Vec<u8> {
+    let mut added: BTreeMap<_, _> = added.iter().map(|segment| (segment.base_offset, *segment)).collect();
+    let revise = |slot| {
+        let listed = decode(slot)?;
+        added
+            .remove(&listed.base_offset)
+            .or_else(|| Some(SegmentBounds { size: new_size(listed)?, ..listed }))
+    };
+    let mut slots: Vec<_> = bytes.as_chunks().0.iter().map(revise).collect();
+
+    let mut added = added.into_values();
+    slots.iter_mut().filter(|slot| slot.is_none()).for_each(|free| *free = added.next());
+    slots.extend(added.map(Some));
+    slots.into_iter().flat_map(|slot| slot.map_or([0; SLOT_LEN], encode)).collect()
+}
+
+fn write(
+    disk: &dyn Disk,
+    dir: &Path,
+    new_size: impl Fn(SegmentBounds) -> Option<u32>,
+    added: &[SegmentBounds],
+) -> io::Result<()> {
+    let path = dir.join(SEGMENT_INVENTORY);
+    let bytes = match disk.read(&path, FILE_LEN_MAX) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+        read => read?,
+    };
+    disk.open(&path, OpenMode::Create)?.write_all_at(&revised(&bytes, new_size, added), 0)
+}
+
+fn sync(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
+    disk.open(&dir.join(SEGMENT_INVENTORY), OpenMode::Write)?.sync()
+}
+
 impl Log {
+    /// Makes a new log list its segments.
+    pub(crate) fn use_inventory(&mut self) {
+        self.inventory.is_used = true;
+    }
+
+    /// Must precede the truncation or deletion of the segments with these base offsets.
+    pub(super) fn unlist_segments(
+        &mut self,
+        base_offsets: impl RangeBounds<Offset>,
+    ) -> Result<(), DiskError> {
+        let new_size =
+            |listed: SegmentBounds| (!base_offsets.contains(&listed.base_offset)).then_some(listed.size);
+        self.inventory.revise(&*self.disk, &self.dir, new_size, &[])
+    }
+
+    /// Leaves only what holds both before and after `cleaned` has replaced the segments up to the one at `last`.
+    pub(super) fn unlist_replaced(&mut self, cleaned: SegmentBounds, last: Offset) -> Result<(), DiskError> {
+        let new_size = |listed: SegmentBounds| match listed.base_offset {
+            offset if offset == cleaned.base_offset => Some(listed.size.min(cleaned.size)),
+            offset if (cleaned.base_offset..=last).contains(&offset) => None,
+            _ => Some(listed.size),
+        };
+        self.inventory.revise(&*self.disk, &self.dir, new_size, &[])
+    }
+
+    /// Lists a segment whose file is durable. The caller syncs the directory.
+    pub(super) fn list_segment(&mut self, segment: SegmentBounds) -> Result<(), DiskError> {
+        self.inventory.revise(&*self.disk, &self.dir, |listed| Some(listed.size), &[segment])
+    }
+
     /// Removes the list of a closed log, and returns the base offsets and sizes of its rolled segments.
     pub(crate) fn take_inventory(&mut self) -> Vec<(Offset, u32)> {
         // A list that stays is still right.
@@ -100,21 +204,13 @@ impl Log {
     /// Lists the segments if the file lacks some. A failure only leaves the next start with less evidence.
     pub(crate) fn update_inventory(&mut self) -> Option<InventorySync> {
         let flushed = self.segments.floor(self.recovery_point).unwrap_or(0);
+        self.use_inventory();
         if flushed <= self.inventory.listed {
             return None;
         }
 
-        let mut entries = Vec::with_capacity(flushed * ENTRY_LEN);
-        for segment in &self.segments.as_slice()[..flushed] {
-            entries.extend(segment.base_offset().0.to_be_bytes());
-            entries.extend(segment.size().to_be_bytes());
-        }
-        let bytes = [&crc32c(&entries).to_be_bytes()[..], &entries].concat();
-
         self.inventory.may_exist = true;
-        let file = self.disk.open(&self.dir.join(SEGMENT_INVENTORY), OpenMode::Create);
-        let written = file.and_then(|file| file.write_all_at(&bytes, 0));
-        written
+        write(&*self.disk, &self.dir, |listed| Some(listed.size), &self.segment_bounds()[..flushed])
             .inspect_err(
                 |error| tracing::debug!(partition = %self.partition, %error, "cannot list the segments"),
             )
@@ -135,9 +231,40 @@ pub struct InventorySync {
 impl InventorySync {
     /// Syncs the file, unless the log has removed it meanwhile.
     pub fn run(self) {
-        let file = self.disk.open(&self.dir.join(SEGMENT_INVENTORY), OpenMode::Write);
-        if let Err(error) = file.and_then(|file| file.sync()).and_then(|()| self.disk.sync_dir(&self.dir)) {
+        if let Err(error) = sync(&*self.disk, &self.dir).and_then(|()| self.disk.sync_dir(&self.dir)) {
             tracing::debug!(dir = %self.dir.display(), %error, "cannot sync the list of segments");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn segment(base_offset: i64, size: u32) -> SegmentBounds {
+        SegmentBounds { base_offset: Offset(base_offset), size }
+    }
+
+    fn slots(bytes: &[u8]) -> Vec<Option<SegmentBounds>> {
+        bytes.as_chunks().0.iter().map(decode).collect()
+    }
+
+    #[test]
+    fn entries_keep_their_slots_and_free_ones_are_reused() {
+        let bytes = revised(&[], |_| None, &[segment(0, 0), segment(5, 10), segment(9, 20)]);
+        let bytes = revised(&bytes, |listed| listed.size.checked_sub(1), &[]);
+        assert_eq!(slots(&bytes), [None, Some(segment(5, 9)), Some(segment(9, 19))]);
+
+        let bytes =
+            revised(&bytes, |listed| Some(listed.size), &[segment(9, 30), segment(12, 1), segment(14, 2)]);
+        assert_eq!(slots(&bytes), [segment(12, 1), segment(5, 9), segment(9, 30), segment(14, 2)].map(Some));
+    }
+
+    #[test]
+    fn corrupt_slot_leaves_the_others_valid() {
+        let mut bytes = revised(&[], |_| None, &[segment(0, 7), segment(5, 10), segment(9, 20)]);
+        bytes[9] ^= 1;
+        bytes.pop();
+        assert_eq!(slots(&bytes), [None, Some(segment(5, 10))]);
     }
 }

@@ -73,6 +73,7 @@ impl Log {
         let checkpoint = self.read_checkpoint_up_to(target);
         self.prepare_rewrite()?;
         let last = self.segments.floor(target).expect("the first segment begins at or below the target");
+        self.unlist_segments(self.segments.as_slice()[last].base_offset()..)?;
         let mut removed = self.segments.split_off_newest(last + 1);
         // Newest first, so that a crash on the way leaves a shorter log, not one with a gap.
         removed.reverse();
@@ -126,6 +127,7 @@ impl Log {
         self.segments_version += 1;
         self.unsynced.note_truncation();
         self.prepare_rewrite()?;
+        self.unlist_segments(..)?;
         let mut names = Vec::new();
         for segment in self.segments.as_mut_slice().iter_mut().rev() {
             segment.change_state(FileState::Deleted)?;
@@ -168,7 +170,11 @@ impl Log {
     /// Renames the files of deleted segments, and the producer snapshots at their base offsets, and schedules their
     /// removal. Only a sync of the directory makes this durable.
     pub(super) fn retire(&mut self, segments: Vec<Segment>, now: Timestamp) -> Result<(), StorageError> {
-        self.inventory.remove(&*self.disk, &self.dir)?;
+        let base_offsets = || segments.iter().map(Segment::base_offset);
+        if let Some((first, last)) = base_offsets().min().zip(base_offsets().max()) {
+            self.unlist_segments(first..=last)?;
+        }
+
         let mut names = Vec::with_capacity(5 * segments.len());
         for mut segment in segments {
             segment.change_state(FileState::Deleted)?;

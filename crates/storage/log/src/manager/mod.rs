@@ -168,6 +168,7 @@ impl LogManager {
         let dir = self.dir.join(partition_dir_name(partition, state, create.unique));
         let is_new = !self.disk.exists(&dir).unwrap_or(true);
         let opened = Log::open(Arc::clone(&self.disk), &dir, &options).and_then(|(mut log, _)| {
+            log.use_inventory();
             if create.kind == LogKind::Future {
                 // The next start continues a copy only if it knows the topic's id.
                 log.anchor()?;

@@ -112,7 +112,7 @@ impl<'a> Repair<'a> {
     /// See [`CleanError`].
     pub fn remove_corrupt_batches(&mut self) -> Result<u64, CleanError> {
         let suspects = self.rewrite.unchanged(|log| Ok(log.damage().suspects.clone()))?;
-        // All holes are stored first, since a rewrite discards the inventory, which shows shortened segments after a crash.
+        // All holes are stored first, so that a crash during the rewrites forgets none of them.
         let marked = suspects.iter().map(|base_offset| self.mark_holes(*base_offset)).collect();
         let findings: Vec<Findings> = self.rewrite.conclude(marked)?;
 

@@ -265,3 +265,20 @@ fn threads_start_restart_and_stop() {
     rig.partitions().close();
     assert_eq!(threads(&rig), None);
 }
+
+#[test]
+fn segment_that_is_shortened_just_after_its_cleaning_is_damage() {
+    let rig = rig(1, CleanupPolicy::COMPACT);
+    ["a", "b", "a"].into_iter().for_each(|key| put(&rig, 0, key));
+    fill(&rig, 0, 1);
+    assert!(clean(&rig));
+
+    let disk = rig.disk.kill();
+    let segment = Path::new("/data/a/topic-0/00000000000000000000.log");
+    disk.open(segment, OpenMode::Write).unwrap().set_len(0).unwrap();
+
+    let rig = Rig::on(disk, rig.clock, WITHOUT_THREADS);
+    rig.partitions().stop_background();
+    rig.create_topic(1);
+    assert!(rig.partition(0).needs_repair());
+}

@@ -196,7 +196,6 @@ impl Log {
     pub(super) fn prepare_rewrite(&mut self) -> Result<(), DiskError> {
         self.note_activity();
         self.leave_journal()?;
-        self.inventory.discard(&*self.disk, &self.dir)?;
         self.checkpoints.discard(&*self.disk, &self.dir)
     }
 }

@@ -288,9 +288,12 @@ impl<'a> Loader<'a> {
         listing.retain(|entry| mark(entry).is_none());
 
         let is_inventory = |entry: &mut DirEntry| entry.name == SEGMENT_INVENTORY;
-        let mut inventory =
-            Inventory { may_exist: listing.extract_if(.., is_inventory).count() > 0, listed: 0 };
-        if salvaging.options.is_none() {
+        let mut inventory = Inventory {
+            is_used: salvaging.options.is_some(),
+            may_exist: listing.extract_if(.., is_inventory).count() > 0,
+            listed: 0,
+        };
+        if !inventory.is_used {
             inventory.discard(&*disk, &dir)?;
         }
 

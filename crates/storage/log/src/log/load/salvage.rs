@@ -116,7 +116,13 @@ impl Loader<'_> {
             self.inventory.listed = self.salvaging.listed.len();
             return Ok(());
         }
-        Ok(self.inventory.discard(&*self.disk, &self.dir)?)
+
+        let rolled = &self.segments[..self.segments.len().saturating_sub(1)];
+        let new_size = |listed: SegmentBounds| {
+            let index = rolled.binary_search_by_key(&listed.base_offset, Segment::base_offset).ok()?;
+            Some(listed.size.min(rolled[index].size()))
+        };
+        Ok(self.inventory.revise(&*self.disk, &self.dir, new_size, &[])?)
     }
 
     /// The empty segment keeps the start offset and the producer snapshot of the missing one.
