@@ -15,6 +15,8 @@ use thiserror::Error;
 const FILE: &str = "quorum-state";
 /// An empty file that exists while [`Election::is_catching_up`] holds, for which Kafka's format has no field.
 const CATCHING_UP: &str = "catching-up";
+/// A file that holds its own [id](Disk::file_id), and so shows that the directory was copied.
+const ORIGIN: &str = "origin";
 const FILE_LEN_MAX: u64 = 1 << 20;
 /// The field with the version of the other fields.
 const DATA_VERSION: &str = "data_version";
@@ -44,7 +46,8 @@ pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Election>, Quor
         epoch: LeaderEpoch(state.leader_epoch),
         leader_id: known(state.leader_id),
         voted: known(state.voted_id).map(|id| ReplicaKey::new(id, state.voted_directory_id)),
-        is_catching_up,
+        // A copy may be older than records and votes on which the other voters rely.
+        is_catching_up: is_catching_up || is_original(disk, dir) == Some(false),
     }))
 }
 
@@ -68,6 +71,8 @@ pub(crate) fn write(
     voters: &[i32],
 ) -> Result<(), DiskError> {
     mark_catching_up(disk, dir, election)?;
+    mark_original(disk, dir)?;
+
     let version = kraft_version.min(1);
     let voter = |&voter_id: &i32| Voter { voter_id, ..Voter::default() };
     let mut state = QuorumStateData {
@@ -91,6 +96,29 @@ pub(crate) fn write(
         path,
         source,
     })
+}
+
+/// `None` if that is unknown.
+fn is_original(disk: &dyn Disk, dir: &Path) -> Option<bool> {
+    let path = dir.join(ORIGIN);
+    let stored = disk.read(&path, FILE_LEN_MAX).ok()?;
+    Some(stored.strip_suffix(b"\n")? == disk.file_id(&path)?.as_bytes())
+}
+
+fn mark_original(disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
+    if is_original(disk, dir) == Some(true) || disk.file_id(dir).is_none() {
+        return Ok(());
+    }
+
+    let path = dir.join(ORIGIN);
+    let write = || {
+        // The mark of a copy must outlast the evidence for it.
+        disk.sync_dir(dir)?;
+        let file = disk.open(&path, OpenMode::Truncate)?;
+        file.write_all_at(format!("{}\n", disk.file_id(&path).unwrap_or_default()).as_bytes(), 0)?;
+        file.sync()
+    };
+    write().map_err(|source| DiskError { action: "write", path, source })
 }
 
 fn mark_catching_up(disk: &dyn Disk, dir: &Path, election: Election) -> Result<(), DiskError> {
@@ -154,5 +182,20 @@ mod tests {
             let error = read(&disk, dir).unwrap_err().to_string();
             assert!(error.starts_with("/d/quorum-state is not a valid quorum state"), "{error}");
         }
+    }
+
+    #[test]
+    fn restored_copy_has_to_catch_up() {
+        let dir = Path::new("/d");
+        let is_catching_up = |disk: &SimDisk| read(disk, dir).unwrap().unwrap().is_catching_up;
+        let disk = disk();
+        write(&disk, dir, Election::default(), 1, &[]).unwrap();
+        assert!(!is_catching_up(&disk));
+
+        let copy = disk.copy();
+        assert!(is_catching_up(&copy));
+
+        write(&copy, dir, Election::default(), 1, &[]).unwrap();
+        assert!(!is_catching_up(&copy.kill()));
     }
 }

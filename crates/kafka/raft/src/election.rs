@@ -15,7 +15,7 @@ pub struct Election {
     pub leader_id: Option<i32>,
     /// The candidate for which this replica voted in the epoch.
     pub voted: Option<ReplicaKey>,
-    /// Whether the replica began with an empty log and has not caught up with a leader since.
+    /// Whether the replica began with an empty or a copied log and has not caught up with a leader since.
     pub is_catching_up: bool,
 }
 

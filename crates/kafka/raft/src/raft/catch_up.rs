@@ -1,4 +1,5 @@
-//! A voter that began with an empty log may have lost a disk, and with it records and votes on which the others rely.
+//! A voter that began with an empty log may have lost a disk, and with it records and votes on which the others rely. The same holds for one
+//! whose directory was restored from a copy.
 //!
 //! Until it has caught up with a leader, it helps to elect a node, itself included, only after all other voters have told it
 //! where their logs end, and only if none of these logs is ahead of the candidate's. So only voters that are all empty found a
@@ -132,7 +133,7 @@ impl Raft {
             }
             tracing::warn!(
                 voters = voters.join(","),
-                "this controller began with an empty metadata log, so it waits for these voters, which may have metadata that \
+                "this controller began with an empty metadata log or a copy, so it waits for these voters, which may have metadata that \
                  an election without them would lose; start them, also in a new cluster. If one is gone for good, start an \
                  empty node in its place, or restart this one with the id in ottla.quorum.absent.voters: both give up what \
                  only that voter had"
