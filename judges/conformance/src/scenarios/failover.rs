@@ -56,10 +56,10 @@ pub(super) fn start_clients(bed: &TestBed, cluster: &Cluster<'_>) -> anyhow::Res
         command.args([&bootstrap, topic, &partitions]).arg(&stop).arg(RATE);
         Load::start(&command, TIMEOUT, &stop, &dir.join(log))
     };
-    Ok([
-        load(bed.java("Failover"), "java", "java.log")?,
-        load(bed.python("failover"), "librdkafka", "librdkafka.log")?,
-    ])
+
+    let mut python = bed.python("failover");
+    python.env("NODE_LOGS", std::env::join_paths(cluster.nodes().iter().map(|node| node.log()))?);
+    Ok([load(bed.java("Failover"), "java", "java.log")?, load(python, "librdkafka", "librdkafka.log")?])
 }
 
 /// Stops the clients, and checks their results and the nodes' logs.

@@ -299,7 +299,14 @@ impl Site<'_> {
         }
         self.cluster.start()?;
         self.cluster.until_in_sync()?;
-        until(|| Ok(read(self).is_ok_and(|after| after == before))).context("its records differ")
+        let counts = |topics: &[Vec<String>]| Vec::from_iter(topics.iter().map(Vec::len));
+        until(|| Ok(read(self).is_ok_and(|after| after == before))).with_context(|| {
+            format!(
+                "its records differ: {:?} before, {:?} now",
+                counts(&before),
+                read(self).map(|after| counts(&after))
+            )
+        })
     }
 
     fn strike(&mut self) -> anyhow::Result<()> {

@@ -102,7 +102,11 @@ fn compare(bed: &TestBed, report: &mut Report, kind: Kind, scripts: &[Script]) -
         }
     }
     pair.until_streaming(&database, &connectors)?;
-    for script in scripts {
+
+    // A pause lets a connector reach the end of the log only if no bulk of another script precedes it.
+    let (pausing, others): (Vec<_>, Vec<_>) =
+        scripts.iter().partition(|script| script.after().contains("sleep("));
+    for script in pausing.into_iter().chain(others) {
         let ran = database.run(&script.after());
         ran.with_context(|| format!("the second part of {}", script.name))?;
     }
