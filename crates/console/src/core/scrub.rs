@@ -6,8 +6,7 @@ use ottla_controller::scrub::ScrubReport;
 
 use super::concern::{Concern, Moment, count, grouped, names};
 
-const LOST_SCHEMAS: &str =
-    "First import the lost schemas with their old ids, or the registry may give these ids to other schemas. ";
+const LOST_SCHEMAS: &str = "Records with the ids of lost schemas cannot be decoded until you import these schemas with their old ids. ";
 
 /// The reports by broker.
 #[derive(Debug, Clone, Default)]

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use ottla_wire::codec::UnknownTaggedFields;
+pub use ottla_wire::damage::LostRecords;
 use ottla_wire::{KafkaString, Message, Struct};
 
 /// The tag of the field, far above Kafka's own: "scrb".
@@ -43,21 +44,10 @@ pub struct ScrubReport {
     pub lost: Vec<LostRecords>,
     /// The size of its quarantined files.
     pub quarantine_bytes: i64,
-    /// The replicas that have such files.
-    pub quarantines: Vec<Quarantine>,
     /// The file descriptors that it has open, or needs once all its replicas are in use if that is more.
     pub files_needed: i64,
     /// Its limit on open files; 0 if it has none.
     pub files_max: i64,
-}
-
-/// A replica with quarantined files.
-#[derive(Clone, Debug, PartialEq, Eq, Struct)]
-pub struct Quarantine {
-    /// Its topic.
-    pub topic: KafkaString,
-    /// Its partition.
-    pub partition: i32,
 }
 
 /// A replica that lacks records.
@@ -71,21 +61,6 @@ pub struct DamagedReplica {
     pub state: KafkaString,
     /// Whether the repair waits for other brokers or the operator.
     pub is_blocked: bool,
-}
-
-/// Records of which no replica had an intact copy.
-#[derive(Clone, Debug, PartialEq, Eq, Struct)]
-pub struct LostRecords {
-    /// Their topic.
-    pub topic: KafkaString,
-    /// Their partition.
-    pub partition: i32,
-    /// The first offset.
-    pub first: i64,
-    /// The last offset.
-    pub last: i64,
-    /// When they were given up, in milliseconds since 1970.
-    pub time_ms: i64,
 }
 
 impl ScrubRequest {

@@ -23,6 +23,7 @@ extern crate self as ottla_wire;
 pub mod api;
 pub mod codec;
 pub mod control;
+pub mod damage;
 pub mod error;
 pub mod files;
 pub mod group;

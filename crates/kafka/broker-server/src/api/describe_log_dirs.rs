@@ -124,7 +124,7 @@ async fn scrub(
     tokio::task::spawn_blocking(report).await.map_err(|_| ErrorCode::UnknownServerError)
 }
 
-fn is_visible(broker: &Broker, context: &RequestContext, topic: &str) -> bool {
+pub(super) fn is_visible(broker: &Broker, context: &RequestContext, topic: &str) -> bool {
     context.access(broker).is_none_or(|access| {
         access.hides_nothing(AclOperation::Describe, ottla_security::ResourceType::Topic, topic)
     })

@@ -1,4 +1,4 @@
-//! DescribeProducers, version 0: lists the producer states of partitions (KIP-664).
+//! DescribeProducers, version 0: lists the producer states of partitions (KIP-664). It also carries the [`DamageReport`].
 
 use std::sync::Arc;
 
@@ -12,12 +12,25 @@ use ottla_wire::ErrorCode;
 use ottla_wire::api::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState, TopicResponse,
 };
+use ottla_wire::damage::{DamageReport, LostRecords};
+
+use super::describe_log_dirs::is_visible;
 
 pub(super) async fn handle(
     broker: &Arc<Broker>,
-    _context: &RequestContext,
+    context: &RequestContext,
     request: DescribeProducersRequest,
 ) -> DescribeProducersResponse {
+    if request.topics.is_empty() && DamageReport::within(&request.unknown_tagged_fields).is_some() {
+        let broker = Arc::clone(broker);
+        let context = context.clone();
+        let fields = tokio::task::spawn_blocking(move || damage(&broker, &context).to_fields()).await;
+        return DescribeProducersResponse {
+            unknown_tagged_fields: fields.unwrap_or_default(),
+            ..DescribeProducersResponse::default()
+        };
+    }
+
     let topics = request.topics.iter().map(|topic| TopicResponse {
         name: topic.name.clone(),
         partitions: topic
@@ -28,6 +41,24 @@ pub(super) async fn handle(
         ..TopicResponse::default()
     });
     DescribeProducersResponse { topics: topics.collect(), ..DescribeProducersResponse::default() }
+}
+
+fn damage(broker: &Broker, context: &RequestContext) -> DamageReport {
+    let is_visible = |topic: &str| is_visible(broker, context, topic);
+    let mut report = broker.partitions.damage_report(is_visible);
+
+    let image = broker.metadata.image();
+    report.lost.extend(image.losses().filter_map(|loss| {
+        let topic = image.topics().topic(loss.topic_id).filter(|topic| is_visible(&topic.name))?;
+        Some(LostRecords {
+            topic: topic.name.clone(),
+            partition: loss.partition,
+            first: loss.from?.0,
+            last: -1,
+            time_ms: loss.time.0,
+        })
+    }));
+    report
 }
 
 fn describe(partitions: &Partitions, topic: &str, index: i32) -> PartitionResponse {
@@ -108,5 +139,17 @@ mod tests {
         let no_name = describe(&rig.broker.partitions, "", 0);
         assert_eq!(no_name.error_code, ErrorCode::InvalidTopicException.number());
         assert!(no_name.error_message.is_some());
+    }
+
+    #[tokio::test]
+    async fn damage_is_reported_only_on_request() {
+        let rig = Rig::new();
+        for wanted in [None, Some(DamageReport::default())] {
+            let unknown_tagged_fields = wanted.as_ref().map(DamageReport::to_fields).unwrap_or_default();
+            let request = DescribeProducersRequest { topics: Vec::new(), unknown_tagged_fields };
+            let body = rig.ask(ApiKey::DescribeProducers, 0, &request).await;
+            let ResponseBody::DescribeProducers(response) = body else { panic!() };
+            assert_eq!(DamageReport::within(&response.unknown_tagged_fields), wanted);
+        }
     }
 }

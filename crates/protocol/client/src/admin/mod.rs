@@ -30,6 +30,7 @@ mod delete_records;
 mod delete_topics;
 mod describe_cluster;
 mod describe_configs;
+mod describe_damage;
 mod describe_groups;
 mod describe_log_dirs;
 mod describe_producers;

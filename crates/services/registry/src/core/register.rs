@@ -139,7 +139,13 @@ impl State {
     fn id_for(&self, subject: &Subject, content: &Content) -> Result<i32, ApiError> {
         let context = self.contexts.get(&subject.context);
         let known = context.and_then(|context| context.guids.get(&content.guid()).copied());
-        let id = known.or_else(|| context.map_or(0, |context| context.id_max).checked_add(1));
+
+        // Each record that was lost behind the highest known id may have had a further one.
+        let (id_max, end) = context.map_or((0, 0), |context| (context.id_max, context.id_max_end));
+        let lost = self.lost_offsets.iter().filter(|lost| lost.start >= end);
+        let skipped: i64 = lost.map(|lost| lost.end - lost.start).sum();
+
+        let id = known.or_else(|| i32::try_from(i64::from(id_max) + skipped + 1).ok());
         id.ok_or_else(|| ApiError::not_permitted("all ids of the context are used"))
     }
 

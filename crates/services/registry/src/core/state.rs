@@ -1,6 +1,7 @@
 //! The registry's state, which the records of `_schemas` build.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
 use std::sync::Arc;
 
 use serde_json::{Map, Value};
@@ -13,7 +14,7 @@ use super::subject::{DEFAULT_CONTEXT, Subject};
 /// A version of a subject.
 type Place = (Arc<Subject>, i32);
 
-/// The registry's state. Only [`replay`](Self::replay) changes it.
+/// The registry's state. Only [`replay`](Self::replay) changes its schemas and settings.
 #[derive(Debug, Default)]
 pub struct State {
     pub(super) subjects: BTreeMap<Arc<Subject>, BTreeMap<i32, Version>>,
@@ -24,6 +25,10 @@ pub struct State {
     pub(super) users: HashMap<(Subject, i32), BTreeSet<Place>>,
     /// The default compatibility level: `schema.compatibility.level`.
     pub(super) server_level: Level,
+    /// The offset of the record that is replayed.
+    pub(crate) offset: i64,
+    /// The offsets that the topic has lost.
+    pub(crate) lost_offsets: Vec<Range<i64>>,
 }
 
 /// One version of a subject.
@@ -44,6 +49,8 @@ pub(super) struct Context {
     pub(super) guids: HashMap<Guid, i32>,
     /// The highest id ever seen.
     pub(super) id_max: i32,
+    /// Only records from this offset on can have a higher id.
+    pub(super) id_max_end: i64,
     /// Whether the topic has a record for the context.
     pub(super) is_recorded: bool,
 }
@@ -145,12 +152,18 @@ impl State {
         identified.versions.insert((Arc::clone(&subject), number));
         let content = Arc::clone(&identified.content);
         context.guids.entry(guid).or_insert(id);
+
+        let is_deleted = object.get("deleted").and_then(Value::as_bool).unwrap_or(false);
+        // After a compaction, a soft delete is the first record with its id, although higher ids may precede it.
+        if id > context.id_max && !is_deleted {
+            context.id_max_end = self.offset + 1;
+        }
         context.id_max = context.id_max.max(id);
+
         for reference in &content.references {
             let used = self.place(reference, &subject.context);
             self.users.entry(used).or_default().insert((Arc::clone(&subject), number));
         }
-        let is_deleted = object.get("deleted").and_then(Value::as_bool).unwrap_or(false);
         self.subjects.entry(subject).or_default().insert(number, Version { id, is_deleted, content });
         Ok(())
     }

@@ -45,11 +45,11 @@ impl Store {
         let log = match &config.storage {
             Storage::Memory => Log::Memory,
             Storage::Topic(settings) => {
-                let topic = Arc::new(SchemasTopic::new(settings)?);
+                let topic = Arc::new(SchemasTopic::new(settings, Arc::clone(&state))?);
                 let membership =
                     election::start(settings, config.identity(address), Arc::clone(&topic), stopped)?;
                 // The task ends with the server's runtime.
-                tokio::spawn(Arc::clone(&topic).follow(Arc::clone(&state)));
+                tokio::spawn(Arc::clone(&topic).follow());
                 Log::Topic { topic, membership }
             }
         };

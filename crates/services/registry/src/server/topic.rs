@@ -1,16 +1,18 @@
 //! The topic `_schemas`: every registry reads it from its beginning into the state, and the leader writes to it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client::admin::{CreatePartitionsOptions, IsolationLevel, NewPartitions};
+use ottla_client::admin::{CreatePartitionsOptions, DescribeClusterOptions, IsolationLevel, NewPartitions};
 use ottla_client::consumer::ConsumerRecords;
 use ottla_client::producer::{Producer, ProducerRecord};
 use ottla_client::{ClientError, ConfigError};
 use ottla_record::Header;
 use ottla_service::{FollowedTopic, FollowedTopicConfig, TopicError, TopicEvent};
 use ottla_wire::ErrorCode;
+use ottla_wire::damage::LostRecords;
 use parking_lot::{Mutex, RwLock};
 
 use super::config::TopicConfig;
@@ -22,6 +24,12 @@ const READ_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How long the producer may take to send its remaining records when the registry stops.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long a new leader waits for the brokers' reports. Its session must not end meanwhile.
+const DAMAGE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The number of records that a lost end of the topic is taken to have had.
+const LOST_END_RECORDS: i64 = 100_000;
 
 /// The producer's limit for a record, above the limit for the bodies of requests.
 const RECORD_BYTES_MAX: &str = "16777216";
@@ -35,10 +43,11 @@ pub(super) struct SchemasTopic {
     producer: Producer,
     /// The value of the last [`LEADER_HEADER`].
     announced: Mutex<Vec<u8>>,
+    state: Arc<RwLock<State>>,
 }
 
 impl SchemasTopic {
-    pub(super) fn new(config: &TopicConfig) -> Result<Self, ConfigError> {
+    pub(super) fn new(config: &TopicConfig, state: Arc<RwLock<State>>) -> Result<Self, ConfigError> {
         let timeout = config.timeout.as_millis().to_string();
         let producer = config.login.producer(&[
             ("client.id", "schema-registry"),
@@ -61,19 +70,20 @@ impl SchemasTopic {
             followed: FollowedTopic::new(config.login.clone(), followed),
             producer,
             announced: Mutex::default(),
+            state,
         })
     }
 
     /// Reads the topic into the state. Never returns.
-    pub(super) async fn follow(self: Arc<Self>, state: Arc<RwLock<State>>) {
+    pub(super) async fn follow(self: Arc<Self>) {
         let mut follower = self.followed.follower();
         loop {
             // The lock waits while other threads compare schemas.
             match follower.next().await {
                 TopicEvent::Records(records) => {
-                    tokio::task::block_in_place(|| self.replay(&mut state.write(), &records));
+                    tokio::task::block_in_place(|| self.replay(&mut self.state.write(), &records));
                 }
-                TopicEvent::Reset => tokio::task::block_in_place(|| self.reset(&mut state.write())),
+                TopicEvent::Reset => tokio::task::block_in_place(|| self.reset(&mut self.state.write())),
                 TopicEvent::Loaded => {}
             }
         }
@@ -84,6 +94,7 @@ impl SchemasTopic {
             if let Some((_, Some(url))) = record.headers().find(|(key, _)| *key == LEADER_HEADER.as_bytes()) {
                 *self.announced.lock() = url.to_vec();
             }
+            state.offset = record.offset().0;
             if let Err(error) = replay(state, record.key(), record.value()) {
                 let offset = record.offset().0;
                 tracing::warn!(offset, %error, "a record of {} is left out", self.followed.name());
@@ -118,6 +129,26 @@ impl SchemasTopic {
         let written =
             written.map_err(|error| TopicError::NotWritten(self.followed.name().to_owned(), error))?;
         self.followed.read_back(&[written.offset.0 + 1]).await
+    }
+
+    /// Asks the brokers which offsets the topic has lost, so that a leader does not assign their ids again.
+    pub(super) async fn learn_losses(&self) -> Result<(), ClientError> {
+        let admin = self.followed.admin().map_err(|error| ClientError::Invalid(error.to_string()))?;
+        let cluster = Box::pin(admin.describe_cluster(DescribeClusterOptions::default())).await?;
+        let brokers: Vec<i32> = cluster.nodes.iter().map(|node| node.id).collect();
+        let reports = admin.describe_damage(&brokers, DAMAGE_TIMEOUT).await;
+
+        let lost = reports.into_iter().filter_map(|(_, report)| report).flat_map(|report| report.lost);
+        let offsets = lost_offsets(lost.filter(|lost| lost.topic == self.followed.name()));
+        if !offsets.is_empty() {
+            tracing::warn!(
+                ?offsets,
+                "{} has lost records; the ids that they may have had are skipped",
+                self.followed.name()
+            );
+            tokio::task::block_in_place(|| self.state.write().lost_offsets = offsets);
+        }
+        Ok(())
     }
 
     pub(super) fn has_announced(&self, url: &str) -> bool {
@@ -155,6 +186,13 @@ impl From<TopicError> for ApiError {
     }
 }
 
+/// Several replicas may report the same loss.
+fn lost_offsets(lost: impl Iterator<Item = LostRecords>) -> Vec<Range<i64>> {
+    let distinct: BTreeSet<_> = lost.map(|lost| (lost.first, lost.last)).collect();
+    let offsets = |(first, last)| first..if last < first { first + LOST_END_RECORDS } else { last + 1 };
+    distinct.into_iter().map(offsets).collect()
+}
+
 pub(crate) fn replay(state: &mut State, key: Option<&[u8]>, value: Option<&[u8]>) -> Result<(), Unreadable> {
     let key = Key::read(key.unwrap_or_default())?;
     let value = value.map(serde_json::from_slice).transpose();
@@ -165,7 +203,7 @@ pub(crate) fn replay(state: &mut State, key: Option<&[u8]>, value: Option<&[u8]>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::Level;
+    use crate::core::{DEFAULT_CONTEXT, Level, RegisterRequest, Subject};
 
     #[test]
     fn damaged_records_are_skipped_with_a_reason() {
@@ -192,5 +230,29 @@ mod tests {
         }
         assert_eq!(read(Some(&key(2)), good), Ok(()));
         assert_eq!(state.len(), 2);
+    }
+
+    /// Registers a schema of this type at an offset, and returns its id.
+    fn register(state: &mut State, offset: i64, name: &str) -> i32 {
+        let body = serde_json::json!({"schema": format!("{name:?}")});
+        let request = RegisterRequest::read(body.as_object().unwrap()).unwrap();
+        let (records, registered) = state.register(&Subject::parse(name, DEFAULT_CONTEXT), &request).unwrap();
+
+        state.offset = offset;
+        records.into_iter().for_each(|record| state.replay(record).unwrap());
+        registered.version.id
+    }
+
+    #[test]
+    fn ids_of_lost_records_are_skipped_once() {
+        for (first, last, next_offset, id) in [(2, 4, 6, 2), (6, 8, 9, 5), (6, -1, 6, 100_002)] {
+            let mut state = State::new(Level::Backward);
+            assert_eq!(register(&mut state, 5, "int"), 1);
+
+            let lost = LostRecords { first, last, ..LostRecords::default() };
+            state.lost_offsets = lost_offsets([lost.clone(), lost].into_iter());
+            assert_eq!(register(&mut state, next_offset, "long"), id);
+            assert_eq!(register(&mut state, next_offset + 1, "string"), id + 1);
+        }
     }
 }

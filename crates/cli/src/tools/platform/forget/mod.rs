@@ -162,14 +162,15 @@ async fn forget(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), 
         time: Timestamp::NONE,
         partitions: searcher.offsets(),
     };
-    for partition in quarantines::find(&admin, &topics).await {
+    let mut unanswered = Vec::new();
+    for partition in quarantines::find(&admin, &topics, &mut unanswered).await {
         order.partitions.entry(partition).or_insert_with(|| Offsets::purging(Offset(0)));
     }
 
     let mut notes = [searcher.notes, services.notes.clone()].concat();
     notes.extend(preview.clone().err().filter(|_| services.sql.is_expected || lineage.is_ok()));
     let preview = preview.unwrap_or_default();
-    for note in notes.iter().chain(&texts::<Vec<_>>(&preview["notes"])) {
+    for note in notes.iter().chain(&unanswered).chain(&texts::<Vec<_>>(&preview["notes"])) {
         writeln!(console.err()?, "WARNING: not checked: {note}")?;
     }
     if order.count() + derived == 0 {

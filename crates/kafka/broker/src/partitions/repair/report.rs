@@ -3,12 +3,13 @@
 use std::sync::atomic::Ordering;
 
 use ottla_controller::incidents::LOSS_SHOWN_MS;
-use ottla_controller::scrub::{DamagedReplica, LostRecords, Quarantine, ScrubReport};
+use ottla_controller::scrub::{DamagedReplica, ScrubReport};
 use ottla_log::log::Damage;
 use ottla_log::repair::quarantine;
+use ottla_wire::damage::{DamageReport, LostRecords, Quarantine};
 use rustix::process::{Resource, getrlimit};
 
-use super::super::Partitions;
+use super::super::{Partition, Partitions};
 
 /// The descriptors that a node needs beside one for each replica: listeners, connections to other nodes, and open indexes.
 const OTHER_FILES: usize = 150;
@@ -39,9 +40,6 @@ impl Partitions {
             let damage = replica.with_log(|log| log.damage().clone());
             let files = quarantine::list(&*self.disk, &replica.with_log(|log| log.dir().to_owned()));
             report.quarantine_bytes += files.iter().map(|file| file.bytes as i64).sum::<i64>();
-            report
-                .quarantines
-                .extend((!files.is_empty()).then(|| Quarantine { topic: topic.clone(), partition }));
 
             let is_blocked = watched.obstacle.is_some() || !damage.needs_repair();
             let state = state_of(&damage, watched.obstacle.as_deref());
@@ -52,17 +50,25 @@ impl Partitions {
                 is_blocked,
             }));
 
-            let recent = damage
-                .losses()
-                .iter()
-                .filter(|loss| self.now().0.saturating_sub(loss.time.0) < LOSS_SHOWN_MS);
-            report.lost.extend(recent.map(|loss| LostRecords {
-                topic: topic.clone(),
-                partition,
-                first: loss.offsets.start.0,
-                last: loss.offsets.end.0 - 1,
-                time_ms: loss.time.0,
-            }));
+            let is_recent = |lost: &LostRecords| self.now().0.saturating_sub(lost.time_ms) < LOSS_SHOWN_MS;
+            report.lost.extend(lost_records(&replica, &damage).filter(is_recent));
+        }
+        report
+    }
+
+    /// The losses and quarantines of these topics. Blocks while logs are locked.
+    pub fn damage_report(&self, is_visible: impl Fn(&str) -> bool) -> DamageReport {
+        let mut report = DamageReport::default();
+        let replicas = self.watched_partitions().into_iter().map(|(replica, _)| replica);
+        for replica in replicas.filter(|replica| is_visible(&replica.topic().name)) {
+            let damage = replica.with_log(|log| log.damage().clone());
+            report.lost.extend(lost_records(&replica, &damage));
+
+            if !quarantine::list(&*self.disk, &replica.with_log(|log| log.dir().to_owned())).is_empty() {
+                report
+                    .quarantines
+                    .push(Quarantine { topic: replica.topic().name.clone(), partition: replica.index() });
+            }
         }
         report
     }
@@ -79,6 +85,16 @@ impl Partitions {
             );
         }
     }
+}
+
+fn lost_records(replica: &Partition, damage: &Damage) -> impl Iterator<Item = LostRecords> {
+    damage.losses().iter().map(|loss| LostRecords {
+        topic: replica.topic().name.clone(),
+        partition: replica.index(),
+        first: loss.offsets.start.0,
+        last: loss.offsets.end.0 - 1,
+        time_ms: loss.time.0,
+    })
 }
 
 fn state_of(damage: &Damage, obstacle: Option<&str>) -> Option<String> {

@@ -249,6 +249,19 @@ fn quarantine_is_limited_in_size_and_age() {
 }
 
 #[test]
+fn damage_report_has_old_losses_of_visible_topics() {
+    let rig = filled(NODE);
+    flip_bit(&rig, 4);
+    rig.partitions().scrub_all();
+    repair(&rig, None);
+    rig.clock.advance(Duration::from_secs(2 * 86_400));
+
+    let report = rig.partitions().damage_report(|_| true);
+    assert_eq!((report.lost[0].first, report.quarantines.len(), lost(&rig).len()), (4, 1, 0));
+    assert_eq!(rig.partitions().damage_report(|_| false), Default::default());
+}
+
+#[test]
 fn follower_saves_committed_records_that_its_leader_lacks() {
     let rig = filled_with(NODE, "ottla.quarantine.bytes=1");
     lead(&rig, OTHER).apply_step(LeaderEpoch(1), &Step::Truncate(Offset(6)), &[], NOW).unwrap();
@@ -399,4 +412,26 @@ fn malformed_topic_id_is_written_again() {
 
     let rig = restart(rig);
     assert_eq!((rig.partition(0).log_end().offset, rig.disk.read(&path, 100).unwrap()), (9, intact));
+}
+
+#[test]
+fn damage_is_found_just_after_other_segments_have_changed() {
+    let retention = |rig: &Rig| {
+        rig.partition(0).with_log(|log| {
+            log.maybe_increment_log_start_offset(Offset(3)).unwrap();
+            assert_eq!(log.delete_old_segments(NOW).unwrap(), 1);
+        })
+    };
+    let repair = |rig: &Rig| {
+        flip_bit(rig, 1);
+        rig.partitions().scrub_all();
+        lead(rig, OTHER);
+        assert!(!repair(rig, Some(&filled(OTHER))));
+    };
+    for change in [retention, repair] {
+        let rig = filled(NODE);
+        change(&rig);
+        ALL_FILES.iter().for_each(|kind| rig.disk.remove_file(&file(3, *kind)).unwrap());
+        assert_eq!(states(&restart(rig)), ["lacks offsets 3 to 5"]);
+    }
 }
