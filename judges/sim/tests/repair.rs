@@ -23,6 +23,7 @@ fn planted_bugs_are_found() {
 fn rare_histories_end_equal() {
     let seeds = [
         (17, "an abort marker is lost with its index"),
+        (288, "the producers are replayed through an index that points behind its log"),
         (769, "a restored replica has missed a tombstone"),
         (794, "a segment is removed before its flush"),
         (1787, "a broker is killed after its log start has passed a hole"),

@@ -209,7 +209,7 @@ fn load<'a>(
         match loader.load() {
             Ok(()) => return Ok(loader),
             Err(StorageError::Segment(SegmentError::OffsetOverflow(overflow))) => loader.split(&overflow)?,
-            Err(StorageError::Segment(SegmentError::Batch(error))) => loader.salvage(error)?,
+            Err(StorageError::Segment(error)) => loader.salvage(error)?,
             Err(error) => return Err(error),
         }
         salvaging = loader.salvaging;

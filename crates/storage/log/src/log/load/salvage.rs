@@ -15,7 +15,7 @@ use super::super::damage::Damage;
 use super::super::directory::sync_dir;
 use super::super::error::StorageError;
 use super::Loader;
-use crate::error::{CorruptBatchError, DiskError, SegmentError};
+use crate::error::{DiskError, SegmentError};
 use crate::leader_epoch::LeaderEpochCache;
 use crate::paths::{FileName, FileState};
 use crate::repair::quarantine;
@@ -203,14 +203,19 @@ impl Loader<'_> {
         None
     }
 
-    /// Removes the corrupt bytes from the segment of this error, for the next attempt to load the log.
-    pub(super) fn salvage(&mut self, error: CorruptBatchError) -> Result<(), StorageError> {
-        let index = self.segments.iter().position(|segment| segment.log_place().path() == error.path);
+    /// Removes the corrupt bytes and the indexes of the segment of this error, for the next attempt to load the log.
+    pub(super) fn salvage(&mut self, error: SegmentError) -> Result<(), StorageError> {
+        let path = match &error {
+            SegmentError::Batch(error) => error.path.clone(),
+            SegmentError::Index(error) => error.path.with_extension("log"),
+            _ => return Err(error.into()),
+        };
+        let index = self.segments.iter().position(|segment| segment.log_place().path() == path);
         let is_new = |index: &usize| {
             self.salvaging.options.is_some()
                 && self.salvaging.done.insert(self.segments[*index].base_offset())
         };
-        let Some(index) = index.filter(is_new) else { return Err(SegmentError::from(error).into()) };
+        let Some(index) = index.filter(is_new) else { return Err(error.into()) };
         tracing::error!(%error, "a segment is damaged; its valid batches are kept");
 
         let segment = &self.segments[index];
