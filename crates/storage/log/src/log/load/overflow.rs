@@ -27,7 +27,10 @@ impl Loader<'_> {
 
     /// Splits the segment into several whose offsets fit. The files are left like those of an interrupted compaction,
     /// and the next attempt to load the log finishes the replacement.
-    pub(super) fn split(&self, overflow: &OffsetOverflowError) -> Result<(), StorageError> {
+    pub(super) fn split(&mut self, overflow: &OffsetOverflowError) -> Result<(), StorageError> {
+        self.inventory.discard(&*self.disk, &self.dir)?;
+        self.salvaging.listed.retain(|listed| listed.base_offset != overflow.base_offset);
+
         let index = self.segments.partition_point(|segment| segment.base_offset() < overflow.base_offset);
         let next_segment = self.segments.get(index + 1).map(Segment::base_offset);
         let mut parts = self.segments[index].split(next_segment)?;

@@ -234,7 +234,10 @@ impl Loader<'_> {
         let findings = survey.run(&mut |_| ControlFlow::Continue(()))?.unwrap_or_default();
 
         let (valid_end, end_offset) = findings.end;
-        let lacks_end = valid_end < segment.size() || self.is_shortened(segment);
+        // The index may be the only evidence that an unlisted segment was longer.
+        let lacks_end = valid_end < segment.size()
+            || self.is_shortened(segment)
+            || matches!(error, SegmentError::Index(_));
         let inner =
             findings.flaws.iter().filter(|flaw| flaw.bytes.end < valid_end).map(|flaw| flaw.offsets.clone());
         for hole in inner.chain(next.filter(|_| lacks_end).map(|next| end_offset..next)) {
