@@ -132,7 +132,13 @@ impl Metadata {
         }
         let (log, opened) =
             MetadataLog::open(Arc::clone(&disk), log_options, voters::static_voters(&config), now)?;
-        let InitialState { election, last_committed, view, quorum } = opened;
+        let InitialState { mut election, last_committed, view, quorum } = opened;
+        if let Some(election) = &mut election {
+            // A copy may be older than records and votes on which the other voters rely.
+            election.is_catching_up |=
+                quorum.voters().len() > 1 && crate::state_file::is_copy(&*disk, log.dir());
+        }
+
         let raft_options = voters::raft_options(&config, &storage, &options.controller_endpoints, random())?;
         let local = ottla_raft::ReplicaKey::new(config.node_id, storage.metadata_directory_id());
         voters::check(&quorum, local, &raft_options, view.end_offset())?;

@@ -46,8 +46,7 @@ pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Election>, Quor
         epoch: LeaderEpoch(state.leader_epoch),
         leader_id: known(state.leader_id),
         voted: known(state.voted_id).map(|id| ReplicaKey::new(id, state.voted_directory_id)),
-        // A copy may be older than records and votes on which the other voters rely.
-        is_catching_up: is_catching_up || is_original(disk, dir) == Some(false),
+        is_catching_up,
     }))
 }
 
@@ -98,6 +97,11 @@ pub(crate) fn write(
     })
 }
 
+/// Whether the directory was copied since the last election was written.
+pub(crate) fn is_copy(disk: &dyn Disk, dir: &Path) -> bool {
+    is_original(disk, dir) == Some(false)
+}
+
 /// `None` if that is unknown.
 fn is_original(disk: &dyn Disk, dir: &Path) -> Option<bool> {
     let path = dir.join(ORIGIN);
@@ -112,11 +116,14 @@ fn mark_original(disk: &dyn Disk, dir: &Path) -> Result<(), DiskError> {
 
     let path = dir.join(ORIGIN);
     let write = || {
-        // The mark of a copy must outlast the evidence for it.
-        disk.sync_dir(dir)?;
+        if is_copy(disk, dir) {
+            // The mark of a copy must outlast the evidence for it.
+            disk.sync_dir(dir)?;
+        }
+
+        // If a power loss empties the file, the next election writes it again.
         let file = disk.open(&path, OpenMode::Truncate)?;
-        file.write_all_at(format!("{}\n", disk.file_id(&path).unwrap_or_default()).as_bytes(), 0)?;
-        file.sync()
+        file.write_all_at(format!("{}\n", disk.file_id(&path).unwrap_or_default()).as_bytes(), 0)
     };
     write().map_err(|source| DiskError { action: "write", path, source })
 }
@@ -185,17 +192,16 @@ mod tests {
     }
 
     #[test]
-    fn restored_copy_has_to_catch_up() {
+    fn copy_is_recognised_until_its_next_election() {
         let dir = Path::new("/d");
-        let is_catching_up = |disk: &SimDisk| read(disk, dir).unwrap().unwrap().is_catching_up;
         let disk = disk();
         write(&disk, dir, Election::default(), 1, &[]).unwrap();
-        assert!(!is_catching_up(&disk));
+        assert!(!is_copy(&disk, dir));
 
         let copy = disk.copy();
-        assert!(is_catching_up(&copy));
+        assert!(is_copy(&copy, dir));
 
         write(&copy, dir, Election::default(), 1, &[]).unwrap();
-        assert!(!is_catching_up(&copy.kill()));
+        assert!(!is_copy(&copy.kill(), dir));
     }
 }
