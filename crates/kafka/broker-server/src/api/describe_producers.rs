@@ -53,7 +53,7 @@ fn damage(broker: &Broker, context: &RequestContext) -> DamageReport {
         Some(LostRecords {
             topic: topic.name.clone(),
             partition: loss.partition,
-            first: loss.from?.0,
+            first: loss.from.map_or(0, |offset| offset.0),
             last: -1,
             time_ms: loss.time.0,
         })

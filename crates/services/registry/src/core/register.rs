@@ -8,7 +8,7 @@ use super::content::{Content, Reference};
 use super::metadata::{Metadata, RuleSet};
 use super::record::{Key, Record};
 use super::settings::Mode;
-use super::state::{State, Version};
+use super::state::{Context, State, Version};
 use super::subject::{DEFAULT_CONTEXT, Subject};
 use crate::error::ApiError;
 use ottla_schema::Schema;
@@ -140,12 +140,8 @@ impl State {
         let context = self.contexts.get(&subject.context);
         let known = context.and_then(|context| context.guids.get(&content.guid()).copied());
 
-        // Each record that was lost behind the highest known id may have had a further one.
-        let (id_max, end) = context.map_or((0, 0), |context| (context.id_max, context.id_max_end));
-        let lost = self.lost_offsets.iter().filter(|lost| lost.start >= end);
-        let skipped: i64 = lost.map(|lost| lost.end - lost.start).sum();
-
-        let id = known.or_else(|| i32::try_from(i64::from(id_max) + skipped + 1).ok());
+        let empty = Context::default();
+        let id = known.or_else(|| context.unwrap_or(&empty).next_id(&self.lost_offsets));
         id.ok_or_else(|| ApiError::not_permitted("all ids of the context are used"))
     }
 

@@ -49,10 +49,21 @@ pub(super) struct Context {
     pub(super) guids: HashMap<Guid, i32>,
     /// The highest id ever seen.
     pub(super) id_max: i32,
-    /// Only records from this offset on can have a higher id.
-    pub(super) id_max_end: i64,
+    /// Each value of `id_max`, with the offset of the record that has set it.
+    id_max_history: Vec<(i64, i32)>,
     /// Whether the topic has a record for the context.
     pub(super) is_recorded: bool,
+}
+
+impl Context {
+    /// The lowest id above those that are known, and above those that the records at these ascending offsets may have had.
+    pub(super) fn next_id(&self, lost_offsets: &[Range<i64>]) -> Option<i32> {
+        let reserved = lost_offsets.iter().fold(0, |reserved: i64, lost| {
+            let before = self.id_max_history.iter().rfind(|(offset, _)| *offset < lost.start);
+            reserved.max(before.map_or(0, |(_, id)| i64::from(*id))) + (lost.end - lost.start)
+        });
+        i32::try_from(reserved.max(self.id_max.into()) + 1).ok()
+    }
 }
 
 /// The content of an id, and the versions that have it.
@@ -154,11 +165,12 @@ impl State {
         context.guids.entry(guid).or_insert(id);
 
         let is_deleted = object.get("deleted").and_then(Value::as_bool).unwrap_or(false);
-        // After a compaction, a soft delete is the first record with its id, although higher ids may precede it.
-        if id > context.id_max && !is_deleted {
-            context.id_max_end = self.offset + 1;
+        if id > context.id_max {
+            // After a compaction, a soft delete is the first record with an id that was assigned earlier.
+            let previous = context.id_max_history.last().map_or(-1, |(offset, _)| *offset);
+            context.id_max_history.push((if is_deleted { previous } else { self.offset }, id));
+            context.id_max = id;
         }
-        context.id_max = context.id_max.max(id);
 
         for reference in &content.references {
             let used = self.place(reference, &subject.context);

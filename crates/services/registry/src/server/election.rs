@@ -133,7 +133,6 @@ impl Member {
         if role == Role::Leader {
             let announced = self.topic.announce(&url(&self.identity).unwrap_or_default()).await;
             announced.map_err(|error| ClientError::Invalid(error.to_string()))?;
-            self.topic.learn_losses().await?;
             // The write may have taken so long that the group has elected another leader.
             self.heartbeat().await?;
         }

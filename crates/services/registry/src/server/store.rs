@@ -158,6 +158,10 @@ impl Store {
         decide: impl FnOnce(&State) -> Result<(Vec<Record>, T), ApiError>,
     ) -> Result<T, ApiError> {
         let _turn = self.turn.lock().await;
+        if let Log::Topic { topic, .. } = &self.log {
+            Box::pin(topic.learn_losses()).await;
+        }
+
         // The group may have elected another leader while this change waited for its turn.
         if !self.is_leader() {
             return Err(no_leader());

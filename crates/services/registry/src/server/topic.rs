@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ottla_client::admin::{CreatePartitionsOptions, DescribeClusterOptions, IsolationLevel, NewPartitions};
@@ -25,7 +26,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long the producer may take to send its remaining records when the registry stops.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a new leader waits for the brokers' reports. Its session must not end meanwhile.
+/// How long a change waits for the brokers' reports.
 const DAMAGE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The number of records that a lost end of the topic is taken to have had.
@@ -43,6 +44,8 @@ pub(super) struct SchemasTopic {
     producer: Producer,
     /// The value of the last [`LEADER_HEADER`].
     announced: Mutex<Vec<u8>>,
+    /// Whether all brokers have reported their losses since this registry became the leader.
+    knows_losses: AtomicBool,
     state: Arc<RwLock<State>>,
 }
 
@@ -70,6 +73,7 @@ impl SchemasTopic {
             followed: FollowedTopic::new(config.login.clone(), followed),
             producer,
             announced: Mutex::default(),
+            knows_losses: AtomicBool::new(false),
             state,
         })
     }
@@ -122,6 +126,8 @@ impl SchemasTopic {
 
     /// Writes the first record of a leader. Once it is read back, all records of earlier leaders are read.
     pub(super) async fn announce(&self, url: &str) -> Result<(), TopicError> {
+        self.knows_losses.store(false, Ordering::Relaxed);
+
         let key = Key::Noop.to_json();
         let headers = [Header { key: LEADER_HEADER.as_bytes(), value: Some(url.as_bytes()) }];
         let record = ProducerRecord { headers: &headers, ..self.followed.record(key.as_bytes(), None) };
@@ -132,11 +138,17 @@ impl SchemasTopic {
     }
 
     /// Asks the brokers which offsets the topic has lost, so that a leader does not assign their ids again.
-    pub(super) async fn learn_losses(&self) -> Result<(), ClientError> {
-        let admin = self.followed.admin().map_err(|error| ClientError::Invalid(error.to_string()))?;
-        let cluster = Box::pin(admin.describe_cluster(DescribeClusterOptions::default())).await?;
+    pub(super) async fn learn_losses(&self) {
+        if self.knows_losses.load(Ordering::Relaxed) {
+            return;
+        }
+
+        let Ok(admin) = self.followed.admin() else { return };
+        let cluster = admin.describe_cluster(DescribeClusterOptions::default());
+        let Ok(Ok(cluster)) = tokio::time::timeout(DAMAGE_TIMEOUT, cluster).await else { return };
         let brokers: Vec<i32> = cluster.nodes.iter().map(|node| node.id).collect();
         let reports = admin.describe_damage(&brokers, DAMAGE_TIMEOUT).await;
+        self.knows_losses.store(reports.iter().all(|(_, report)| report.is_some()), Ordering::Relaxed);
 
         let lost = reports.into_iter().filter_map(|(_, report)| report).flat_map(|report| report.lost);
         let offsets = lost_offsets(lost.filter(|lost| lost.topic == self.followed.name()));
@@ -148,7 +160,6 @@ impl SchemasTopic {
             );
             tokio::task::block_in_place(|| self.state.write().lost_offsets = offsets);
         }
-        Ok(())
     }
 
     pub(super) fn has_announced(&self, url: &str) -> bool {
@@ -245,7 +256,8 @@ mod tests {
 
     #[test]
     fn ids_of_lost_records_are_skipped_once() {
-        for (first, last, next_offset, id) in [(2, 4, 6, 2), (6, 8, 9, 5), (6, -1, 6, 100_002)] {
+        for (first, last, next_offset, id) in [(2, 2, 6, 2), (5, 8, 9, 5), (6, 8, 9, 5), (6, -1, 6, 100_002)]
+        {
             let mut state = State::new(Level::Backward);
             assert_eq!(register(&mut state, 5, "int"), 1);
 
@@ -254,5 +266,17 @@ mod tests {
             assert_eq!(register(&mut state, next_offset, "long"), id);
             assert_eq!(register(&mut state, next_offset + 1, "string"), id + 1);
         }
+    }
+
+    #[test]
+    fn import_of_one_lost_schema_does_not_free_the_ids_of_the_others() {
+        let mut state = State::new(Level::Backward);
+        register(&mut state, 5, "int");
+        state.lost_offsets.push(6..9);
+
+        state.offset = 9;
+        let key = br#"{"keytype":"SCHEMA","subject":"s","version":1,"magic":1}"#;
+        replay(&mut state, Some(key), Some(br#"{"id":2,"schema":"\"long\""}"#)).unwrap();
+        assert_eq!(register(&mut state, 10, "string"), 5);
     }
 }
