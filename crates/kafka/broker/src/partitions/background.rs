@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
@@ -232,7 +233,9 @@ impl Partitions {
                     // A log that cannot be flushed for now must not keep the journal from being freed.
                     let flushed = self.flush_due(directory);
                     self.sweep_logs(directory);
-                    self.maintain_journal(directory).and(flushed)
+                    self.maintain_journal(directory)
+                        .and(flushed)
+                        .and_then(|()| checkpoint_new_log_starts(directory))
                 }
                 Task::Anchor => anchor_created(directory),
                 Task::MeasureTraffic => Ok(()),
@@ -430,7 +433,7 @@ impl Partitions {
         self.stop_background();
         let threads = self.config.load().keys.log.num_recovery_threads_per_data_dir;
         let options = CloseOptions {
-            broker_epoch: self.broker_epoch.load(std::sync::atomic::Ordering::Acquire),
+            broker_epoch: self.broker_epoch.load(Ordering::Acquire),
             threads: usize::try_from(threads).unwrap_or(1).max(1),
             now: self.now(),
         };
@@ -444,6 +447,14 @@ impl Partitions {
             }
         }
     }
+}
+
+/// Otherwise, deleted records would return if a follower is killed before the periodic checkpoint and then leads.
+fn checkpoint_new_log_starts(directory: &Directory) -> Result<(), ManagerError> {
+    if !directory.has_new_log_start.swap(false, Ordering::Relaxed) {
+        return Ok(());
+    }
+    with_manager(directory, LogManager::checkpoint_log_starts)
 }
 
 /// Does the work for new logs that would otherwise delay their first appends.

@@ -44,6 +44,8 @@ pub struct Directory {
     disk: Arc<dyn Disk>,
     room: Room,
     pub(super) appends: AppendWatch,
+    /// Whether a follower has a start offset that the checkpoint lacks.
+    pub(super) has_new_log_start: AtomicBool,
     /// Whether it was full at the last check.
     was_full: AtomicBool,
     /// Whether replicas in it may not lead for lack of space, or have only just regained it.
@@ -92,6 +94,7 @@ impl Directory {
             disk,
             room: Room::default(),
             appends: AppendWatch::default(),
+            has_new_log_start: AtomicBool::new(false),
             was_full: AtomicBool::new(false),
             has_ineligible_replicas: AtomicBool::new(false),
             events,

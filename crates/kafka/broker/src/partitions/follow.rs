@@ -215,10 +215,13 @@ impl Partition {
                 log.maybe_increment_high_watermark(replicated);
             }
             let log_start = log_start.min(log.high_watermark());
-            if log_start > log.log_start_offset()
-                && let Err(error) = log.maybe_increment_log_start_offset(log_start)
-            {
-                tracing::debug!(partition = %self.name(), %error, "cannot raise the log start offset");
+            if log_start > log.log_start_offset() {
+                match log.maybe_increment_log_start_offset(log_start) {
+                    Ok(_) => self.home().directory.has_new_log_start.store(true, Ordering::Relaxed),
+                    Err(error) => {
+                        tracing::debug!(partition = %self.name(), %error, "cannot raise the log start offset")
+                    }
+                }
             }
             self.high_watermark.store(log.high_watermark().0, Ordering::SeqCst);
             Ok::<_, FollowError>(())

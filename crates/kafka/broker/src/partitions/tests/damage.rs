@@ -435,3 +435,13 @@ fn damage_is_found_just_after_other_segments_have_changed() {
         assert_eq!(states(&restart(rig)), ["lacks offsets 3 to 5"]);
     }
 }
+
+#[test]
+fn deleted_records_do_not_return_when_a_follower_is_killed() {
+    let rig = filled(NODE);
+    let step = Step::Append { epoch_max: LeaderEpoch(1), high_watermark: Offset(9), log_start: Offset(1) };
+    lead(&rig, OTHER).apply_step(LeaderEpoch(1), &step, &[], NOW).unwrap();
+    rig.partitions().run_tick();
+
+    assert_eq!(restart(rig).partition(0).log_start_offset(), Offset(1));
+}
