@@ -149,7 +149,7 @@ pub struct ReadAllInterval {
 }
 
 /// A session reads no more partitions at rest than one in this time, if the interval allows that.
-const READ_ALL_PACE: Duration = Duration::from_millis(1);
+const READ_ALL_PACE: Duration = Duration::from_millis(2);
 
 impl Session {
     pub(super) fn new(id: i32, is_privileged: bool, uses_topic_ids: bool, now: Duration) -> Self {

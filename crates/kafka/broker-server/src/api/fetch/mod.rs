@@ -41,7 +41,7 @@ use ottla_wire::api::fetch::{FetchPartition, FetchRequest};
 use ottla_wire::{ErrorCode, KafkaString, Uuid};
 use ottla_zones::messages::takes_references;
 
-use self::read::{Limits, ReadResults, Target, read_all};
+use self::read::{Limits, PartitionResult, ReadResults, Target, read_all};
 use self::respond::PartitionResponse;
 use super::{Reply, RequestError, Started, decode};
 
@@ -290,8 +290,10 @@ impl Fetch {
             );
             // The first partition's is the earliest, and ends with any download.
             let arrival = latest.results.iter_mut().find_map(|result| result.arrival.take());
-            // The records are read again later. Until then, keep no log file open.
-            drop(latest);
+            // Records are read again later, so that no log file stays open. The session notices if partitions at rest change.
+            let follows_changes = self.sender.is_follower() && self.session.changes().is_some();
+            let at_rest = Some(latest)
+                .filter(|read| follows_changes && read.results.iter().all(PartitionResult::is_at_rest));
             let done = async {
                 // With many busy partitions, one has always changed since the last read. Yield, so that other requests
                 // of this thread run and the deadline is checked.
@@ -307,8 +309,8 @@ impl Fetch {
             let is_over = self.wait_until(deadline, done).await;
             has_waited = true;
             drop(awaited);
-            self.add_changed();
-            latest = self.read(false);
+            let has_changed = self.add_changed();
+            latest = at_rest.filter(|_| is_over && !has_changed).unwrap_or_else(|| self.read(false));
             self.mark_deleted(&mut latest);
             if is_over || self.is_satisfied(&latest) {
                 return self.end_confirmed(latest).await;
@@ -343,9 +345,11 @@ impl Fetch {
         }
     }
 
-    /// Adds the partitions of the session that have changed during the wait.
-    fn add_changed(&mut self) {
+    /// Adds the partitions of the session that have changed during the wait. Returns whether there are any.
+    fn add_changed(&mut self) -> bool {
         let mut changed = self.session.take_changed();
+        let has_changed = !changed.is_empty();
+
         let known = self.targets.iter().map(|target| &target.wanted.key);
         if known.len() <= SEARCHED_TARGETS_MAX {
             changed.retain(|wanted| !known.clone().any(|key| *key == wanted.key));
@@ -358,6 +362,7 @@ impl Fetch {
             count_requests(&new);
             self.targets.append(&mut new);
         }
+        has_changed
     }
 
     /// The bytes that are missing: in all partitions of a session, or in the partitions that were read.

@@ -139,6 +139,11 @@ impl PartitionResult {
         }
     }
 
+    /// Whether the reader has all records, and all are committed.
+    pub(super) fn is_at_rest(&self) -> bool {
+        self.is_at_end && self.slice.is_none() && self.high_watermark == self.log_end_offset.0
+    }
+
     pub(super) fn bytes(&self) -> u32 {
         self.slice.as_ref().map_or(0, |slice| slice.len)
     }

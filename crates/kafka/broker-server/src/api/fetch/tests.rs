@@ -529,3 +529,20 @@ async fn follower_session_waits_for_all_partitions() {
     let sent = again.responses.iter().flat_map(|topic| &topic.partitions).map(records_len).sum::<usize>();
     assert_eq!((sent, before.elapsed()), (batch(1).len(), Duration::ZERO), "the records are still unread");
 }
+
+#[tokio::test(start_paused = true)]
+async fn follower_at_rest_learns_of_a_change_during_its_wait() {
+    let rig = Rig::new();
+    rig.create_replicated_topic();
+    append(&rig, 0, 2);
+    let replica_state = ReplicaState { replica_id: 2, replica_epoch: -1, ..ReplicaState::default() };
+    let full = FetchRequest { replica_state, session_epoch: 0, ..request(17, vec![partition(0, 2)]) };
+    let session_id = fetch(&rig, 17, &full).await.session_id;
+    let next = |session_epoch| FetchRequest { session_id, session_epoch, ..full.clone() };
+    assert!(fetch(&rig, 17, &next(1)).await.responses.is_empty());
+
+    let Started::Waiting(waiting) = rig.start(ApiKey::Fetch, 17, &next(2)) else { panic!("did not wait") };
+    rig.partition(0).delete_records_below(1).unwrap();
+    let ResponseBody::Fetch(response) = decoded(waiting.await, ApiKey::Fetch, 17) else { panic!() };
+    assert_eq!(response.responses[0].partitions[0].log_start_offset, 1);
+}
