@@ -47,6 +47,8 @@ pub(super) struct Running {
     pub(super) group: String,
     pub(super) owner: Rights,
     pub(super) needs: Needs,
+    /// Whether it reads streams from their latest offset.
+    pub(super) from_latest: bool,
 }
 
 /// The maximum number of outcomes in memory.

@@ -445,7 +445,12 @@ pub(super) async fn run(
     let (reads, creates_sink) = (new_query.planned.reads.clone(), new_query.creates_sink);
     let replaced = engine.catalogue.lock().queries.get(&new_query.id).cloned();
     let owner = replaced.as_ref().map_or_else(|| command.owner(), |query| query.origin.owner.clone());
-    let job = job(engine, command, new_query, &owner, size).map_err(|error| error.message)?;
+    let mut job = job(engine, command, new_query, &owner, size).map_err(|error| error.message)?;
+
+    // The replaced query may not have committed an offset yet, and its records must not be skipped.
+    job.from_latest &= engine.running.lock().get(&job.query_id).is_none_or(|replaced| replaced.from_latest);
+    let from_latest = job.from_latest;
+
     let stored = topic_size(engine.admin(), &job.topics[job.plan.materialized_input()]).await;
     job.stores.set_count(stored.map_or(partitions, |(count, _)| count as usize));
     let origin = Origin { owner, inputs: job.needs.reads.clone() };
@@ -472,7 +477,8 @@ pub(super) async fn run(
     engine.upstream.add(&job, query.is_paused);
     let runners = Runners::start(job, threads, query.is_paused);
     let runners = runners.map_err(|error| format!("cannot start the threads of the query: {error}"))?;
-    let running = Running { runners, status, stores, plan, sink, internal_topics, group, owner, needs };
+    let running =
+        Running { runners, status, stores, plan, sink, internal_topics, group, owner, needs, from_latest };
     engine.add(query, running);
     Ok(id)
 }
