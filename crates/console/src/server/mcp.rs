@@ -117,7 +117,7 @@ pub fn serve_mcp(
     let (sender, lines) = mpsc::channel(1);
     std::thread::Builder::new().name("mcp-input".to_owned()).spawn(move || read_lines(input, &sender))?;
     let served = runtime.block_on(Box::pin(answer_lines(config, lines, out)));
-    runtime.shutdown_background();
+    ottla_http::server::shut_down(runtime);
     served
 }
 

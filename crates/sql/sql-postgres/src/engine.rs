@@ -176,9 +176,9 @@ impl Engine {
 
 impl Drop for Threads {
     fn drop(&mut self) {
-        // An ordinary drop would block, which asynchronous callers must not.
+        // An ordinary drop would wait for running queries, and panics in asynchronous callers.
         if let Some(runtime) = self.0.take() {
-            runtime.shutdown_background();
+            ottla_http::server::shut_down(runtime);
         }
     }
 }

@@ -10,6 +10,7 @@ mod guard;
 mod idle;
 mod own_page;
 mod places;
+mod shutdown;
 mod standby;
 
 use std::io;
@@ -30,6 +31,7 @@ use guard::PortGuard;
 pub use guard::{ALLOW_HOSTS, AllowedOrigins, Guard, WebPage};
 pub use own_page::{is_own_origin, is_this_machine};
 pub use places::PlaceKey;
+pub use shutdown::shut_down;
 pub use standby::Standby;
 
 /// An open socket, before anything is served on it.
@@ -140,7 +142,7 @@ impl Listener {
         let work = move || {
             give_way(S::NICENESS);
             runtime.block_on(service.run(listener, stopped));
-            runtime.shutdown_background();
+            shut_down(runtime);
         };
         let Threads { name, stack_bytes, .. } = S::THREADS;
         let thread = std::thread::Builder::new().name(name.to_owned()).stack_size(stack_bytes).spawn(work)?;
