@@ -28,6 +28,7 @@ fn rare_histories_end_equal() {
         (794, "a segment is removed before its flush"),
         (1787, "a broker is killed after its log start has passed a hole"),
         (1795, "the leader has lost an epoch that a follower knows"),
+        (962_464_477, "the log of a follower ends within a placeholder of its leader"),
     ];
     for (seed, history) in seeds {
         run_round(seed, None).unwrap_or_else(|failure| panic!("{history}: {failure}"));

@@ -1,6 +1,8 @@
 //! Appending batches that already have their offsets: those that a follower copied, and those of the quorum's leader.
 
-use ottla_record::{Batch, Batches, Decompressor, LeaderEpoch, Magic, Offset, Timestamp};
+use ottla_record::{
+    Batch, BatchHeader, Batches, Decompressor, LeaderEpoch, Magic, Offset, Timestamp, write_empty_batch,
+};
 
 use super::super::Log;
 use super::super::error::{
@@ -44,6 +46,26 @@ enum Accept {
     OfEpoch { epoch: LeaderEpoch, size_max: u32 },
 }
 
+/// The batches with the first one starting at `log_end`, if that is a placeholder for lost records which begins earlier. The leader
+/// may have written it without knowing where this follower ends.
+fn shorten_placeholder(records: &[u8], log_end: Offset) -> Option<Vec<u8>> {
+    let first = Batches::new(records).next()?.ok()?;
+    let is_placeholder = first.magic == Magic::V2 && first.records_count == 0 && !first.has_producer_id();
+    if !is_placeholder || first.base_offset >= log_end || first.last_offset() < log_end {
+        return None;
+    }
+    first.verify().ok()?;
+
+    let last_offset_delta = (first.last_offset() - log_end) as i32;
+    let mut shortened = Vec::with_capacity(records.len());
+    write_empty_batch(
+        &BatchHeader { base_offset: log_end, last_offset_delta, ..*first.header() },
+        &mut shortened,
+    );
+    shortened.extend_from_slice(&records[first.size_in_bytes()..]);
+    Some(shortened)
+}
+
 impl Log {
     /// Appends batches copied from the leader, unchanged. An incomplete last batch is dropped; `None` if there is no
     /// complete one.
@@ -56,6 +78,8 @@ impl Log {
         records: &[u8],
         options: &FollowerAppendOptions,
     ) -> Result<Option<AppendInfo>, AppendError> {
+        let shortened = shorten_placeholder(records, self.log_end_offset);
+        let records = shortened.as_deref().unwrap_or(records);
         self.append_assigned(records, Accept::UpToEpoch(options.leader_epoch), options.now)
     }
 
