@@ -22,8 +22,8 @@ pub struct FetchHeader {
     pub session_epoch: i32,
     /// Whether the request names topics by id.
     pub uses_topic_ids: bool,
-    /// Whether the request comes from a follower.
-    pub is_from_follower: bool,
+    /// The broker that sends the request, if that is a follower.
+    pub follower: Option<i32>,
     /// How often a session reads all partitions, not only those that have changed.
     pub read_all_interval: ReadAllInterval,
     /// Now, in monotonic time.
@@ -137,7 +137,7 @@ impl FetchSessions {
         }
         session.last_used = header.now;
         session.epoch = next_epoch(session.epoch);
-        let wanted = session.wanted(header.now, header.read_all_interval);
+        let wanted = session.wanted(header.now, header.read_all_interval, header.follower);
         let (epoch, changes) = (session.epoch, session.changes().cloned());
         let has_others = wanted.len() < session.len();
         drop(session);
@@ -200,7 +200,7 @@ impl FetchSessions {
             return NO_SESSION;
         }
         let create = |id| {
-            let mut session = Session::new(id, header.is_from_follower, header.uses_topic_ids, header.now);
+            let mut session = Session::new(id, header.follower.is_some(), header.uses_topic_ids, header.now);
             for (wanted, _) in partitions {
                 session.add_or_update(wanted.clone());
             }
@@ -210,7 +210,7 @@ impl FetchSessions {
             }
             session
         };
-        self.insert(header.is_from_follower, partitions.len(), header.now, create).unwrap_or(NO_SESSION)
+        self.insert(header.follower.is_some(), partitions.len(), header.now, create).unwrap_or(NO_SESSION)
     }
 }
 

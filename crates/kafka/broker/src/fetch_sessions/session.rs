@@ -81,6 +81,20 @@ struct CachedPartition {
 const NOT_SENT: i64 = -1;
 
 impl CachedPartition {
+    /// Counts the fetch of a follower that would learn nothing from a read. Returns whether it has.
+    fn note_idle_fetch(&self, follower: i32) -> bool {
+        let Some(partition) = self.watched.as_ref().map(WatchedPartition::partition) else { return false };
+        let WantedPartition { fetch_offset, current_leader_epoch, .. } = self.wanted;
+
+        let is_idle = self.high_watermark == fetch_offset.0
+            && current_leader_epoch == partition.leader_epoch()
+            && partition.note_idle_fetch(follower, Offset(self.log_start_offset)..fetch_offset);
+        if is_idle {
+            partition.topic().metrics.total_fetch_requests.add(1);
+        }
+        is_idle
+    }
+
     /// Stores the offsets of a response; returns whether it must be sent to the client.
     fn update(&mut self, summary: &PartitionSummary) -> bool {
         let mut must_send = summary.has_records || summary.is_diverging;
@@ -210,18 +224,30 @@ impl Session {
     }
 
     /// The partitions to read, in order: those that the request names, that have changed, or that were not read to the end.
-    /// From time to time these are all.
-    pub(super) fn wanted(&mut self, now: Duration, interval: ReadAllInterval) -> Vec<WantedPartition> {
+    /// From time to time these are all, except those in which the `follower` is in sync and idle.
+    pub(super) fn wanted(
+        &mut self,
+        now: Duration,
+        interval: ReadAllInterval,
+        follower: Option<i32>,
+    ) -> Vec<WantedPartition> {
         self.requests += 1;
         let Some(unread) = &mut self.unread else { return in_order(self.partitions.values()) };
         unread.changes.take(|changed| unread.unfinished.push(key_of(changed)));
         let interval = (READ_ALL_PACE * self.partitions.len() as u32).max(interval.min).min(interval.max);
         let is_due = unread.all_read.is_none_or(|read| now.saturating_sub(read) >= interval);
-        if std::mem::replace(&mut unread.is_reading, true) || is_due {
+        let has_missed_changes = std::mem::replace(&mut unread.is_reading, true) || unread.all_read.is_none();
+        if has_missed_changes || is_due {
             unread.all_read = Some(now);
-            unread.unfinished.clear();
-            return in_order(self.partitions.values());
+            let Some(follower) = follower.filter(|_| !has_missed_changes) else {
+                unread.unfinished.clear();
+                return in_order(self.partitions.values());
+            };
+
+            let active = self.partitions.values().filter(|cached| !cached.note_idle_fetch(follower));
+            unread.unfinished.extend(active.map(|cached| cached.wanted.key.clone()));
         }
+
         in_order(unread.unfinished.drain(..).filter_map(|key| self.partitions.get(&key)))
     }
 

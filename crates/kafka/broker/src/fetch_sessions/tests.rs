@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_log::log::FetchIsolation;
 use ottla_record::Offset;
 use ottla_wire::{ErrorCode, KafkaString};
 
 use super::*;
+use crate::partitions::{FollowerFetch, Read, Reader};
 use crate::testing::{Rig, TOPIC_ID};
 
 fn wanted(index: i32) -> WantedPartition {
@@ -33,7 +35,7 @@ fn header(session_id: i32, session_epoch: i32, seconds: u64) -> FetchHeader {
         session_id,
         session_epoch,
         uses_topic_ids: false,
-        is_from_follower: false,
+        follower: None,
         read_all_interval: every(Duration::ZERO),
         now: Duration::from_secs(seconds),
     }
@@ -176,7 +178,7 @@ fn full_cache_evicts_idle_and_lower_priority_sessions() {
         continue_session(&sessions, header(second, 1, 242), |_| UNCHANGED),
         Err(ErrorCode::FetchSessionIdNotFound)
     );
-    let follower = FetchHeader { is_from_follower: true, ..header(0, 0, 363) };
+    let follower = FetchHeader { follower: Some(2), ..header(0, 0, 363) };
     continue_session(&sessions, header(third, 1, 300), |_| UNCHANGED).unwrap();
     assert!(next_turn(1, follower).is_some(), "followers come first");
     assert_eq!((sessions.count(), sessions.partitions(), sessions.evicted()), (1, 1, 3));
@@ -228,7 +230,7 @@ fn reads_only_changed_partitions(is_from_follower: bool) {
     let sessions = FetchSessions::new(8);
     let at = |session_id, session_epoch, seconds| FetchHeader {
         uses_topic_ids: true,
-        is_from_follower,
+        follower: is_from_follower.then_some(2),
         read_all_interval: every(Duration::from_secs(1)),
         ..header(session_id, session_epoch, seconds)
     };
@@ -265,4 +267,52 @@ fn reads_only_changed_partitions(is_from_follower: bool) {
     let dropped = sessions.begin(at(id, epoch + 1, 1), Vec::new(), Vec::new()).unwrap().1;
     let next = sessions.begin(at(id, epoch + 2, 1), Vec::new(), Vec::new()).unwrap().1;
     assert_eq!((dropped.len(), next.len()), (1, 4), "a request without a response loses no change");
+}
+
+#[test]
+fn idle_follower_stays_caught_up_without_reads() {
+    let rig = Rig::new();
+    rig.create_replicated_topic();
+    rig.append(0, 5);
+    let partition = rig.partition(0);
+    let at_end = WantedPartition {
+        key: PartitionKey { topic: TopicKey::Id(TOPIC_ID), index: 0 },
+        fetch_offset: Offset(5),
+        current_leader_epoch: partition.leader_epoch(),
+        ..wanted(0)
+    };
+
+    let mut session = Session::new(1, true, true, Duration::ZERO);
+    session.add_or_update(at_end.clone());
+    let mut count_reads = || {
+        let count = session.wanted(Duration::ZERO, every(Duration::ZERO), Some(2)).len();
+        session.watch(&at_end.key, &partition);
+        session.update(&at_end.key, &UNCHANGED);
+        session.end_reading();
+        count
+    };
+    assert_eq!([count_reads(), count_reads()], [1, 1], "the leader has not seen the follower at its end");
+
+    let follower =
+        FollowerFetch { broker: 2, broker_epoch: -1, log_start_offset: Offset(0), is_first_look: true };
+    let read = Read {
+        reader: Reader::Follower(follower),
+        offset: Offset(5),
+        bytes_max: 100,
+        min_one_message: true,
+        isolation: FetchIsolation::LogEnd,
+        current_leader_epoch: None,
+        last_fetched_epoch: None,
+    };
+    partition.read(&read).unwrap();
+    assert_eq!(count_reads(), 1, "the high watermark has moved");
+
+    let caught_up = || partition.with_leader(|leader| leader.followers()[0].caught_up).unwrap().unwrap();
+    let before = caught_up();
+    rig.clock.advance(Duration::from_secs(60));
+    assert_eq!(count_reads(), 0);
+    assert_eq!(caught_up() - before, 60_000);
+
+    partition.with_log(|log| log.maybe_increment_log_start_offset(Offset(1))).unwrap();
+    assert_eq!(count_reads(), 1, "retention tells no session");
 }

@@ -113,6 +113,10 @@ impl Watch {
 }
 
 impl WatchedPartition {
+    pub(crate) fn partition(&self) -> &Partition {
+        &self.partition
+    }
+
     /// Whether this is the partition. One that was deleted and created again is another.
     pub(crate) fn is(&self, partition: &Arc<Partition>) -> bool {
         Arc::ptr_eq(&self.partition, partition)

@@ -222,6 +222,19 @@ impl Partition {
         Ok(())
     }
 
+    /// Counts the fetch of an in-sync follower without a read, if the log has exactly these offsets and all are committed. Returns
+    /// whether it has. Never waits for the log.
+    pub(crate) fn note_idle_fetch(&self, broker: i32, offsets: std::ops::Range<Offset>) -> bool {
+        let home = self.home.load();
+        let Ok(log) = home.log.try_lock() else { return false };
+        if (log.log_start_offset()..log.high_watermark()) != offsets {
+            return false;
+        }
+
+        let Role::Leads(leader) = &mut *self.role.lock() else { return false };
+        leader.handle_idle_fetch(self.replication.now(), broker, offsets.end)
+    }
+
     /// Whether a broker has a replica, as far as this leader knows.
     pub(super) fn has_follower(&self, broker: i32) -> bool {
         let is_known = |leader: &Leader| leader.followers().iter().any(|follower| follower.broker == broker);

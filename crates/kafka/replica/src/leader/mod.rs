@@ -239,6 +239,20 @@ impl Leader {
         Ok(Outcome { proposal, ..outcome })
     }
 
+    /// Counts a repeated fetch of an in-sync follower that has all records. Returns false for any other fetch, which needs
+    /// [`Self::handle_fetch`].
+    pub fn handle_idle_fetch(&mut self, now: Timestamp, broker: i32, offset: Offset) -> bool {
+        let is_idle =
+            offset == self.log_end && self.isr.pending.is_none() && self.isr.committed.contains(&broker);
+        let follower = self.followers.iter_mut().find(|follower| follower.broker == broker);
+        let Some(follower) = follower.filter(|follower| is_idle && follower.log_end == offset) else {
+            return false;
+        };
+
+        follower.renew(now);
+        true
+    }
+
     /// Proposes to remove followers from the ISR that have lagged for too long. Called every half of
     /// `replica.lag.time.max.ms`.
     pub fn check_followers(&mut self, now: Timestamp) -> Outcome {

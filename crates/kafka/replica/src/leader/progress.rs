@@ -85,6 +85,12 @@ impl FollowerProgress {
         }
     }
 
+    /// Applies a fetch that equals the last one, and is at the leader's end.
+    pub(super) fn renew(&mut self, now: Timestamp) {
+        self.caught_up = self.caught_up.max(Some(now));
+        self.fetched = Some(now);
+    }
+
     /// Whether it has all records, or had them at most `lag_time_max_ms` ago.
     pub(super) fn is_caught_up(&self, now: Timestamp, leader_log_end: Offset, lag_time_max_ms: i64) -> bool {
         self.log_end == leader_log_end || self.caught_up.is_some_and(|then| now - then <= lag_time_max_ms)

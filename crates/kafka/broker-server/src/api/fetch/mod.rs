@@ -200,7 +200,7 @@ impl Fetch {
             session_id: request.session_id,
             session_epoch: request.session_epoch,
             uses_topic_ids: version >= TOPIC_ID_VERSION_MIN,
-            is_from_follower: sender.is_follower(),
+            follower: sender.is_follower().then_some(replica_id),
             read_all_interval: read_all_interval(broker),
             now: broker.clock.monotonic(),
         };
@@ -447,7 +447,7 @@ impl Fetch {
     }
 }
 
-/// How often a session reads all its partitions. Those at rest are otherwise not read, so their follower would seem to fall
+/// How often a session checks all its partitions. Those at rest are otherwise not read, so their follower would seem to fall
 /// behind.
 fn read_all_interval(broker: &Broker) -> ReadAllInterval {
     let lag_time_max_ms = broker.config.keys.replication.replica_lag_time_max_ms;
