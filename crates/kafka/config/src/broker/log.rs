@@ -102,7 +102,7 @@ section! {
         /// Whether the checksums of batches older than five seconds are verified before consumers and followers get them.
         ottla_verify_reads_enable: bool = Key::boolean("ottla.verify.reads.enable", true).internal(),
         /// Bytes per second at which the scrubber verifies the stored batches of a broker. 0 disables it, except for `ottla scrub`.
-        ottla_scrub_bytes_per_second: i64 = Key::long("ottla.scrub.bytes.per.second", 4 << 20).at_least(0).internal(),
+        ottla_scrub_bytes_per_second: i64 = Key::long("ottla.scrub.bytes.per.second", 3 << 20).at_least(0).internal(),
         /// Milliseconds from the end of one pass of the scrubber to the start of the next.
         ottla_scrub_interval_ms: i64 = Key::long("ottla.scrub.interval.ms", 86_400_000).at_least(1000).internal(),
         /// Limit on the bytes of damaged files that a log directory keeps for seven days. The oldest files are removed first.
