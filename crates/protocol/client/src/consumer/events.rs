@@ -28,6 +28,8 @@ use crate::metadata::Cluster;
 
 /// The end of a task.
 pub(super) enum Event {
+    /// The runtime of the task is shutting down.
+    Cancelled,
     Fetched(FetchAnswer),
     Joined {
         sent: Generation,
@@ -190,6 +192,7 @@ impl Consumer {
         }
         let until = self.subscription.next_retry(start).map_or(deadline, |timer| timer.min(deadline));
         match self.wait(until).await {
+            Some(Event::Cancelled) => return Err(ConsumerError::Closed),
             Some(event) if event.belongs_into_poll() => self.deferred.push_back(event),
             Some(event) => {
                 if let Err(error) = self.handle(event) {
@@ -204,6 +207,7 @@ impl Consumer {
 
     pub(super) fn handle(&mut self, event: Event) -> Result<(), ConsumerError> {
         match event {
+            Event::Cancelled => Err(ConsumerError::Closed),
             Event::Fetched(answer) => self.handle_fetched(answer),
             Event::Joined { sent, result } => self.handle_joined(&sent, result),
             Event::TopicsNamed(names) => {
@@ -256,7 +260,7 @@ fn joined(result: Result<Event, tokio::task::JoinError>) -> Event {
         Ok(event) => event,
         Err(error) => match error.try_into_panic() {
             Ok(panic) => std::panic::resume_unwind(panic),
-            Err(error) => panic!("a request of the consumer was cancelled while the consumer lives: {error}"),
+            Err(_) => Event::Cancelled,
         },
     }
 }
@@ -275,4 +279,16 @@ async fn fetch(client: Client, call: FetchCall) -> Event {
     let response =
         answer.await.inspect_err(|error| tracing::debug!(node = call.node, %error, "fetch failed")).ok();
     Event::Fetched(FetchAnswer { node: call.node, response })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn cancelled_request_is_no_panic() {
+        let request = tokio::spawn(std::future::pending());
+        request.abort();
+        assert!(matches!(joined(request.await), Event::Cancelled));
+    }
 }
