@@ -111,6 +111,8 @@ pub(super) struct Group {
     pub(super) protocol: Option<RebalanceProtocol>,
     rack: Option<KafkaString>,
     pub(super) rebalance: Rebalance,
+    /// The generation in which it has last got an assignment.
+    pub(super) assigned_in: Option<Generation>,
     /// The topics in this member's last JoinGroup request.
     pub(super) joined_topics: Option<BTreeSet<KafkaString>>,
     /// The partitions of all topics when this member computed the assignment as the leader.
@@ -156,6 +158,7 @@ impl Group {
             protocol,
             rack,
             rebalance: Rebalance::None,
+            assigned_in: None,
             joined_topics: None,
             assigned_by: None,
             topic_names: TopicNames::default(),

@@ -410,7 +410,12 @@ impl Consumer {
     /// The consumer has no group.
     pub fn group_metadata(&self) -> Result<ConsumerGroupMetadata, ConsumerError> {
         let group = self.check_group()?;
-        let generation = group.membership.look(Membership::generation);
+        let current = group.membership.look(Membership::generation);
+        // The coordinator accepts a commit that names no member, so one that it has removed must still name itself.
+        let former =
+            group.assigned_in.as_ref().filter(|_| current.is_none() && self.subscription.is_by_group());
+        let generation = former.cloned().unwrap_or(current);
+
         Ok(ConsumerGroupMetadata {
             group_id: group.id.clone(),
             generation_id: generation.id,

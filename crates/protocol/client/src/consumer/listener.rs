@@ -68,6 +68,13 @@ impl Consumer {
 
     /// Calls the listener, which may use the consumer meanwhile.
     pub(super) async fn notify_listener(&mut self, event: RebalanceEvent, partitions: &[TopicPartition]) {
+        if let (RebalanceEvent::Assigned, Some(group)) = (event, &mut self.group) {
+            let generation = group.membership.look(|membership| membership.generation());
+            if !generation.is_none() {
+                group.assigned_in = Some(generation);
+            }
+        }
+
         let names: Vec<_> = partitions.iter().map(ToString::to_string).collect();
         tracing::info!(?event, partitions = names.join(","), "partitions of the group");
         let Some(listener) = self.listener.clone() else { return };

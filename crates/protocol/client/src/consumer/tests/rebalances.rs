@@ -335,3 +335,18 @@ async fn fenced_member_gets_an_error() {
     let error = consumer.poll(SECOND).await.unwrap_err();
     assert!(error.to_string().contains("FENCED_INSTANCE_ID"), "{error}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn removed_member_names_itself_in_transactions() {
+    let broker = Broker::new(&[&["a"]]);
+    let mut consumer = broker.consumer(&GROUP);
+    consumer.subscribe([TOPIC]).await.unwrap();
+    read(&mut consumer, 1).await;
+
+    broker.fail(ApiKey::Heartbeat, &[ErrorCode::UnknownMemberId]);
+    tokio::time::sleep(10 * SECOND).await;
+    assert!(consumer.group.as_ref().unwrap().membership.look(|member| member.generation().is_none()));
+
+    let metadata = consumer.group_metadata().unwrap();
+    assert_eq!((metadata.generation_id, metadata.member_id.as_str()), (1, "member"));
+}
