@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ottla_client::admin::OffsetSpec;
-use ottla_client::{Client, OffsetAndMetadata, TopicPartition};
+use ottla_client::{Admin, Client, OffsetAndMetadata, TopicPartition};
 use ottla_service::Resume;
 use ottla_sql::operators::Problem;
 use ottla_sql::parser::ast::SourceKind;
@@ -84,9 +84,13 @@ impl Positions {
             let known = client.metadata().topic(&topic.as_str().into(), client.deadline()).await?;
             self.epochs.push(known.partitions.iter().map(|known| known.leader_epoch.0).max().unwrap_or(0));
         }
+
+        // The consumer's client knows the coordinator that has assigned the partitions. Another client may still ask a former one, which
+        // answers with older offsets until it learns that it was replaced.
+        let of_consumer = Admin::of(client.clone());
         let mut of_group = BTreeMap::new();
         for (partition, found) in
-            topics.admin.list_group_offsets(&job.group.as_str().into(), Some(partitions), true).await?
+            of_consumer.list_group_offsets(&job.group.as_str().into(), Some(partitions), true).await?
         {
             let position = |found: OffsetAndMetadata| Position {
                 offset: found.offset.0,
