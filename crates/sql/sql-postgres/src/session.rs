@@ -12,9 +12,10 @@ use crate::answer::{Answer, Description, Output, Work, timed_out, wait};
 use crate::dialect::Parameter;
 use crate::engine::Engine;
 use crate::error::{QueryError, Result};
+use crate::functions::nested_text::REMEDY;
 use crate::notices::Notices;
 use crate::process::QueryProcess;
-use crate::settings::Settings;
+use crate::settings::{Settings, TypeRules};
 use crate::statement::Question;
 use crate::times::Zone;
 use crate::topics::Cluster;
@@ -70,6 +71,18 @@ impl Session {
     /// The question is not valid, or its topics cannot be read.
     pub async fn ask(&self, question: &Question) -> Result<Answer, QueryError> {
         self.start(question, Task::Rows(Vec::new())).await
+    }
+
+    /// The notice for a program that gets the nested values of a topic as `jsonb` without having asked for that type.
+    pub fn nested_values_notice(&self, question: &Question, answer: &Answer) -> Option<String> {
+        let column = answer.columns.iter().find(|column| column.postgres_type == Type::JSONB)?;
+        let has_nested_field = answer.fields.iter().any(|(_, kind)| kind == "Json");
+        let is_affected = has_nested_field
+            && self.settings.type_rules() == TypeRules::Current
+            && !question.mentions("jsonb");
+
+        is_affected
+            .then(|| format!("{} is jsonb, not text; write ::jsonb to confirm that. {REMEDY}", column.name))
     }
 
     pub(crate) fn start(

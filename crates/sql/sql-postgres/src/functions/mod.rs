@@ -12,7 +12,7 @@ mod format;
 pub(crate) mod intervals;
 pub(crate) mod json;
 pub(crate) mod library;
-mod nested_text;
+pub(crate) mod nested_text;
 mod numbers;
 mod patterns;
 mod signatures;

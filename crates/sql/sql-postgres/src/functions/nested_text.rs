@@ -12,7 +12,7 @@ use crate::error::{QueryError, Result, code};
 use crate::settings::TypeRules;
 
 /// How a user gets the earlier types.
-pub(super) const REMEDY: &str = "query-types in ottla.legacy keeps the types of release 4a38489d";
+pub(crate) const REMEDY: &str = "query-types in ottla.legacy keeps the types of release 4a38489d";
 
 /// The functions that test a text, besides `LIKE`.
 const TESTS: [&str; 9] =

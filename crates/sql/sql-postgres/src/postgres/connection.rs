@@ -24,7 +24,7 @@ use crate::dialect::Parameter;
 use crate::error::{QueryError, Result, code};
 use crate::session::{Session, Task};
 use crate::settings::Settings;
-use crate::statement::Statement;
+use crate::statement::{Question, Statement};
 use crate::views::transaction::PendingViews;
 
 /// PostgreSQL's words, which drivers look for.
@@ -51,6 +51,8 @@ pub(super) struct Connection<'a> {
     pub(super) pending_views: PendingViews,
     /// The kinds that the fields of topics had when this client could last learn them.
     field_kinds: HashMap<String, String>,
+    /// A client is told only once that nested values are `jsonb`.
+    knows_nested_type: bool,
     key: (i32, i32),
     cancel: Arc<Notify>,
 }
@@ -96,6 +98,7 @@ impl<'a> Connection<'a> {
             later_settings: None,
             pending_views: PendingViews::default(),
             field_kinds: HashMap::new(),
+            knows_nested_type: false,
             key,
             cancel,
         }
@@ -374,6 +377,7 @@ impl<'a> Connection<'a> {
                 return Ok(());
             }
             Some(Statement::Question(question)) => {
+                self.announce_nested_type(&question, portal);
                 let count = self.send_rows(portal, rows_max).await?;
                 if Some(count) == rows_max || question.is_endless() {
                     self.socket.send(Backend::PortalSuspended(PortalSuspended::new()));
@@ -399,6 +403,14 @@ impl<'a> Connection<'a> {
         };
         self.socket.send(Backend::CommandComplete(CommandComplete::new(tag)));
         Ok(())
+    }
+
+    fn announce_nested_type(&mut self, question: &Question, portal: &Portal) {
+        let answer = portal.answer.as_ref().filter(|_| !self.knows_nested_type);
+        if let Some(notice) = answer.and_then(|answer| self.session.nested_values_notice(question, answer)) {
+            self.socket.send_information(&notice);
+            self.knows_nested_type = true;
+        }
     }
 
     async fn send_rows(&mut self, portal: &mut Portal, rows_max: Option<usize>) -> Result<usize> {

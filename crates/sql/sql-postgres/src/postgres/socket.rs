@@ -100,6 +100,10 @@ impl Socket {
         self.send(Backend::NoticeResponse(NoticeResponse::new(fields("WARNING", "01000", text))));
     }
 
+    pub(super) fn send_information(&mut self, text: &str) {
+        self.send(Backend::NoticeResponse(NoticeResponse::new(fields("NOTICE", "00000", text))));
+    }
+
     /// Adds a length in front of what `write` adds. `own_bytes` are those of the length that count.
     pub(super) fn with_length(output: &mut BytesMut, own_bytes: usize, write: impl FnOnce(&mut BytesMut)) {
         let start = output.len();

@@ -69,3 +69,25 @@ async fn cast_that_cannot_match_has_a_warning() {
         .unwrap();
     assert!(answer[2].contains("without the cast"), "{answer:?}");
 }
+
+#[tokio::test]
+async fn nested_value_in_a_result_has_a_notice() {
+    let mut shop = people().await;
+
+    for (legacy, columns, expected) in [
+        ("", "address", true),
+        ("", "*", true),
+        ("", "address::jsonb", false),
+        ("", "code", false),
+        ("query-types", "address", false),
+    ] {
+        shop.session.set("ottla.legacy", legacy).unwrap();
+        let query = super::Question::new(&format!("select {columns} from shop.stock")).unwrap();
+        let answer = shop.session.ask(&query).await.unwrap();
+        assert_eq!(
+            shop.session.nested_values_notice(&query, &answer).is_some(),
+            expected,
+            "{legacy} {columns}"
+        );
+    }
+}

@@ -5,7 +5,7 @@ use ottla_sql::parser::ast::{CreateAs, CreateModel, CreateSource, IfTaken, Name,
 use ottla_sql::parser::{Result, StatementError};
 use ottla_sql::plan::{
     Catalogue, Source, With, alter, check_replacement, check_same_models, check_upgrade, create_source,
-    division_warning,
+    division_warning, key_format_warning,
 };
 use ottla_sql::predictions::ModelFile;
 use ottla_sql::types::SqlType;
@@ -136,6 +136,7 @@ fn validate_create_as(
     let kind = query.planned.kind;
     let mut warnings = result_warnings(create, &query.sink.source);
     warnings.extend(division_warning(catalogue, &create.query));
+    warnings.extend(key_format_warning(catalogue, create));
 
     let change = KafkaChange::PrepareQuery { query: Box::new(query), replaces_query: replaced.is_some() };
     Ok(ValidStatement { warnings, ..source_command(kind, &create.name, "create", change) })

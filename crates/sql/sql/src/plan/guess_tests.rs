@@ -184,3 +184,22 @@ fn legacy_guess_has_no_decimals() {
     assert_eq!(types, [SqlType::Bigint, SqlType::Double, SqlType::Varchar, SqlType::Varchar]);
     assert_eq!(guess.spelling().fields_by_value().count(), 0);
 }
+
+#[test]
+fn guessed_whole_number_as_key_gets_a_warning() {
+    let mut catalogue = Catalogue::default();
+    catalogue.sources.insert("S".to_owned(), guessed(&[br#"{"id":1,"age":34}"#]).into());
+
+    for (with, clause, expected) in [
+        ("", "GROUP BY age", true),
+        ("", "PARTITION BY age", true),
+        ("WITH (KEY_FORMAT='JSON')", "GROUP BY age", false),
+        ("", "GROUP BY CAST(age AS BIGINT)", false),
+        ("", "GROUP BY age, id", false),
+        ("", "GROUP BY id", false),
+    ] {
+        let text = format!("CREATE TABLE t {with} AS SELECT age FROM s {clause};");
+        let Some(Statement::CreateAs(create)) = parse(&text).unwrap().pop() else { panic!("{text}") };
+        assert_eq!(super::key_format_warning(&catalogue, &create).is_some(), expected, "{text}");
+    }
+}

@@ -3,10 +3,10 @@
 mod catalogue;
 mod change;
 mod create;
-mod division;
 mod grouping;
 #[cfg(test)]
 mod guess_tests;
+mod guessed_numbers;
 mod insert;
 mod joins;
 mod keys;
@@ -32,7 +32,7 @@ use std::sync::Arc;
 pub use self::catalogue::{Catalogue, KeyWindow, Origin, PersistentQuery, Source};
 pub use self::change::{alter, check_replacement, check_upgrade};
 pub use self::create::{Sink, create_source, plan_create_as, plan_insert};
-pub use self::division::division_warning;
+pub use self::guessed_numbers::{division_warning, key_format_warning};
 pub use self::insert::{Inserted, insert_object, insert_values};
 use self::joins::VERSIONS;
 pub use self::names::QueryNames;

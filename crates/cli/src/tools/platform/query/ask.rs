@@ -69,7 +69,15 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
                         writeln!(console.out(), "{tag}")?
                     }
                 }
-                (None, Some(output)) => write(&mut answer, session.zone(), output, console).await?,
+                (None, Some(output)) => {
+                    // Only this format shows whether a value is jsonb or text.
+                    if output.format() == ottla_table_files::Format::JsonLines
+                        && let Some(notice) = session.nested_values_notice(question, &answer)
+                    {
+                        writeln!(console.err()?, "Notice: {notice}")?;
+                    }
+                    write(&mut answer, session.zone(), output, console).await?;
+                }
                 (None, None) => print(&mut answer, session.zone(), question.is_endless(), console).await?,
             }
             for notice in answer.take_notices() {

@@ -1,10 +1,12 @@
-//! Warns of a division that release 4a38489d computed in whole numbers, since it guessed `BIGINT` where today's guess is `DECIMAL`.
+//! Warns of divisions and keys that differ from those of release 4a38489d, which guessed `BIGINT` where today's guess is `DECIMAL`.
 
 use super::{Catalogue, Source};
-use crate::formats::Spelling;
-use crate::parser::ast::Query;
+use crate::formats::{Format, Spelling};
+use crate::parser::ast::{CreateAs, Query};
 use crate::parser::expression::{Expr, ExprKind, Operator};
 use crate::types::SqlType;
+
+const LEGACY_GUESS: &str = "Release 4a38489d guessed BIGINT, as streams and tables do that are created with stream-types in ottla.legacy";
 
 /// Functions whose result is a whole number if their arguments are.
 const KEEP_WHOLE: [&str; 10] = [
@@ -31,8 +33,7 @@ enum Numbers {
 
 /// The warning for the first such division of a query.
 pub fn division_warning(catalogue: &Catalogue, query: &Query) -> Option<String> {
-    let sources: Vec<&Source> =
-        query.sources().iter().filter_map(|name| Some(&**catalogue.sources.get(&name.text)?)).collect();
+    let sources = sources_of(catalogue, query);
 
     let mut division = None;
     for expression in query.clone().expressions_mut() {
@@ -47,9 +48,28 @@ pub fn division_warning(catalogue: &Catalogue, query: &Query) -> Option<String> 
 
     Some(format!(
         "{} keeps its fraction, since guessed whole numbers are DECIMAL. Cast the column to BIGINT or DOUBLE to choose the kind of \
-         division. Release 4a38489d guessed BIGINT, as streams and tables do that are created with stream-types in ottla.legacy",
+         division. {LEGACY_GUESS}",
         division?
     ))
+}
+
+/// The warning for a result whose key is JSON only because its one column is such a decimal.
+pub fn key_format_warning(catalogue: &Catalogue, create: &CreateAs) -> Option<String> {
+    let query = &create.query;
+    let sources = sources_of(catalogue, query);
+    let [key] = query.partition_by.as_deref().unwrap_or(&query.group_by) else { return None };
+
+    let has_format =
+        create.properties.iter().any(|(name, _)| ["KEY_FORMAT", "FORMAT"].contains(&name.text.as_str()))
+            || !matches!(sources.first()?.key.format, Format::Kafka | Format::None);
+    (!has_format && numbers(key, &sources) == Numbers::Guessed).then(|| format!(
+        "the key {key} is written as JSON, since guessed whole numbers are DECIMAL. Set KEY_FORMAT='JSON' to confirm that, or cast it to \
+         BIGINT for eight bytes. {LEGACY_GUESS}"
+    ))
+}
+
+fn sources_of<'a>(catalogue: &'a Catalogue, query: &Query) -> Vec<&'a Source> {
+    query.sources().iter().filter_map(|name| Some(&**catalogue.sources.get(&name.text)?)).collect()
 }
 
 fn numbers(expression: &Expr, sources: &[&Source]) -> Numbers {
