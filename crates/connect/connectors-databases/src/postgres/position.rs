@@ -21,7 +21,7 @@ pub struct Position {
     pub completed: Option<Lsn>,
     /// `lsn_commit`: the end of the last transaction that is handled as a whole.
     pub commit: Option<Lsn>,
-    /// The end of the last commit that events name. It is not stored: a keepalive moves `commit` alone.
+    /// `ottla.last.commit`: the end of the last commit that events name, or 0. It is stored only if a keepalive has moved `commit` past it.
     pub last_commit: Option<Lsn>,
     /// `lsn_events_processed`: how many rows at `lsn` are handled. A COPY writes many at one.
     pub rows: i64,
@@ -106,7 +106,10 @@ impl Position {
             message,
             completed: lsn("lsn_proc"),
             commit: lsn("lsn_commit").or_else(|| lsn("lsn_proc")),
-            last_commit: lsn("lsn_commit").or_else(|| lsn("lsn_proc")),
+            last_commit: lsn("ottla.last.commit")
+                .or_else(|| lsn("lsn_commit"))
+                .or_else(|| lsn("lsn_proc"))
+                .filter(|lsn| *lsn != Lsn::default()),
             rows: number("lsn_events_processed").unwrap_or_default(),
             snapshot: (has_snapshot && !is_done).then_some(SnapshotProgress { is_last: false }),
             counted: Counted::read(offset),
@@ -147,6 +150,10 @@ impl Position {
         let message = self.message.and_then(|kind| TYPES.iter().find(|(_, known)| *known == kind));
         add("messageType", message.map(|(name, _)| *name).into());
         add("lsn_events_processed", Some(self.rows).filter(|rows| *rows > 0).into());
+        add(
+            "ottla.last.commit",
+            lsn((self.last_commit != self.commit).then(|| self.last_commit.unwrap_or_default())),
+        );
         add("ottla.system", self.system.clone().into());
         add("ottla.timeline", self.timeline.map(i64::from).into());
         add("ottla.anchor.lsn", lsn(self.anchor.map(|anchor| anchor.lsn)));
@@ -186,5 +193,13 @@ mod tests {
         };
         assert!(Position::read(&offset(false)).snapshot.is_some());
         assert!(Position::read(&offset(true)).snapshot.is_none());
+    }
+
+    #[test]
+    fn restart_keeps_the_commit_that_events_name() {
+        for last_commit in [None, Some(Lsn(21)), Some(Lsn(41))] {
+            let position = Position { commit: Some(Lsn(41)), last_commit, ..Position::default() };
+            assert_eq!(Position::read(&position.write()).last_commit, last_commit);
+        }
     }
 }
