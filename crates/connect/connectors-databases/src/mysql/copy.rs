@@ -53,6 +53,7 @@ impl BinlogSource {
             cause(sentence)
         );
         self.settings.warnings.incident("gap", text);
+        self.settings.events.anew.warn_of_unmarked_snapshot(&self.settings.warnings);
     }
 
     /// Opens the transaction of a snapshot. Returns a position behind which the log has all that the transaction does not see.
@@ -119,6 +120,10 @@ impl BinlogSource {
                 );
             }
         }
+        if has_copied && has_rows {
+            self.settings.events.anew.warn_of_unmarked_snapshot(&self.settings.warnings);
+        }
+
         let (position, lock) = self.begin().await?;
         let listing = list(&mut self.queries, &settings, &self.facts).await?;
         let tables = listing.tables.clone();
