@@ -13,6 +13,9 @@ pub(crate) const SOURCES: &str = env!("CARGO_MANIFEST_DIR");
 /// The commit that rolling upgrades start from and go back to.
 const FORMER: &str = "9ccdbc39";
 
+/// A consumer of that release can panic while its node stops. The current code has no file of this name.
+pub(crate) const FORMER_PANIC: &str = "panicked at crates/client/src/consumer/events.rs:251:";
+
 /// Files that a run needs, each with its package of Debian.
 const NETWORK_PACKAGES: [(&str, &str); 2] = [("/sbin/ip", "iproute2"), ("/usr/sbin/nft", "nftables")];
 const DISK_PACKAGES: [(&str, &str); 1] = [("/sbin/mkfs.ext4", "e2fsprogs")];

@@ -124,10 +124,23 @@ fn main() -> anyhow::Result<ExitCode> {
                 installed.build_former()?;
             }
             let (dir, _lock) = sandbox::claim_directory(&options.work)?;
-            sandbox::run_inside(&dir, std::env::args_os().skip(1))?
+            let is_right = sandbox::run_inside(&dir, std::env::args_os().skip(1))?;
+            if !is_right {
+                keep_evidence(&dir, options.seed)?;
+            }
+            is_right
         }
     };
     Ok(if is_right { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// The next run would empty the directory.
+fn keep_evidence(dir: &Path, seed: u64) -> anyhow::Result<()> {
+    let kept = dir.with_file_name(format!("run-of-seed-{seed}-{}", std::process::id()));
+    std::fs::rename(dir, &kept)?;
+
+    println!("the files of this failed run were moved to {}", kept.display());
+    Ok(())
 }
 
 /// Plays all plans, and returns whether Ottla was without a fault. Those of Apache Kafka are only printed.

@@ -127,7 +127,9 @@ impl<'a> Node<'a> {
     /// The lines of its log that report a panic.
     pub(crate) fn panics(&self) -> anyhow::Result<Vec<String>> {
         let log = String::from_utf8_lossy(&fs::read(self.log())?).into_owned();
-        let panics = log.lines().filter(|line| line.contains("panicked at"));
+        let panics = log
+            .lines()
+            .filter(|line| line.contains("panicked at") && !line.contains(crate::install::FORMER_PANIC));
         Ok(panics.map(|line| format!("node {}: {line}", self.id)).collect())
     }
 
