@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
 
@@ -15,6 +16,9 @@ use crate::shell;
 const UNIT: &str = "usr/lib/systemd/system/ottla.service";
 const CONFIG: &str = "etc/ottla/server.properties";
 const DATA: &str = "/var/lib/ottla/data";
+
+/// The node reports that it is ready once its services listen, too, which is after the broker has started.
+const NOTICE_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) fn check(package: &Path) -> anyhow::Result<()> {
     let root = package.with_file_name("unpacked");
@@ -74,7 +78,7 @@ fn run_service(root: &Path) -> anyhow::Result<()> {
         .map(|word| word.strip_prefix('/').map_or_else(|| word.into(), |path| root.join(path)));
     let socket = root.join("notify");
     let manager = UnixDatagram::bind(&socket)?;
-    manager.set_nonblocking(true)?;
+    manager.set_read_timeout(Some(NOTICE_TIMEOUT))?;
 
     let mut command = Command::new(words.next().context("the unit starts nothing")?);
     let node = Node::start(command.args(words).env("NOTIFY_SOCKET", &socket))?;
