@@ -163,7 +163,7 @@ impl<'a> Node<'a> {
     }
 
     /// The committed records of a topic in a format of kcat; empty if the topic does not exist yet.
-    pub(super) fn committed(&self, topic: &str, format: &str) -> anyhow::Result<String> {
+    pub(in super::super) fn committed(&self, topic: &str, format: &str) -> anyhow::Result<String> {
         self.bed.committed_as(format, &self.bootstrap(), topic)
     }
 

@@ -43,9 +43,18 @@ pub(super) fn check(bed: &TestBed, report: &mut Report, kind: Kind) -> anyhow::R
             }
             until_more(&node, topic)
         })?;
-        load.until_complete(|| without_repeats(&node.changes(topic)?))
+        load.until_complete(|| without_repeats(&without_marked_rows(&node.committed(topic, "%h\\t%s\\n")?)))
     });
     Ok(())
+}
+
+/// The values of records, each on a line behind its headers and a tab. A new column with a default makes our connector send the
+/// table's rows again, with a header by which consumers skip them.
+fn without_marked_rows(records: &str) -> String {
+    let records = records.lines().filter_map(|line| line.split_once('\t'));
+    let changes = records
+        .filter(|(headers, value)| !(headers.contains("__ottla.repeat=") && value.contains(r#""op":"r""#)));
+    changes.flat_map(|(_, value)| [value, "\n"]).collect()
 }
 
 /// Leaves out what our connector sends again after Debezium has stopped. A row with a new key has three records: a deletion, an empty
