@@ -8,6 +8,8 @@ import subprocess
 from bed import BOOTSTRAP, CATALOG, OTTLA, PLAIN, WORK, WORKER_PORT, until
 
 ROWS = int(os.environ.get("ROWS", 200_000))
+# Fewer records end before they have filled the buffers of the consumer and the sink, whose sizes are fixed.
+MEMORY_ROWS = 3 * ROWS
 ENVIRONMENT = {**os.environ, "XDG_DATA_HOME": os.environ["DATA_HOME"]}
 
 
@@ -77,13 +79,13 @@ def measure_memory(bed):
     """ten times the rows need no more memory"""
     figures = []
     for mode in ["append", "upsert"]:
-        costs = [measure(bed, f"{mode}_{rows}", rows, {"ottla.table.mode": mode}) for rows in [ROWS, 10 * ROWS]]
+        costs = [measure(bed, f"{mode}_{rows}", rows, {"ottla.table.mode": mode}) for rows in [MEMORY_ROWS, 10 * MEMORY_ROWS]]
         figures.append(f"{mode} {costs[0][1]} and {costs[1][1]} MiB, {costs[0][0]:.1f} and {costs[1][0]:.1f} CPU s")
-        [found] = bed.by_duckdb(f"cost.{mode}_{10 * ROWS}", "select count(*) as rows, min(number) as first from rows")
-        assert list(found.values()) == ([10 * ROWS, 0] if mode == "append" else [5 * ROWS, 5 * ROWS]), found
+        [found] = bed.by_duckdb(f"cost.{mode}_{10 * MEMORY_ROWS}", "select count(*) as rows, min(number) as first from rows")
+        assert list(found.values()) == ([10 * MEMORY_ROWS, 0] if mode == "append" else [5 * MEMORY_ROWS, 5 * MEMORY_ROWS]), found
         # The allocator does not repeat itself exactly.
         assert costs[1][1] <= 1.2 * costs[0][1], figures
-    return f"{ROWS} and {10 * ROWS} records: {'; '.join(figures)}"
+    return f"{MEMORY_ROWS} and {10 * MEMORY_ROWS} records: {'; '.join(figures)}"
 
 
 def compare_with_java(bed):
