@@ -28,7 +28,10 @@ fn rare_histories_end_equal() {
         (794, "a segment is removed before its flush"),
         (1787, "a broker is killed after its log start has passed a hole"),
         (1795, "the leader has lost an epoch that a follower knows"),
+        (5_002_676, "the power fails after a repair has created a removed active segment again"),
+        (5_005_684, "a flipped bit makes an offset in the last segment negative"),
         (962_464_477, "the log of a follower ends within a placeholder of its leader"),
+        (962_465_687, "the first segment is removed with its indexes before its flush"),
     ];
     for (seed, history) in seeds {
         run_round(seed, None).unwrap_or_else(|failure| panic!("{history}: {failure}"));

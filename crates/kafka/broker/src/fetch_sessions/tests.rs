@@ -282,7 +282,7 @@ fn idle_follower_stays_caught_up_without_reads() {
         ..wanted(0)
     };
 
-    let mut session = Session::new(1, true, true, Duration::ZERO);
+    let mut session = session::Session::new(1, true, true, Duration::ZERO);
     session.add_or_update(at_end.clone());
     let mut count_reads = || {
         let count = session.wanted(Duration::ZERO, every(Duration::ZERO), Some(2)).len();

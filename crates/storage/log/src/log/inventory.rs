@@ -1,4 +1,4 @@
-//! The list of a log's rolled and flushed segments.
+//! The list of a log's rolled and flushed segments. The first segment and damaged ones are listed earlier.
 //!
 //! A gap between two segments does not prove a loss, since compaction leaves gaps, too. A listed segment that has vanished or shrunk does.
 //! The log takes a segment off the list before it changes or deletes it. Other software removes the whole list, because of
@@ -193,6 +193,27 @@ impl Log {
         self.inventory.revise(&*self.disk, &self.dir, |listed| Some(listed.size), &[segment])
     }
 
+    /// Durably lists the size that a damaged segment should have. Its repair flushes it, after which recovery no longer checks it.
+    pub(crate) fn list_suspect(&mut self, offset: Offset) -> Result<(), DiskError> {
+        let segment = self.segment_at(offset);
+        self.list_segment(SegmentBounds { base_offset: segment.base_offset(), size: segment.size() })?;
+        sync_dir(&*self.disk, &self.dir)
+    }
+
+    /// Lists the first segment with the size 0 when it is rolled. Recovery finds the gap that a later one leaves, but would take the loss of this one for
+    /// retention. A failure only leaves the next start with less evidence.
+    pub(super) fn list_first_segment(&mut self) {
+        if !self.inventory.is_used || self.inventory.may_exist && self.segment_count() > 1 {
+            return;
+        }
+
+        self.inventory.may_exist = true;
+        let first = SegmentBounds { base_offset: self.segments.first().base_offset(), size: 0 };
+        if let Err(error) = write(&*self.disk, &self.dir, |listed| Some(listed.size), &[first]) {
+            tracing::debug!(partition = %self.partition, %error, "cannot list the first segment");
+        }
+    }
+
     /// Removes the list of a closed log, and returns the base offsets and sizes of its rolled segments.
     pub(crate) fn take_inventory(&mut self) -> Vec<(Offset, u32)> {
         // A list that stays is still right.
@@ -205,6 +226,9 @@ impl Log {
     pub(crate) fn update_inventory(&mut self) -> Option<InventorySync> {
         let flushed = self.segments.floor(self.recovery_point).unwrap_or(0);
         self.use_inventory();
+        if flushed == 0 && self.segment_count() > 1 {
+            self.list_first_segment();
+        }
         if flushed <= self.inventory.listed {
             return None;
         }

@@ -129,6 +129,8 @@ impl Log {
     pub(super) fn roll_to(&mut self, base_offset: Offset, now: Timestamp) -> Result<(), StorageError> {
         self.touched = true;
         self.note_activity();
+        self.list_first_segment();
+
         let ended = self.segments.active_mut();
         ended.become_inactive()?;
         let flush = ended.prepare_flush()?;

@@ -124,6 +124,7 @@ impl<'a> Repair<'a> {
     }
 
     fn mark_holes(&mut self, base_offset: Offset) -> Result<Findings, CleanError> {
+        self.rewrite.unchanged(|log| Ok(log.list_suspect(base_offset)?))?;
         // This creates a removed file again, which the flush needs.
         self.rewrite.unchanged(|log| Ok(log.segment_at(base_offset).lenient_reader()?))?;
         let offsets = self.close_segment(base_offset)?;

@@ -69,9 +69,11 @@ impl Loader<'_> {
         if self.salvaging.done.contains(&base_offset) { Offset(0) } else { self.holes_end(base_offset) }
     }
 
+    /// The size of a segment that is listed as flushed.
     fn listed_size(&self, base_offset: Offset) -> Option<u32> {
         let listed = &self.salvaging.listed;
-        Some(listed[listed.binary_search_by_key(&base_offset, |listed| listed.base_offset).ok()?].size)
+        let index = listed.binary_search_by_key(&base_offset, |listed| listed.base_offset).ok()?;
+        Some(listed[index].size).filter(|size| *size > 0 || index > 0)
     }
 
     fn is_shortened(&self, segment: &Segment) -> bool {
@@ -198,7 +200,8 @@ impl Loader<'_> {
                     && known - floor == i64::from(header.last_offset_delta) + 1)
                     .then_some(known);
             }
-            floor = header.next_offset();
+            // No checksum covers the offset, so it may be any number.
+            floor = Some(header.next_offset()).filter(|next| *next > floor)?;
         }
         None
     }
@@ -238,10 +241,14 @@ impl Loader<'_> {
         let lacks_end = valid_end < segment.size()
             || self.is_shortened(segment)
             || matches!(error, SegmentError::Index(_));
+        let lacks_tail = next.is_none() && self.is_shortened(segment);
         let inner =
             findings.flaws.iter().filter(|flaw| flaw.bytes.end < valid_end).map(|flaw| flaw.offsets.clone());
         for hole in inner.chain(next.filter(|_| lacks_end).map(|next| end_offset..next)) {
             self.add_hole(hole);
+        }
+        if lacks_tail {
+            self.note_damage(|damage| damage.lacks_tail = true);
         }
 
         self.checkpoints.may_exist = true;
