@@ -125,6 +125,11 @@ impl Server {
                 return Ok(());
             }
         };
+
+        // An error also cancels the work that is left, and this process may notice a timeout before the node does.
+        if result.is_err() {
+            self.watchdog.lock().note_cancellation();
+        }
         messages::write(&mut out, Tag::End, &messages::end(&result)).await
     }
 
