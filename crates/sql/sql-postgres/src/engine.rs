@@ -8,7 +8,6 @@ use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
 use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
-use datafusion::execution::memory_pool::FairSpillPool;
 use datafusion::execution::object_store::ObjectStoreUrl;
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use futures_util::TryStreamExt;
@@ -19,6 +18,7 @@ use tokio::time::Instant;
 
 use crate::answer::{Description, Output, Rows, Work};
 use crate::error::Result;
+use crate::memory_pool::QueryMemoryPool;
 use crate::planning::{Planner, Started};
 use crate::session::{Place, Session, Task};
 use crate::settings::Settings;
@@ -86,7 +86,7 @@ impl Engine {
         let disk =
             DiskManagerBuilder::default().with_mode(mode).with_max_temp_directory_size(limits.spill_bytes);
         let environment = RuntimeEnvBuilder::new()
-            .with_memory_pool(Arc::new(FairSpillPool::new(limits.memory_bytes)))
+            .with_memory_pool(Arc::new(QueryMemoryPool::new(limits.memory_bytes)))
             .with_disk_manager_builder(disk)
             .build_arc()
             .map_err(io::Error::other)?;

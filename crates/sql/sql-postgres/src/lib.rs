@@ -22,6 +22,7 @@ mod error;
 mod execution;
 mod folding;
 mod functions;
+mod memory_pool;
 mod moving;
 mod notices;
 mod planning;
