@@ -43,18 +43,18 @@ impl Partition {
 
         let directory = self.directory();
         self.with_log(|log| {
-            if target >= log.high_watermark() || log.size() == 0 {
+            if target >= log.high_watermark() || log.size() == 0 || log.has_unknown_tail(target) {
                 return;
             }
 
             // The controller of Apache Kafka reports no loss when it elects a shorter log.
-if let Err(error) = log.add_losses(&[LostRange { offsets: target..log.high_watermark(), time: now }]) {
-tracing::warn!(%error, "cannot store a loss");
-}
+            let lost = LostRange { offsets: target..log.high_watermark(), time: now };
+            if let Err(error) = log.add_losses(&[lost]) {
+                tracing::warn!(%error, "cannot store a loss");
+            }
+            self.replication.repairs.note(self.id(), log);
 
-self.replication.repairs.note(self.id(), log);
-
-let saved = match directory.has_room_for(log.tail_bytes(target)) {
+            let saved = match directory.has_room_for(log.tail_bytes(target)) {
                 true => log.quarantine_tail(target, now).map_err(|error| error.to_string()),
                 false => Err("the volume has no room for a copy".to_owned()),
             };

@@ -194,6 +194,14 @@ impl Log {
         &self.damage
     }
 
+    /// Whether the log lacks all records from this offset on, and may lack their leader epochs. It then seems to diverge from a leader
+    /// that has them.
+    pub fn has_unknown_tail(&self, from: Offset) -> bool {
+        let end = self.log_end_offset;
+        self.damage.unsure_epochs_from.is_some_and(|unsure| unsure < end)
+            && self.damage.hole_from(from).is_some_and(|hole| hole.start <= from && hole.end >= end)
+    }
+
     /// The offsets from the first to the last segment that needs a repair.
     pub(crate) fn damaged_offsets(&self) -> Option<Range<Offset>> {
         let stale = self.damage.stale.iter().flat_map(|stale| [stale.start, Offset(stale.end.0 - 1)]);
