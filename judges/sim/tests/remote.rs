@@ -11,12 +11,17 @@ fn no_record_is_lost_and_no_object_left() {
 }
 
 #[test]
+fn producers_survive_a_power_loss_after_local_retention() {
+    assert!(trace_round(707, None).0.is_ok());
+}
+
+#[test]
 fn planted_bugs_are_found() {
     for plant in Plant::ALL {
         // These need a node that is cut off at the right moment. The search begins where it last ended.
         let first = match plant {
             Plant::StaleLeaderDeletes => 10,
-            Plant::YoungTopicSwept => 53,
+            Plant::YoungTopicSwept => 2147,
             _ => 1,
         };
         let is_found = (first..first + 200).any(|seed| trace_round(seed, Some(plant)).0.is_err());

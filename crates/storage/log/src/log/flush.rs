@@ -84,6 +84,14 @@ impl UnsyncedFiles {
         })
     }
 
+    /// Syncs the producer snapshots at once. Returns whether there were any.
+    pub(super) fn sync_snapshots(&self) -> Result<bool, DiskError> {
+        self.files.iter().try_fold(false, |has_any, file| match &**file {
+            Unsynced::Snapshot(snapshot) => snapshot.sync().map(|()| true),
+            _ => Ok(has_any),
+        })
+    }
+
     pub(super) fn note_snapshot(&mut self, snapshot: UnsyncedSnapshot) {
         self.files.push(Arc::new(Unsynced::Snapshot(snapshot)));
     }

@@ -85,6 +85,12 @@ impl Log {
         if copied == 0 || self.check_spare_files().is_err() {
             return Ok(0);
         }
+
+        // Recovery cannot replay remote records, so it needs the producer snapshot behind them.
+        if self.unsynced.sync_snapshots()? {
+            super::directory::sync_dir(&*self.disk, &self.dir)?;
+        }
+
         // After a crash, only the file of the epochs shows how far the log reaches down.
         self.leader_epochs.flush()?;
         self.segments_version += 1;
