@@ -123,24 +123,23 @@ fn main() -> anyhow::Result<ExitCode> {
             if options.plans().iter().any(upgrades) {
                 installed.build_former()?;
             }
-            let (dir, _lock) = sandbox::claim_directory(&options.work)?;
-            let is_right = sandbox::run_inside(&dir, std::env::args_os().skip(1))?;
-            if !is_right {
-                keep_evidence(&dir, options.seed)?;
-            }
-            is_right
+            run_and_keep_failure(&options)?
         }
     };
     Ok(if is_right { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// The next run would empty the directory.
-fn keep_evidence(dir: &Path, seed: u64) -> anyhow::Result<()> {
-    let kept = dir.with_file_name(format!("run-of-seed-{seed}-{}", std::process::id()));
-    std::fs::rename(dir, &kept)?;
+/// Runs this program again in a sandbox, and returns whether it has passed. The next run would delete the files of a failure.
+fn run_and_keep_failure(options: &Options) -> anyhow::Result<bool> {
+    let (dir, _lock) = sandbox::claim_directory(&options.work)?;
+    if sandbox::run_inside(&dir, std::env::args_os().skip(1))? {
+        return Ok(true);
+    }
 
+    let kept = dir.with_file_name(format!("run-of-seed-{}-{}", options.seed, std::process::id()));
+    std::fs::rename(dir, &kept)?;
     println!("the files of this failed run were moved to {}", kept.display());
-    Ok(())
+    Ok(false)
 }
 
 /// Plays all plans, and returns whether Ottla was without a fault. Those of Apache Kafka are only printed.

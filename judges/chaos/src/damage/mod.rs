@@ -32,8 +32,7 @@ use crate::{Options, sandbox};
 /// Runs this program again in a sandbox, and returns whether all rounds have passed.
 pub(crate) fn run_in_sandbox(options: &Options) -> anyhow::Result<bool> {
     Installed::at(&options.work)?.complete_network_and_disks()?;
-    let (dir, _lock) = sandbox::claim_directory(&options.work)?;
-    sandbox::run_inside(&dir, std::env::args_os().skip(1))
+    crate::run_and_keep_failure(options)
 }
 
 /// Runs the rounds inside the sandbox, and returns whether all have passed.
