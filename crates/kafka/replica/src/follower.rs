@@ -5,6 +5,8 @@ use ottla_wire::ErrorCode;
 
 /// The parts of its own log that a follower needs.
 pub trait FollowerLog {
+    /// Offset of the first record that is not deleted.
+    fn log_start(&self) -> Offset;
     /// Offset of the next record.
     fn log_end(&self) -> Offset;
     /// Offset below which all records are known to be replicated.
@@ -63,7 +65,7 @@ pub enum Step {
     },
     /// Truncate the log to this offset.
     Truncate(Offset),
-    /// Remove all records and continue at this offset, since the leader has none below it.
+    /// Remove all records and continue at this offset, since the leader or this log has deleted those below it.
     StartAt(Offset),
     /// Ask the leader for the bounds of its log, and call [`Follower::handle_bounds`].
     AskBounds,
@@ -138,7 +140,7 @@ impl Follower {
                 self.failures = 0;
                 match answer.diverging {
                     // The leader's high watermark does not apply to records that the leader does not have.
-                    Some((epoch, end)) => Step::Truncate(common_end(epoch, end, log)),
+                    Some((epoch, end)) => truncation(common_end(epoch, end, log), log),
                     None => Step::Append {
                         epoch_max: request.leader_epoch,
                         high_watermark: answer.high_watermark,
@@ -159,7 +161,7 @@ impl Follower {
     pub fn handle_bounds(&mut self, now: Timestamp, bounds: LeaderBounds, log: &impl FollowerLog) -> Step {
         let log_end = log.log_end();
         if bounds.log_end < log_end {
-            Step::Truncate(bounds.log_end)
+            truncation(bounds.log_end, log)
         } else if bounds.log_start > log_end {
             Step::StartAt(bounds.log_start)
         } else {
@@ -174,6 +176,16 @@ impl Follower {
         self.failures = self.failures.saturating_add(1);
         self.due = Some(Timestamp(now.0.saturating_add(backoff_ms.min(self.backoff_ms_max))));
         Step::Wait
+    }
+}
+
+/// A log forgets the epochs of its deleted records, so they may diverge, too. If they stayed in its first segment, a recovery would find
+/// their epochs before the lower ones of the leader.
+fn truncation(target: Offset, log: &impl FollowerLog) -> Step {
+    if (Offset(1)..=log.log_start()).contains(&target) {
+        Step::StartAt(target)
+    } else {
+        Step::Truncate(target)
     }
 }
 

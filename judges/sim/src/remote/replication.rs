@@ -28,6 +28,10 @@ use super::world::{NODES, World, text};
 struct Followed<'a>(&'a Log);
 
 impl FollowerLog for Followed<'_> {
+    fn log_start(&self) -> Offset {
+        self.0.log_start_offset()
+    }
+
     fn log_end(&self) -> Offset {
         self.0.log_end_offset()
     }

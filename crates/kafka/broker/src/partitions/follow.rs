@@ -16,6 +16,10 @@ use super::waiters::Progress;
 pub(super) struct FollowedLog<'a>(pub(super) &'a Log);
 
 impl FollowerLog for FollowedLog<'_> {
+    fn log_start(&self) -> Offset {
+        self.0.log_start_offset()
+    }
+
     fn log_end(&self) -> Offset {
         self.0.log_end_offset()
     }
@@ -128,7 +132,9 @@ impl Partition {
             Step::StartAt(start) => {
                 // The leader can no longer tell where the histories part.
                 let first = self.with_log(|log| log.local_start_offset());
-                self.save_given_up(epoch, first).map_err(FollowError::Unsaved)?;
+                if !self.save_given_up(epoch, first).map_err(FollowError::Unsaved)? {
+                    self.save_committed(start, now);
+                }
                 self.truncate(epoch, |name, manager| {
                     manager.truncate_fully_and_start_at(LogKind::Current, name, start, None, now)
                 })?;

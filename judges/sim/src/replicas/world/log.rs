@@ -74,6 +74,10 @@ impl Log {
 }
 
 impl FollowerLog for Log {
+    fn log_start(&self) -> Offset {
+        Offset(self.start)
+    }
+
     fn log_end(&self) -> Offset {
         Offset(self.end())
     }
