@@ -50,6 +50,8 @@ pub struct LeaderEpochCache {
     /// Whether the file still has epochs that end below the log start offset. Loading drops them, so they can stay
     /// until another change is written.
     has_forgotten: bool,
+    /// The log start offset with which the log is loaded.
+    pub(crate) deleted_end: Offset,
 }
 
 impl LeaderEpochCache {
@@ -57,8 +59,14 @@ impl LeaderEpochCache {
     pub fn open(disk: Arc<dyn Disk>, dir: Arc<Path>) -> Result<Self, CheckpointError> {
         let path = dir.join(LEADER_EPOCH_CHECKPOINT);
         let read = parse_epochs(&path, &checkpoint::read_text(&*disk, &path)?.unwrap_or_default())?;
-        let mut cache =
-            Self { disk, dir, entries: Vec::with_capacity(read.len()), dirty: false, has_forgotten: false };
+        let mut cache = Self {
+            disk,
+            dir,
+            entries: Vec::with_capacity(read.len()),
+            dirty: false,
+            has_forgotten: false,
+            deleted_end: Offset(0),
+        };
         for entry in read {
             cache.assign(entry);
         }
@@ -68,7 +76,7 @@ impl LeaderEpochCache {
 
     /// No epochs, in place of a damaged file, which the next flush replaces.
     pub(crate) fn empty(disk: Arc<dyn Disk>, dir: Arc<Path>) -> Self {
-        Self { disk, dir, entries: Vec::new(), dirty: true, has_forgotten: false }
+        Self { disk, dir, entries: Vec::new(), dirty: true, has_forgotten: false, deleted_end: Offset(0) }
     }
 
     /// Begins `entry.epoch` at `entry.start_offset` and drops entries that contradict it. Returns whether anything
@@ -95,7 +103,17 @@ impl LeaderEpochCache {
 
     /// Notes that recovery has found records of this epoch.
     pub(crate) fn recover(&mut self, epoch: LeaderEpoch, offsets: RangeInclusive<Offset>) {
-        let (start_offset, last_offset) = offsets.into_inner();
+        let (mut start_offset, last_offset) = offsets.into_inner();
+        // Deleted records have no entry. That must not drop later entries, whose batches may be missing.
+        if let [first, _, ..] = self.entries[..]
+            && first.start_offset <= self.deleted_end
+        {
+            if last_offset < first.start_offset {
+                return;
+            }
+            start_offset = start_offset.max(first.start_offset);
+        }
+
         let is_known = |offset| self.epoch_for_offset(offset) == Some(epoch);
         if !epoch.is_some() || (is_known(start_offset) && is_known(last_offset)) {
             return;
@@ -163,6 +181,12 @@ impl LeaderEpochCache {
     pub fn epoch_for_offset(&self, offset: Offset) -> Option<LeaderEpoch> {
         let at_or_below = self.entries.partition_point(|entry| entry.start_offset <= offset);
         Some(self.entries[at_or_below.checked_sub(1)?].epoch)
+    }
+
+    /// The first offset to which two caches give different epochs.
+    pub(crate) fn first_difference(&self, other: &Self) -> Option<Offset> {
+        let common = self.entries.iter().zip(&other.entries).take_while(|(own, other)| own == other).count();
+        [self, other].into_iter().filter_map(|cache| Some(cache.entries.get(common)?.start_offset)).min()
     }
 
     /// All entries, oldest first.
@@ -350,5 +374,19 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn recovery_of_deleted_records_keeps_later_epochs() {
+        let disk = ottla_io::sim::SimDisk::new(0, &ottla_io::sim::SimClock::new(0));
+        let mut cache = LeaderEpochCache::empty(Arc::new(disk), Path::new("/log").into());
+        let entries = [(2, 5), (3, 15)]
+            .map(|(epoch, start)| EpochEntry { epoch: LeaderEpoch(epoch), start_offset: Offset(start) });
+        cache.replace(&entries);
+        cache.deleted_end = Offset(5);
+
+        cache.recover(LeaderEpoch(1), Offset(0)..=Offset(2));
+        cache.recover(LeaderEpoch(2), Offset(3)..=Offset(8));
+        assert_eq!(cache.entries(), entries);
     }
 }

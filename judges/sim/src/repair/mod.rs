@@ -95,11 +95,12 @@ pub fn trace_round(seed: u64, plant: Option<Plant>) -> (Result<RepairStats, Stri
         Topic { is_flushed: dice.one_in(2), is_compacted: dice.one_in(4), min_in_sync: dice.between(1, 2) };
     let mut cluster = Cluster::new(topic, dice.fork(), plant);
 
-    let result = catch_unwind(AssertUnwindSafe(|| play(&mut cluster, &mut dice)));
+    let result = catch_unwind(AssertUnwindSafe(|| play(&mut cluster, &mut dice, seed % 10 == 3)));
     (result.map(|()| cluster.stats).map_err(|panic| panic_text(&*panic)), cluster.trace)
 }
 
-fn play(cluster: &mut Cluster, dice: &mut Dice) {
+/// With `is_busy`, all machines lose power just after a write, when their checkpoints are outdated.
+fn play(cluster: &mut Cluster, dice: &mut Dice, is_busy: bool) {
     let mut workload = Workload::new(dice.fork());
     let mut snapshots = Vec::new();
     for _ in 0..dice.between(1, 3) {
@@ -124,8 +125,16 @@ fn play(cluster: &mut Cluster, dice: &mut Dice) {
     workload.end_transactions(cluster);
     cluster.rest();
 
-    let may_lose_unsynced = faults::stop_some(cluster, &mut workload, spared, dice);
-    faults::damage_some(cluster, &targets, snapshots, dice);
+    let may_lose_unsynced = if is_busy && spared.is_none() {
+        workload.write(cluster, dice.between(2, 12));
+        workload.end_transactions(cluster);
+        cluster.running().into_iter().for_each(|broker| cluster.stop(broker, Stop::PowerLoss));
+        true
+    } else {
+        let may_lose_unsynced = faults::stop_some(cluster, &mut workload, spared, dice);
+        faults::damage_some(cluster, &targets, snapshots, dice);
+        may_lose_unsynced
+    };
     let truth = workload.truth.with_copies(cluster);
 
     faults::restart_all(cluster, may_lose_unsynced, dice);

@@ -300,6 +300,12 @@ fn diverging_epoch(
     let Some(end) = partition.end_of_epoch(log, last_fetched) else {
         return Err(ReadFailure::EpochOutOfRange);
     };
+
+    // Only the repair shows where the reader's epoch ends.
+    if log.hole_before_epoch(end.offset).is_some_and(|hole| hole.start < read.offset) {
+        return Err(ReadError::Damaged(read.offset).into());
+    }
+
     let is_diverging = end.leader_epoch < last_fetched || end.offset < read.offset;
     Ok(is_diverging.then_some(end))
 }

@@ -1,7 +1,7 @@
 //! What a log knows about records that it once had and now lacks.
 //!
 //! Loading a log and removing corrupt batches destroy the evidence of a loss, so the file `missing-records` keeps it until the replica is
-//! [repaired](crate::repair). Its lines are `hole START END`, `stale START END` and `tail`. The file `lost-records` has a line
+//! [repaired](crate::repair). Its lines are `hole START END`, `stale START END`, `epochs START` and `tail`. The file `lost-records` has a line
 //! `START END MILLISECONDS` for each range that no replica could restore.
 
 use std::collections::BTreeSet;
@@ -32,12 +32,11 @@ pub struct Damage {
     pub(crate) lacks_tail: bool,
     /// Base offsets of segments in which a check has failed. This is not stored, since the check would fail again.
     pub(crate) suspects: BTreeSet<Offset>,
-    /// Set if the log was loaded with holes, to its recovery point at that time. Its transaction indexes may then lack the entries of the missing
-    /// records, and so may its leader epochs from this offset on.
+    /// Set if the log was loaded with holes, and its file of leader epochs may lack entries above this offset.
     pub(crate) unsure_epochs_from: Option<Offset>,
     /// Whether the leader epochs contradict several batches in a row, and so cannot verify a batch.
     pub(crate) has_wrong_epochs: bool,
-    /// Whether a transaction index was unreadable, and is not rebuilt yet.
+    /// Whether a transaction index was unreadable or built from a log with holes, and is not rebuilt yet.
     pub(crate) lacks_aborts: bool,
     /// The offsets within holes at which followers have fetched. They cannot append a batch that spans their end.
     pub(crate) follower_ends: BTreeSet<Offset>,
@@ -142,6 +141,11 @@ impl Damage {
     fn parse(text: &str) -> Self {
         let mut damage = Self { lacks_tail: text.is_empty(), ..Self::default() };
         for line in text.lines() {
+            if let Some(offset) = line.strip_prefix("epochs ").and_then(|offset| offset.parse().ok()) {
+                damage.unsure_epochs_from = Some(Offset(offset));
+                continue;
+            }
+
             match line.split_once(' ').and_then(|(kind, offsets)| Some((kind, parse_range(offsets)?))) {
                 Some(("hole", offsets)) => damage.add_hole(offsets),
                 Some(("stale", offsets)) => damage.add_stale(offsets),
@@ -155,7 +159,8 @@ impl Damage {
         let holes = self.holes.iter().map(|hole| ("hole", hole));
         let ranges = holes.chain(self.stale.iter().map(|stale| ("stale", stale)));
         let lines = ranges.map(|(kind, offsets)| format!("{kind} {} {}\n", offsets.start, offsets.end));
-        lines.chain(self.lacks_tail.then(|| "tail\n".to_owned())).collect()
+        let epochs = self.unsure_epochs_from.map(|offset| format!("epochs {offset}\n"));
+        lines.chain(epochs).chain(self.lacks_tail.then(|| "tail\n".to_owned())).collect()
     }
 
     /// Applies a change even if it cannot be stored: segments are often removed by hand because the volume is full.
@@ -200,6 +205,13 @@ impl Log {
         let end = self.log_end_offset;
         self.damage.unsure_epochs_from.is_some_and(|unsure| unsure < end)
             && self.damage.hole_from(from).is_some_and(|hole| hole.start <= from && hole.end >= end)
+    }
+
+    /// The hole at whose end a leader epoch seems to start, if it may have started earlier. Recovery only finds its first remaining batch.
+    pub fn hole_before_epoch(&self, epoch_start: Offset) -> Option<Range<Offset>> {
+        self.damage.unsure_epochs_from.filter(|unsure| *unsure < epoch_start)?;
+        self.leader_epochs.entries().binary_search_by_key(&epoch_start, |entry| entry.start_offset).ok()?;
+        self.damage.hole_from(Offset(epoch_start.0 - 1)).filter(|hole| hole.end == epoch_start)
     }
 
     /// The offsets from the first to the last segment that needs a repair.
@@ -265,7 +277,10 @@ impl Log {
     /// Stores that no replica has these records.
     pub fn add_losses(&mut self, new: &[LostRange]) -> Result<(), DiskError> {
         let mut losses = self.damage.losses.clone();
-        losses.retain(|known| new.iter().all(|loss| loss.offsets != known.offsets));
+        losses.retain(|known| {
+            new.iter()
+                .all(|loss| loss.offsets.end != known.offsets.end || loss.offsets.start > known.offsets.start)
+        });
         losses.extend_from_slice(new);
         losses.drain(..losses.len().saturating_sub(LOSSES_MAX));
 

@@ -6,7 +6,7 @@ use std::ops::Range;
 use ottla_record::{Batches, Offset, Timestamp};
 
 use super::directory::sync_dir;
-use super::{Log, StorageError};
+use super::{Log, LostRange, StorageError};
 use crate::index::AbortedTransaction;
 use crate::leader_epoch::EpochEntry;
 use crate::paths::{FileKind, FileName};
@@ -89,6 +89,20 @@ impl Log {
             }
         }
         self.leader_epochs.flush().map_err(StorageError::refused)
+    }
+
+    /// Assigns a hole to the epoch that may have started in it. Followers then truncate the records that a repair could not trust.
+    pub(crate) fn claim_hole_for_next_epoch(
+        &mut self,
+        hole: &Range<Offset>,
+        now: Timestamp,
+    ) -> Result<(), StorageError> {
+        let epoch =
+            self.hole_before_epoch(hole.end).and_then(|_| self.leader_epochs.epoch_for_offset(hole.end));
+        let Some(epoch) = epoch else { return Ok(()) };
+
+        self.add_losses(&[LostRange { offsets: hole.clone(), time: now }])?;
+        self.restore_leader_epochs(&[EpochEntry { epoch, start_offset: hole.start }], &[])
     }
 
     /// Whether the snapshot at the end of a replay agrees with it. Either may lack idle producers, since they expire.

@@ -129,6 +129,10 @@ impl Log {
     pub(super) fn roll_to(&mut self, base_offset: Offset, now: Timestamp) -> Result<(), StorageError> {
         self.touched = true;
         self.note_activity();
+        // A power loss may keep the new segment but not the end of the old one. Its repair identifies the missing records by their epochs.
+        if self.inventory.is_used && self.leader_epochs.is_dirty() {
+            self.leader_epochs.flush().map_err(StorageError::refused)?;
+        }
         self.list_first_segment();
 
         let ended = self.segments.active_mut();

@@ -50,6 +50,9 @@ impl Repair<'_> {
         let holes = self.holes();
         let Some(first) = holes.first() else { return Ok(Vec::new()) };
 
+        self.rewrite.unchanged(|log| {
+            Ok(holes.iter().try_for_each(|hole| log.claim_hole_for_next_epoch(hole, self.options.now))?)
+        })?;
         let (markers, lost) = self.lost_markers(&holes)?;
         let handle = self.rewrite.handle;
         let mut placeholders = self.rewrite.unchanged(|log| {

@@ -91,7 +91,7 @@ impl Repair<'_> {
         let mut markers = Vec::new();
         let mut candidates = BTreeMap::new();
         let knows_aborts = self.rewrite.unchanged(|log| {
-            let knows_aborts = log.damage().unsure_epochs_from.is_none() && !log.damage().lacks_aborts;
+            let knows_aborts = !log.damage().lacks_aborts;
             let aborted =
                 if knows_aborts { log.aborted_transactions(hole.start, hole.start + 1)? } else { Vec::new() };
             let spans_start = |producer: &ProducerStateEntry| {

@@ -189,8 +189,10 @@ impl<'a> Repair<'a> {
 
     fn holes_by_segment(&self) -> Vec<Vec<Range<Offset>>> {
         let log = lock(self.rewrite.handle);
-        let groups =
-            log.damage().holes().chunk_by(|hole, next| next.start < log.segment_offsets(hole.start).end);
+        // A source is asked to prove its history only for a hole at the end of a range.
+        let groups = log.damage().holes().chunk_by(|hole, next| {
+            next.start < log.segment_offsets(hole.start).end && log.hole_before_epoch(hole.end).is_none()
+        });
         groups.map(<[_]>::to_vec).collect()
     }
 

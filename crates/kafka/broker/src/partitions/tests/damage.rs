@@ -445,3 +445,81 @@ fn deleted_records_do_not_return_when_a_follower_is_killed() {
 
     assert_eq!(restart(rig).partition(0).log_start_offset(), Offset(1));
 }
+
+/// A follower that has two more batches than [`filled`], and does not know whether they are committed.
+fn with_unconfirmed_batches() -> Rig {
+    let rig = filled(OTHER);
+    (0..2).for_each(|_| rig.append(0, 1));
+
+    lead(&rig, NODE).with_log(|log| log.update_high_watermark(LogOffsetMetadata::offset_only(Offset(9))));
+    rig
+}
+
+#[test]
+fn end_of_an_epoch_is_copied_from_a_replica_with_an_old_high_watermark() {
+    for later_batches in [0, 1] {
+        let rig = filled(NODE);
+        (0..2).for_each(|_| rig.append(0, 1));
+        rig.partition(0).with_log(|log| log.roll(NOW)).unwrap();
+        assign(&rig, &assignment(1));
+        (0..later_batches).for_each(|_| rig.append(0, 1));
+        rig.partitions().checkpoint_all_high_watermarks();
+
+        let intact = rig.partition(0).all_batches();
+        let segment = rig.disk.open(&file(6, FileKind::Log), OpenMode::Write).unwrap();
+        segment.set_len(3 * batch(1).len() as u64).unwrap();
+
+        let rig = restart(restart(rig));
+        lead(&rig, NODE);
+        assert_eq!(states(&rig), ["lacks offsets 9 to 10"]);
+
+        assert!(!repair(&rig, Some(&with_unconfirmed_batches())));
+        assert_eq!(lost(&rig), []);
+        assert_eq!(rig.partition(0).all_batches(), intact);
+    }
+}
+
+#[test]
+fn diverging_records_do_not_replace_the_lost_start_of_an_epoch() {
+    let rig = filled(NODE);
+    assign(&rig, &assignment(1));
+    (0..2).for_each(|_| rig.append(0, 1));
+    rig.partitions().checkpoint_all_high_watermarks();
+    let end = 4 * batch(1).len() as u64;
+    rig.disk.corrupt(&file(6, FileKind::Log), end - 2..end, Corruption::FlipBit).unwrap();
+
+    // The flush stores the start that recovery has guessed for the epoch.
+    let rig = restart(rig);
+    rig.partition(0).with_log(|log| log.flush(NOW)).unwrap();
+    let rig = restart(rig);
+    let leader = lead(&rig, NODE);
+    let other = with_unconfirmed_batches();
+    let catches_up = || (0..5).any(|_| other.partition(0).fetch_once_from(&leader));
+    assert!(!catches_up());
+
+    assert!(!repair(&rig, Some(&other)));
+    assert!(catches_up());
+    assert_eq!((lost(&rig), leader.all_batches()), (vec![(9, 9)], other.partition(0).all_batches()));
+}
+
+#[test]
+fn deleted_records_of_a_diverging_epoch_are_removed() {
+    let rig = Rig::new();
+    rig.partitions().stop_background();
+    assign(&rig, &assignment(1));
+    (0..3).for_each(|_| rig.append(0, 1));
+    rig.partition(0).with_log(|log| log.maybe_increment_log_start_offset(Offset(2))).unwrap();
+
+    let other = filled(OTHER);
+    let [follower, leader] = [&rig, &other].map(|rig| {
+        assign(
+            rig,
+            &Assignment { replicas: vec![NODE, OTHER], isr: vec![OTHER], leader: OTHER, ..assignment(2) },
+        )
+    });
+    assert!((0..8).any(|_| follower.fetch_once_from(&leader)));
+    assert_eq!(lost(&rig), [(2, 2)]);
+
+    let end = restart(rig).partition(0).log_end();
+    assert_eq!((end.epoch, end.offset, end.has_holes), (0, 9, false));
+}

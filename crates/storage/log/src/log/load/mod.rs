@@ -101,7 +101,6 @@ impl Log {
             },
             done: BTreeSet::new(),
         };
-        let had_holes = salvaging.damage.needs_repair();
         let loader = load(&disk, &dir, options, salvaging, listing)?;
         let Loader {
             disk,
@@ -119,8 +118,7 @@ impl Log {
             ..
         } = loader;
         damage.may_be_outdated = salvage.is_some() && segments.iter().any(|segment| segment.size() > 0);
-        damage.unsure_epochs_from =
-            damage.needs_repair().then_some(if had_holes { Offset(0) } else { options.recovery_point });
+        damage.lacks_aborts = damage.needs_repair();
         let segments = Segments::new(segments);
         // If the log is empty, the process that created it may have crashed before [`Log::anchor`].
         let unanchored = Unanchored { name: segments.size() == 0, topic_id: false };
@@ -356,6 +354,7 @@ impl<'a> Loader<'a> {
     }
 
     fn load(&mut self) -> Result<(), StorageError> {
+        self.leader_epochs.deleted_end = self.options.log_start_offset;
         self.check_inventory()?;
         let checkpoint = self.choose_checkpoint()?;
         if self.options.clean_shutdown {
@@ -381,6 +380,7 @@ impl<'a> Loader<'a> {
             tracing::warn!(dir = %self.dir.display(), %error, "cannot read the leader epochs of the oldest records");
         }
         self.leader_epochs.truncate_from_start(log_start_offset);
+        self.check_epochs(log_start_offset);
         if self.has_damaged_epochs {
             self.leader_epochs.flush()?;
         }

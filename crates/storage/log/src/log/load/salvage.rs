@@ -300,6 +300,32 @@ impl Loader<'_> {
         }
     }
 
+    /// Notes from where on the leader epochs of a damaged log come from its batches, since their file has none or others.
+    pub(super) fn check_epochs(&mut self, log_start_offset: Offset) {
+        if !self.salvaging.damage.needs_repair() {
+            return;
+        }
+
+        let stored = LeaderEpochCache::open(Arc::clone(&self.disk), Arc::clone(&self.dir));
+        let first_unsure = match stored.ok().filter(|stored| !stored.entries().is_empty()) {
+            Some(mut stored) => {
+                stored.truncate_from_end(self.log_end_offset);
+                stored.truncate_from_start(log_start_offset);
+                let is_only_behind = self.leader_epochs.entries().starts_with(stored.entries());
+                stored.first_difference(&self.leader_epochs).map(|offset| {
+                    // Each roll and each flush has stored the epochs below its offset.
+                    let was_stored = offset == self.options.recovery_point
+                        || self.segments.binary_search_by_key(&offset, Segment::base_offset).is_ok();
+                    if is_only_behind && was_stored { offset } else { Offset(offset.0 - 1) }
+                })
+            }
+            None => Some(Offset(0)),
+        };
+        self.note_damage(|damage| {
+            damage.unsure_epochs_from = damage.unsure_epochs_from.into_iter().chain(first_unsure).min()
+        });
+    }
+
     fn add_hole(&mut self, hole: Range<Offset>) {
         if !hole.is_empty() {
             tracing::error!(dir = %self.dir.display(), first = %hole.start, end = %hole.end, "this replica lacks the records between these offsets");
