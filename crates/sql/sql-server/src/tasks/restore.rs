@@ -3,14 +3,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ottla_client::admin::{IsolationLevel, OffsetSpec};
+use ottla_client::admin::{IsolationLevel, ListedOffset, OffsetSpec};
 use ottla_client::consumer::Consumer;
-use ottla_client::{Admin, TopicPartition};
+use ottla_client::{Admin, CallOptions, Target, TopicPartition};
 use ottla_io::now_ms;
 use ottla_record::Offset;
 use ottla_sql::state::codec::read_record;
 use ottla_sql::state::{Change, Checkpoint, Position, State as _};
 use ottla_sql::topics::{list_offsets_with, topic_id};
+use ottla_wire::ErrorCode;
+use ottla_wire::api::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 
 use super::journal::{Era, Place};
 use super::recovery::Rollback;
@@ -47,7 +49,7 @@ pub(super) async fn restore(
     if topics.is_empty() {
         return Ok(());
     }
-    let mut changelogs = look_up_changelogs(admin, &topics).await?;
+    let mut changelogs = look_up_changelogs(admin, &job.group, &topics).await?;
     let rollbacks =
         || (0..topics.len()).filter_map(|store| Some((store, rollbacks.get(&(store, partition))?)));
     for (store, rollback) in rollbacks() {
@@ -131,16 +133,63 @@ async fn read_changelog(
     Ok(restored)
 }
 
-async fn look_up_changelogs(admin: &Admin, topics: &[TopicPartition]) -> Result<Vec<Changelog>, RunError> {
+async fn look_up_changelogs(
+    admin: &Admin,
+    group: &str,
+    topics: &[TopicPartition],
+) -> Result<Vec<Changelog>, RunError> {
+    let leaders = coordinator_metadata(admin, group, topics).await?;
     let starts =
         list_offsets_with(admin, topics, OffsetSpec::Earliest, IsolationLevel::ReadUncommitted).await?;
-    let ends = list_offsets_with(admin, topics, OffsetSpec::Latest, IsolationLevel::ReadUncommitted).await?;
+    let latest = topics.iter().map(|topic| (topic.clone(), OffsetSpec::Latest)).collect();
+    let ends = admin.list_offsets(latest, IsolationLevel::ReadUncommitted).await;
+
     let mut changelogs = Vec::new();
     for topic in topics {
-        let (start, end) = (starts[topic].0, ends[topic].0);
-        changelogs.push(Changelog { topic_id: topic_id(admin, &topic.topic).await?, start, end });
+        let end = current_end(topic, &ends[topic].clone()?, &leaders)?;
+        changelogs.push(Changelog {
+            topic_id: topic_id(admin, &topic.topic).await?,
+            start: starts[topic].0,
+            end,
+        });
     }
     Ok(changelogs)
+}
+
+/// The coordinator has just stored the group's assignment, so it is not cut off from the cluster.
+async fn coordinator_metadata(
+    admin: &Admin,
+    group: &str,
+    topics: &[TopicPartition],
+) -> Result<MetadataResponse, RunError> {
+    let by_name = |partition: &TopicPartition| MetadataRequestTopic {
+        name: Some(partition.topic.clone()),
+        ..MetadataRequestTopic::default()
+    };
+    let request = MetadataRequest {
+        topics: Some(topics.iter().map(by_name).collect()),
+        allow_auto_topic_creation: false,
+        ..MetadataRequest::default()
+    };
+
+    let code = |response: &MetadataResponse| ErrorCode::from(response.error_code);
+    Ok(admin.client().call(&Target::group(group), CallOptions::default(), |_| request.clone(), code).await?)
+}
+
+/// A replaced leader answers until it learns of its successor. State from its log would lack the last commits.
+fn current_end(
+    partition: &TopicPartition,
+    end: &ListedOffset,
+    leaders: &MetadataResponse,
+) -> Result<i64, RunError> {
+    let topic = leaders.topics.iter().find(|topic| topic.name.as_ref() == Some(&partition.topic));
+    let known = topic
+        .and_then(|topic| topic.partitions.iter().find(|known| known.partition_index == partition.partition));
+
+    if end.leader_epoch.is_some() && known.is_some_and(|known| known.leader_epoch > end.leader_epoch.0) {
+        return Err(RunError::Query(format!("a former leader has answered for {partition}")));
+    }
+    Ok(end.offset.0)
 }
 
 /// Whether the store has all records. Only the marker of the last transaction may follow.
@@ -161,6 +210,9 @@ fn can_continue(checkpoint: &Checkpoint, changelogs: &[Changelog], now: i64) -> 
 
 #[cfg(test)]
 mod tests {
+    use ottla_record::{LeaderEpoch, Timestamp};
+    use ottla_wire::api::metadata::{MetadataResponsePartition, MetadataResponseTopic};
+
     use super::*;
 
     #[test]
@@ -181,5 +233,23 @@ mod tests {
             assert_eq!(can_continue(&checkpoint, &changelogs, now), expected, "{name}");
         }
         assert!(!can_continue(&at(5), &[], 1001));
+    }
+
+    #[test]
+    fn end_from_a_former_leader_is_refused() {
+        let partitions = vec![MetadataResponsePartition { leader_epoch: 4, ..Default::default() }];
+        let topics =
+            vec![MetadataResponseTopic { name: Some("changelog".into()), partitions, ..Default::default() }];
+        let leaders = MetadataResponse { topics, ..Default::default() };
+
+        let ends = [-1, 3, 4, 5].map(|epoch| {
+            let end = ListedOffset {
+                offset: Offset(9),
+                timestamp: Timestamp::NONE,
+                leader_epoch: LeaderEpoch(epoch),
+            };
+            current_end(&TopicPartition::new("changelog", 0), &end, &leaders).ok()
+        });
+        assert_eq!(ends, [Some(9), None, Some(9), Some(9)]);
     }
 }

@@ -223,8 +223,11 @@ impl RunnerTasks {
             task.committed().leave(Instant::now());
         }
         let rollbacks = starts.recovery.as_mut().map(|recovery| std::mem::take(&mut recovery.rollbacks));
-        let (output, admin, era, rollbacks) =
-            (&self.output, &self.admin, self.positions.era, rollbacks.unwrap_or_default());
+        let rollbacks = rollbacks.unwrap_or_default();
+        let output = &self.output;
+        let era = self.positions.era;
+        // The consumer's client knows the coordinator that has assigned the partitions.
+        let admin = &Admin::of(client);
         let restored = stream::iter(missing)
             .map(|number| open_task(&job, output, admin, &topics, number, era, &rollbacks));
         let restored: Vec<(i32, Task)> = restored.buffer_unordered(RESTORED_AT_ONCE).try_collect().await?;
