@@ -15,9 +15,10 @@ use ottla_wire::{ErrorCode, KafkaString, Message};
 use ottla_zones::{Sequence, body_of};
 use tokio::sync::oneshot;
 
-use super::append::{Appended, is_refused};
+use super::append::Appended;
 use super::decode::Request;
 use super::find::{find_topic, header};
+use super::refusal::Refusal;
 use super::{ACKS_LEADER, ACKS_NONE, respond};
 use crate::api::entries::Entries;
 use crate::api::{Started, cost};
@@ -45,7 +46,7 @@ pub(super) fn must_queue(
     context.connection.references.is_none()
         && (context.connection.queued_bytes() > 0
             || named.any(|topic| topic.state.settings().crosses_by_store))
-        && !is_refused(request, body, access)
+        && Refusal::of(request, body, access).is_none()
 }
 
 pub(super) fn start(

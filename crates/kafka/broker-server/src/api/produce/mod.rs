@@ -10,9 +10,12 @@
 //! A request with a topic of `ottla.cross.zone=store` takes another way, through the [`entry`].
 
 mod append;
+mod batch;
 mod decode;
 mod entry;
 mod find;
+mod outcome;
+mod refusal;
 mod respond;
 #[cfg(test)]
 mod tests;
