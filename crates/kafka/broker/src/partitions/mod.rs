@@ -45,7 +45,7 @@ mod safe;
 mod settings;
 mod stalls;
 mod strays;
-#[cfg(feature = "testing")]
+#[cfg(any(test, feature = "testing"))]
 mod testing;
 #[cfg(test)]
 mod tests;
@@ -94,7 +94,6 @@ use replication::Replication;
 pub(crate) use replication::ReplicationMetrics;
 pub(crate) use room::room_for_cache;
 pub use room::{is_ample, may_refuse_clients};
-#[cfg(any(test, feature = "testing"))]
 pub use settings::TopicSettings;
 pub(crate) use topic::TopicTable;
 pub use topic::{Topic, TopicState, Topics};
