@@ -26,6 +26,7 @@ fn rare_histories_end_equal() {
         (288, "the producers are replayed through an index that points behind its log"),
         (769, "a restored replica has missed a tombstone"),
         (794, "a segment is removed before its flush"),
+        (1463, "the leader ends with a hole whose records a follower does not know to be committed"),
         (1787, "a broker is killed after its log start has passed a hole"),
         (1795, "the leader has lost an epoch that a follower knows"),
         (5_002_676, "the power fails after a repair has created a removed active segment again"),

@@ -59,6 +59,26 @@ pub(super) fn stop_some(
     has_lost_power && !cluster.topic.is_flushed
 }
 
+/// Each machine has written the names of its new segments, but only some of their records.
+pub(super) fn cut_power_during_writeback(cluster: &mut Cluster, dice: &mut Dice) {
+    let dir = Path::new(PARTITION_DIR);
+    for broker in cluster.running() {
+        let node = cluster.node(broker);
+        if dice.one_in(2) {
+            node.replica().with_log(|log| log.roll(cluster.now())).expect("the log rolls");
+        }
+
+        for (name, _) in segments(&node.disk).into_iter().filter(|_| dice.one_in(2)) {
+            node.disk
+                .open(&name.in_dir(dir), OpenMode::Write)
+                .and_then(|file| file.sync())
+                .expect("the disk works");
+        }
+        node.disk.sync_dir(dir).expect("the disk works");
+        cluster.stop(broker, Stop::PowerLoss);
+    }
+}
+
 pub(super) fn damage_some(
     cluster: &mut Cluster,
     targets: &[i32],

@@ -128,7 +128,7 @@ fn play(cluster: &mut Cluster, dice: &mut Dice, is_busy: bool) {
     let may_lose_unsynced = if is_busy && spared.is_none() {
         workload.write(cluster, dice.between(2, 12));
         workload.end_transactions(cluster);
-        cluster.running().into_iter().for_each(|broker| cluster.stop(broker, Stop::PowerLoss));
+        faults::cut_power_during_writeback(cluster, dice);
         true
     } else {
         let may_lose_unsynced = faults::stop_some(cluster, &mut workload, spared, dice);
