@@ -77,7 +77,7 @@ impl Service {
     }
 
     /// A client with the login and the stores of these properties. Its address is the given one, else that of the properties, else
-    /// that of the [service of their cluster](discovery). If they name no cluster, it is the usual port of this machine.
+    /// that of the service of their cluster. If they name no cluster, it is the usual port of this machine.
     pub fn client(self, given: Option<&str>, properties: &ClientProperties) -> anyhow::Result<ServiceClient> {
         if let Some(address) = given.or_else(|| self.named_in(properties)) {
             return self.client_at(address, properties);

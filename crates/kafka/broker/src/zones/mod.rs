@@ -1,7 +1,7 @@
 //! The IO of topics with `ottla.cross.zone=store`. `ottla_zones` has the design and its decisions.
 //!
-//! One thread with an async runtime of its own runs the queue of this broker as an [`entry`], and talks to the store: it uploads, caches
-//! and sweeps the [`objects`]. It starts when a topic first has that value, or if the store may still have objects from before the node's start.
+//! One thread with an async runtime of its own runs the queue of this broker as an `entry`, and talks to the store: it uploads, caches
+//! and sweeps the `objects`. It starts when a topic first has that value, or if the store may still have objects from before the node's start.
 
 mod entry;
 mod objects;

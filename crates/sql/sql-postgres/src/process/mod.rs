@@ -1,6 +1,6 @@
 //! The process in which a node runs its queries, so that none can take the broker's memory, or end it.
 //!
-//! The node keeps the connections of the clients. For each question it connects to the process, and both exchange [`messages`].
+//! The node keeps the connections of the clients. For each question it connects to the process, and both exchange `messages`.
 //! The process starts with the first question, and again with the next one after it has died.
 
 pub mod child;

@@ -1,10 +1,10 @@
 //! Materialized views: queries whose results are kept up to date.
 //!
-//! A query has its usual plan. [`subqueries`] turns its subqueries and limits into joins and windows, and [`compile`] makes a [`circuit`]
-//! of it: DataFusion's expressions, and our [`operators`] on rows with weights. Streaming SQL runs the circuit's [`task`]s.
+//! A query has its usual plan. `subqueries` turns its subqueries and limits into joins and windows, and [`compile`] makes a `circuit`
+//! of it: DataFusion's expressions, and our `operators` on rows with weights. Streaming SQL runs the circuit's `task`s.
 //!
-//! In a session, a [`statement`] becomes a request of the [`client`] to that server. A view is read as a [`table`], or by a
-//! [`subscription`].
+//! In a session, a `statement` becomes a request of the `client` to that server. A view is read as a `table`, or by a
+//! `subscription`.
 
 mod changes;
 mod circuit;

@@ -5,7 +5,7 @@
 //!
 //! Four rules keep that right:
 //!
-//! - An entry counts only while its partition's directory has the [mark](crate::paths::journal_mark) with the entry's token. A log syncs its
+//! - An entry counts only while its partition's directory has the mark with the entry's token. A log syncs its
 //!   segments and removes its mark before it changes them other than by appends. So do Apache Kafka and earlier releases when they open it.
 //! - Under one token, a position in a segment always has the same bytes. So entries may be replayed in any order, however old they are.
 //! - The file has two halves. One is overwritten only after all logs with entries in it were flushed.
