@@ -156,9 +156,6 @@ pub enum IndexError {
     /// The index is corrupt.
     #[error(transparent)]
     Corrupt(#[from] CorruptIndexError),
-    /// The index has a newer format.
-    #[error(transparent)]
-    UnknownVersion(#[from] UnknownVersionError),
 }
 
 /// Errors of a segment.
@@ -170,9 +167,6 @@ pub enum SegmentError {
     /// An index is corrupt or contradicts its log.
     #[error(transparent)]
     Index(CorruptIndexError),
-    /// An index has a newer format.
-    #[error(transparent)]
-    UnknownVersion(UnknownVersionError),
     /// The log file has a corrupt batch.
     #[error(transparent)]
     Batch(#[from] CorruptBatchError),
@@ -186,7 +180,6 @@ impl From<IndexError> for SegmentError {
         match error {
             IndexError::Disk(error) => Self::Disk(error),
             IndexError::Corrupt(error) => Self::Index(error),
-            IndexError::UnknownVersion(error) => Self::UnknownVersion(error),
         }
     }
 }

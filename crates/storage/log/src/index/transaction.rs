@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use ottla_io::{DiskFile, OpenMode};
 use ottla_record::{Offset, ProducerId};
 
-use crate::error::{CorruptIndexError, DiskError, IndexError, UnknownVersionError};
+use crate::error::{CorruptIndexError, DiskError, IndexError};
 use crate::paths::FileState;
 use crate::place::Place;
 
@@ -275,10 +275,7 @@ impl TransactionIndex {
         if version == VERSION {
             return Ok(transaction);
         }
-        if version > VERSION {
-            let (found, supported) = (i64::from(version), i64::from(VERSION));
-            return Err(UnknownVersionError { path: self.place.path(), found, supported }.into());
-        }
+        // No checksum tells a later version from damage, and the segment has all that is needed to rebuild the index.
         Err(self.corrupt(slot, format!("version {version}")).into())
     }
 
