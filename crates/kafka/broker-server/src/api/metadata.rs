@@ -71,7 +71,7 @@ pub(super) async fn handle(
     let builder = TopicBuilder { view, version, entries: Entries::of(broker, context, &image) };
     let mut topics = builder.topics(&requested);
     if version >= AUTHORIZED_OPERATIONS_VERSION_MIN && request.include_topic_authorized_operations {
-        for topic in &mut topics {
+        for topic in topics.iter_mut().filter(|topic| topic.name.is_some()) {
             topic.topic_authorized_operations = authorized_operations::TOPIC;
         }
     }

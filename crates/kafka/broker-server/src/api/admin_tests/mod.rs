@@ -159,6 +159,17 @@ fn authorized_operations_are_returned_on_request() {
     let response = node.metadata(8, &request);
     assert_eq!(response.cluster_authorized_operations, 8096);
     assert_eq!(response.topics[0].topic_authorized_operations, 3576);
+
+    let unknown = MetadataRequestTopic { topic_id: Uuid([7; 16]), ..named("a") };
+    let response = node.metadata(
+        12,
+        &MetadataRequest {
+            topics: Some(vec![unknown]),
+            include_cluster_authorized_operations: false,
+            ..request
+        },
+    );
+    assert_eq!(response.topics[0].topic_authorized_operations, i32::MIN);
     node.stop();
 }
 
