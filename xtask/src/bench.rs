@@ -18,6 +18,7 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
         "cluster",
         "production",
         "capacity",
+        "batches",
         "isolation",
         "partitions",
         "transactions",
@@ -43,5 +44,11 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
         let ottla = programs::ottla_for_users()?;
         arguments.push(format!("--ottla={}", ottla.display()));
     }
-    shell::run(programs::release("ottla-bench", For::Person)?.args(&arguments))
+
+    // These only wait for clients in Go, so they need no optimised build.
+    let only_waits = arguments
+        .first()
+        .is_some_and(|first| ["production", "capacity", "batches"].contains(&first.as_str()));
+    let build = if only_waits { programs::tool } else { programs::release };
+    shell::run(build("ottla-bench", For::Person)?.args(&arguments))
 }

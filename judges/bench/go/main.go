@@ -36,6 +36,7 @@ var (
 var commands = map[string]func(){
 	"orders":     sendOrders,
 	"paced":      sendPaced,
+	"steps":      sendSteps,
 	"bare":       askBareLoop,
 	"bystanders": standBy,
 	"read":       readSlowly,

@@ -80,7 +80,8 @@ func measureOrders(length time.Duration, sent *producers, groups []*group) {
 	records, bytes := sent.acknowledged.Load(), sent.bytes.Load()
 	begin, cpu, ownCPU := time.Now(), nodesCPU(), cpuSeconds(os.Getpid())
 
-	time.Sleep(length)
+	stolen := stolenMillis()
+	stall := longestStall(length)
 
 	seconds, cpu, ownCPU := time.Since(begin).Seconds(), nodesCPU()-cpu, cpuSeconds(os.Getpid())-ownCPU
 	records, bytes = sent.acknowledged.Load()-records, sent.bytes.Load()-bytes
@@ -91,6 +92,8 @@ func measureOrders(length time.Duration, sent *producers, groups []*group) {
 		latencies = append(latencies, g.takeLatencies()...)
 	}
 	messages, flushes := countWork(list(*metrics))
+	fmt.Printf("clients_stall=%f stolen=%d cores=%d clients_cores=%d ", stall.Seconds()*1e3, stolenMillis()-stolen,
+		allowedCores(must(strconv.Atoi(list(*pids)[0]))), allowedCores(os.Getpid()))
 	fmt.Printf("seconds=%f cpu=%f clients_cpu=%f records=%d bytes=%d failed=%d read=%d messages=%f flushes=%f p50=%f p99=%f p999=%f\n",
 		seconds, cpu, ownCPU, records, bytes, sent.failed.Swap(0), slices.Min(read), messages-messagesBefore, flushes-flushesBefore,
 		quantile(latencies, 0.5), quantile(latencies, 0.99), quantile(latencies, 0.999))

@@ -64,7 +64,7 @@ func sendPaced() {
 		g := new(group)
 		groups = append(groups, g)
 		for _, node := range leaders {
-			go g.fetch(node)
+			go newFetchSession(g, node).follow()
 		}
 	}
 	var sent producers
@@ -170,39 +170,60 @@ func (p *producers) countAnswers(node *connection, slots <-chan struct{}, asked 
 	}
 }
 
-// A group's connection to one leader, with a fetch session.
-func (g *group) fetch(from leader) {
-	node, request := dial(from.address), kmsg.NewFetchRequest()
+// A group's connection to one leader.
+type fetchSession struct {
+	group   *group
+	node    *connection
+	request kmsg.FetchRequest
+	changed []kmsg.FetchRequestTopicPartition
+}
+
+func newFetchSession(g *group, from leader) *fetchSession {
+	request := kmsg.NewFetchRequest()
 	request.Version, request.MaxWaitMillis, request.MinBytes, request.MaxBytes, request.SessionEpoch = 12, 500, 1, 50<<20, 0
-	var changed []kmsg.FetchRequestTopicPartition
-	moveTo := func(partition int32, offset int64) {
-		wanted := kmsg.NewFetchRequestTopicPartition()
-		wanted.Partition, wanted.FetchOffset, wanted.PartitionMaxBytes = partition, offset, 1<<20
-		changed = append(changed, wanted)
-	}
+	session := &fetchSession{group: g, node: dial(from.address), request: request}
 	for _, partition := range from.partitions {
-		moveTo(partition, 0)
+		session.moveTo(partition, 0)
 	}
+	return session
+}
+
+func (s *fetchSession) moveTo(partition int32, offset int64) {
+	wanted := kmsg.NewFetchRequestTopicPartition()
+	wanted.Partition, wanted.FetchOffset, wanted.PartitionMaxBytes = partition, offset, 1<<20
+	s.changed = append(s.changed, wanted)
+}
+
+func (s *fetchSession) follow() {
 	for {
-		request.Topics = []kmsg.FetchRequestTopic{{Topic: *topic, Partitions: changed}}
-		node.write(&request)
-		response := kmsg.FetchResponse{Version: 12}
-		node.read(&response)
-		if response.ErrorCode != 0 || response.SessionID == 0 {
-			check(fmt.Errorf("%s has no fetch session, with the error %d", from.address, response.ErrorCode))
-		}
-		request.SessionID, request.SessionEpoch, changed = response.SessionID, request.SessionEpoch+1, changed[:0]
-		now := time.Now()
-		g.mutex.Lock()
-		for _, answered := range response.Topics {
-			for _, partition := range answered.Partitions {
-				check(kerr.ErrorForCode(partition.ErrorCode))
-				if end := g.countBatches(partition.RecordBatches, now); end > 0 {
-					moveTo(partition.Partition, end)
-				}
+		s.send()
+		s.receive()
+	}
+}
+
+func (s *fetchSession) send() {
+	s.request.Topics = []kmsg.FetchRequestTopic{{Topic: *topic, Partitions: s.changed}}
+	s.node.write(&s.request)
+}
+
+func (s *fetchSession) receive() {
+	response := kmsg.FetchResponse{Version: 12}
+	s.node.read(&response)
+	if response.ErrorCode != 0 || response.SessionID == 0 {
+		check(fmt.Errorf("%s has no fetch session, with the error %d", s.node.socket.RemoteAddr(), response.ErrorCode))
+	}
+	s.request.SessionID, s.request.SessionEpoch, s.changed = response.SessionID, s.request.SessionEpoch+1, s.changed[:0]
+
+	now := time.Now()
+	s.group.mutex.Lock()
+	defer s.group.mutex.Unlock()
+	for _, answered := range response.Topics {
+		for _, partition := range answered.Partitions {
+			check(kerr.ErrorForCode(partition.ErrorCode))
+			if end := s.group.countBatches(partition.RecordBatches, now); end > 0 {
+				s.moveTo(partition.Partition, end)
 			}
 		}
-		g.mutex.Unlock()
 	}
 }
 

@@ -68,3 +68,26 @@ func countWork(addresses []string) (messages, flushes float64) {
 	}
 	return messages, flushes
 }
+
+// Waits, and returns the longest delay of a timer meanwhile. A spike of the latency that shows here too is not the nodes'.
+func longestStall(length time.Duration) (longest time.Duration) {
+	const step = 2 * time.Millisecond
+	for begin := time.Now(); time.Since(begin) < length; {
+		before := time.Now()
+		time.Sleep(step)
+		longest = max(longest, time.Since(before)-step)
+	}
+	return longest
+}
+
+// The time for which the hypervisor has kept the cores of this machine waiting.
+func stolenMillis() int {
+	const stealField, tickMillis = 8, 10
+	return must(strconv.Atoi(strings.Fields(string(must(os.ReadFile("/proc/stat"))))[stealField])) * tickMillis
+}
+
+func allowedCores(pid int) int {
+	var cores unix.CPUSet
+	check(unix.SchedGetaffinity(pid, &cores))
+	return cores.Count()
+}

@@ -29,6 +29,8 @@ pub(crate) const QUICK_DELETION: [(&str, &str); 2] =
 pub(crate) struct Clients {
     program: PathBuf,
     flags: Vec<String>,
+    /// The command through which it runs, if any.
+    pub(crate) launcher: Vec<String>,
 }
 
 impl Clients {
@@ -36,7 +38,7 @@ impl Clients {
     pub(crate) fn build(work: &Path) -> anyhow::Result<Self> {
         let program = work.join("go-clients");
         run(Command::new("go").args(["build", "-o"]).arg(&program).current_dir(SOURCES))?;
-        Ok(Self { program, flags: Vec::new() })
+        Ok(Self { program, flags: Vec::new(), launcher: Vec::new() })
     }
 
     /// The same with one more flag.
@@ -65,8 +67,8 @@ impl Clients {
     }
 
     fn command(&self, name: &str) -> Command {
-        let mut command = Command::new(&self.program);
-        command.arg(name).args(&self.flags);
+        let mut command = Command::new("env");
+        command.args(&self.launcher).arg(&self.program).arg(name).args(&self.flags);
         command
     }
 }
@@ -88,7 +90,7 @@ impl Client {
         Ok(client)
     }
 
-    /// Has it measure the next seconds.
+    /// Has it measure the next seconds, or take that many steps.
     pub(crate) fn window(&mut self, seconds: u64) -> anyhow::Result<Report> {
         self.send(&seconds.to_string())?;
         self.report()

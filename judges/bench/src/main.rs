@@ -18,6 +18,7 @@ use ottla_bench::mqtt::{self, MqttOptions};
 use ottla_bench::nexmark::{self, NexmarkOptions};
 use ottla_bench::node::{self, NodeOptions};
 use ottla_bench::partitions::{self, PartitionsOptions};
+use ottla_bench::production::batches::{self, BatchesOptions};
 use ottla_bench::production::capacity::{self, CapacityOptions};
 use ottla_bench::production::{self, ProductionOptions};
 use ottla_bench::questions::{self, QuestionsOptions};
@@ -56,6 +57,8 @@ enum SideBySide {
     Production(ProductionOptions),
     /// The highest rate with a p99 under 20 ms, and loads of positions and orders, compared with a warm Apache Kafka
     Capacity(CapacityOptions),
+    /// The instructions, allocations and system calls of a small batch; it needs valgrind
+    Batches(BatchesOptions),
     /// What producers notice of a slow file, new partitions and a new node, and how the work of a change grows
     Isolation(IsolationOptions),
     /// What partitions without traffic cost, compared with Apache Kafka
@@ -109,6 +112,7 @@ fn main() -> anyhow::Result<()> {
             SideBySide::Cluster(options) => cluster::run(options),
             SideBySide::Production(options) => production::run(options),
             SideBySide::Capacity(options) => capacity::run(options),
+            SideBySide::Batches(options) => batches::run(options),
             SideBySide::Isolation(options) => isolation::run(options),
             SideBySide::Partitions(options) => partitions::run(options),
             SideBySide::Restart(options) => restart::run(options),

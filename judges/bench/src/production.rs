@@ -5,7 +5,10 @@
 //! for each. The products therefore run one after the other, and do not take turns in each round.
 
 mod bare_loop;
+pub mod batches;
 pub mod capacity;
+mod chart;
+mod cores;
 mod loads;
 mod results;
 mod warm_up;
@@ -21,6 +24,7 @@ use ottla_rival::files::renew;
 use ottla_rival::process::execute_ok;
 use ottla_rival::{Cluster, Node, Pair, Product, allow_open_files, ports};
 
+use self::cores::Cores;
 use self::loads::{BARE_LOOP, LOADS, Load, Paced};
 use self::results::{Outcome, Results};
 use self::warm_up::WarmUp;
@@ -46,13 +50,13 @@ pub struct ProductionOptions {
 #[derive(Debug, Args)]
 struct RunOptions {
     /// Seconds of a round, and of a window of the warm-up
-    #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
     /// Seconds for which the first load warms Kafka at least; a third of it for later loads on the same nodes
     #[arg(long, default_value_t = 90)]
     warm_up_min: u64,
     /// The same at most. Ottla gets one window; with 0, neither product is warmed
-    #[arg(long, default_value_t = 150)]
+    #[arg(long, default_value_t = 600)]
     warm_up_max: u64,
     /// At full speed, producers wait while a group has so many of their records to read; 0 is no limit
     #[arg(long, default_value_t = 100_000)]
@@ -60,6 +64,9 @@ struct RunOptions {
     /// A further setting of all nodes, to measure what it costs
     #[arg(long, value_name = "KEY=VALUE")]
     setting: Vec<String>,
+    /// Run the nodes of Ottla with this binary, such as ottla-tuning; --ottla then only formats them
+    #[arg(long, value_name = "FILE")]
+    server: Option<PathBuf>,
     #[command(flatten)]
     turns: Turns,
 }
@@ -68,8 +75,9 @@ struct RunOptions {
 pub fn run(options: &ProductionOptions) -> anyhow::Result<()> {
     let letters: Vec<char> = options.loads.iter().copied().filter(|letter| *letter != BARE_LOOP).collect();
     let loads = Load::select(&LOADS, &letters)?;
-    let run = Run::prepare("production", &options.run)?;
+    let run = Run::prepare(&options.run, options.run.turns.products.pair()?)?;
     let mut results = Results::default();
+    run.print_title("production");
     let measured = run.measure(&loads, options.loads.contains(&BARE_LOOP), &mut results);
     // A failure near the end must not cost the figures of a quarter of an hour.
     results.print();
@@ -81,11 +89,12 @@ struct Run<'a> {
     pair: Pair,
     clients: Clients,
     certificates: PathBuf,
+    /// The command through which the nodes run, if any.
+    launcher: Vec<String>,
 }
 
 impl<'a> Run<'a> {
-    fn prepare(name: &str, options: &'a RunOptions) -> anyhow::Result<Self> {
-        let pair = options.turns.products.pair()?;
+    fn prepare(options: &'a RunOptions, pair: Pair) -> anyhow::Result<Self> {
         allow_open_files(10_000)?;
         let clients = Clients::build(&pair.kafka.work)?;
         let certificates = pair.kafka.work.join("certificates");
@@ -93,8 +102,18 @@ impl<'a> Run<'a> {
         let mut tls = Command::new(&pair.ottla);
         tls.arg("tls").arg(&certificates).arg(HOST);
         execute_ok(tls, "")?;
-        println!("# {name}: {} rounds of {} s", options.turns.rounds, options.seconds);
-        Ok(Self { options, pair, clients, certificates })
+
+        Ok(Self { options, pair, clients, certificates, launcher: Vec::new() })
+    }
+
+    fn print_title(&self, name: &str) {
+        println!("# {name}: {} rounds of {} s", self.options.turns.rounds, self.options.seconds);
+    }
+
+    /// Keeps the clients from the cores of the nodes.
+    fn pin(&mut self, cores: &Cores) {
+        self.launcher = cores.node_launcher();
+        self.clients.launcher = cores.client_launcher();
     }
 
     fn measure(&self, loads: &[&Load], has_bare_loop: bool, results: &mut Results) -> anyhow::Result<()> {
@@ -142,15 +161,19 @@ impl<'a> Run<'a> {
             };
             settings.push(setting);
         }
+
         let name = format!("bench-{product}");
+        let binary = self.options.server.as_deref().filter(|_| product == Product::Ottla);
         if count == 1 {
             let mut node = Node::formatted_with(&self.pair, product, &name, &settings)?;
+            node.set_launcher(&self.launcher, binary);
             node.start()?;
             return measure(slice::from_ref(&node));
         }
         // Kafka's default. These partitions are idle, but they are part of the followers' fetch sessions.
         settings.push(("offsets.topic.num.partitions", "50"));
         let mut cluster = Cluster::formatted_with(&self.pair, [product; 3], &name, &settings, &[])?;
+        (1..=count).for_each(|id| cluster.node(id).set_launcher(&self.launcher, binary));
         cluster.start()?;
         measure(cluster.nodes())
     }

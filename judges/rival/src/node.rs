@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use crate::files::{copy, renew, see};
 use crate::{Pair, Product, Server, ports};
@@ -35,6 +36,8 @@ pub struct Node<'a> {
     dir: PathBuf,
     ports: [u16; 2],
     environment: Vec<(String, String)>,
+    launcher: Vec<String>,
+    binary: Option<PathBuf>,
     server: Option<Server>,
 }
 
@@ -149,7 +152,16 @@ impl<'a> Node<'a> {
     ) -> anyhow::Result<Self> {
         let dir = pair.kafka.work.join("nodes").join(name);
         renew(&dir)?;
-        let node = Self { pair, product, dir, ports, environment: Vec::new(), server: None };
+        let node = Self {
+            pair,
+            product,
+            dir,
+            ports,
+            environment: Vec::new(),
+            launcher: Vec::new(),
+            binary: None,
+            server: None,
+        };
         let [port, controller] = ports;
         let more = |wanted: &str| {
             let values = settings.iter().filter(|(key, _)| *key == wanted);
@@ -182,9 +194,23 @@ impl<'a> Node<'a> {
         self.environment = variables.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
     }
 
+    /// From the next start on, runs the node through a command such as `taskset`, and with another binary if one is given.
+    pub fn set_launcher(&mut self, launcher: &[String], binary: Option<&Path>) {
+        self.launcher = launcher.to_vec();
+        self.binary = binary.map(Path::to_owned);
+    }
+
     /// Starts the node and returns when it listens.
     pub fn start(&mut self) -> anyhow::Result<()> {
         let mut command = self.pair.server(self.product, &self.properties());
+        if !self.launcher.is_empty() || self.binary.is_some() {
+            let program = self.binary.as_deref().map_or_else(|| command.get_program(), Path::as_os_str);
+            let mut launched = Command::new("env");
+            launched.args(&self.launcher).arg(program).args(command.get_args());
+            launched.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
+            command = launched;
+        }
+
         command.envs(self.environment.iter().cloned());
         self.server = Some(Server::start(command, self.ports[0], &self.log())?);
         Ok(())

@@ -1,13 +1,19 @@
 //! The highest rate that a cluster carries with a short latency, and what the loads of businesses cost.
 
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
 use clap::Args;
 use ottla_rival::{Node, Product};
 
+use super::chart::{self, Curve};
+use super::cores::Cores;
 use super::loads::{BUSINESS_LOADS, Load};
 use super::results::Results;
 use super::{Orders, Run, RunOptions};
 use crate::clients::Report;
 use crate::figures::{Better, Figures};
+use crate::spread::Spread;
 
 const P99_MS_MAX: f64 = 20.0;
 
@@ -28,9 +34,18 @@ pub struct CapacityOptions {
     #[arg(long, value_delimiter = ',', default_value = "1,3", value_parser = ["1", "3"])]
     nodes: Vec<String>,
     /// The loads that follow. Three nodes: i 40,000 positions/s, j the same from 2,000 producers, k 50,000 orders/s, l 200,000.
-    /// One node: m 50,000 orders/s
-    #[arg(long, value_delimiter = ',', default_value = "i,j,k,l,m", num_args = 0..)]
+    /// One node: m 50,000 orders/s, n 200,000 in full batches, o 3,000, p 50,000 from franz-go
+    #[arg(long, value_delimiter = ',', default_value = "i,j,k,l,m,n,o,p", num_args = 0..)]
     loads: Vec<char>,
+    /// Measure only the loads
+    #[arg(long, conflicts_with = "chart")]
+    no_sweep: bool,
+    /// Draw the p99 of each rate of the sweep into this SVG file
+    #[arg(long, value_name = "FILE")]
+    chart: Option<PathBuf>,
+    /// Let clients and nodes use all cores, instead of one half each
+    #[arg(long)]
+    shared_cores: bool,
     #[command(flatten)]
     run: RunOptions,
 }
@@ -38,30 +53,51 @@ pub struct CapacityOptions {
 /// Measures both products and prints figures and ratios.
 pub fn run(options: &CapacityOptions) -> anyhow::Result<()> {
     let loads = Load::select(&BUSINESS_LOADS, &options.loads)?;
-    let run = Run::prepare("capacity", &options.run)?;
-    let (mut capacities, mut results) = (Figures::default(), Results::default());
+    let mut run = Run::prepare(&options.run, options.run.turns.products.pair()?)?;
+    run.print_title("capacity");
+    if !options.shared_cores {
+        run.pin(&Cores::of_this_process()?);
+    }
+
+    let mut capacities = Figures::default();
+    let mut results = Results::default();
+    let mut curves = Vec::new();
     let measured = options.nodes.iter().try_for_each(|count| {
         options.run.turns.measured_products().try_for_each(|product| {
             run.with_nodes(product, count.parse()?, |nodes| {
-                search(&run, product, nodes, &mut capacities)?;
+                if !options.no_sweep {
+                    curves.push(search(&run, product, nodes, &mut capacities)?);
+                }
                 let loads: Vec<&Load> =
                     loads.iter().copied().filter(|load| load.nodes == nodes.len()).collect();
-                run.measure_loads(product, nodes, &loads, false, &mut results)
+                run.measure_loads(product, nodes, &loads, options.no_sweep, &mut results)
             })
         })
     });
-    println!("\n## The highest rate with a p99 under {P99_MS_MAX} ms");
-    capacities.print();
+
+    if !options.no_sweep {
+        println!("\n## The highest rate with a p99 under {P99_MS_MAX} ms");
+        capacities.print();
+    }
     results.print_loads();
+    if let Some(file) = &options.chart {
+        std::fs::write(file, chart::svg(&curves, P99_MS_MAX))?;
+    }
     measured
 }
 
-fn search(run: &Run<'_>, product: Product, nodes: &[Node<'_>], figures: &mut Figures) -> anyhow::Result<()> {
+fn search(
+    run: &Run<'_>,
+    product: Product,
+    nodes: &[Node<'_>],
+    figures: &mut Figures,
+) -> anyhow::Result<Curve> {
     let clients = run.clients_of(product, nodes)?;
     let load = Load::paced(nodes.len(), FIRST_RATE);
     let mut orders = Orders { load, nodes, clients: &clients, topics: 0, running: None };
     let warm_up = run.warm(product, &mut orders, true)?;
     let (mut search, mut best) = (Search::default(), Vec::new());
+    let mut points = BTreeMap::new();
     while let Some(rate) = search.next_rate() {
         orders.stop()?;
         orders.load.rate = Some(rate);
@@ -74,6 +110,10 @@ fn search(run: &Run<'_>, product: Product, nodes: &[Node<'_>], figures: &mut Fig
             eprintln!("{product}, {rate} records a second: p99 {:.1} ms", report.number("p99")?);
             if carries(&report, rate)? { &mut passed } else { &mut failed }.push(report);
         }
+
+        let p99: Spread =
+            passed.iter().chain(&failed).map(|report| report.number("p99")).collect::<Result<_, _>>()?;
+        points.extend(p99.median().map(|p99| (rate, p99)));
         search.note(rate, passed.len() > failed.len());
         if search.passed == rate {
             best = passed.into_iter().chain(failed).collect();
@@ -90,7 +130,8 @@ fn search(run: &Run<'_>, product: Product, nodes: &[Node<'_>], figures: &mut Fig
         note("nodes' CPU", "cores", Better::Neither, report.number("cpu")? / seconds);
         note("clients' CPU", "cores", Better::Neither, report.number("clients_cpu")? / seconds);
     }
-    orders.stop()
+    orders.stop()?;
+    Ok(Curve { product, nodes: nodes.len(), points })
 }
 
 fn carries(report: &Report, rate: u32) -> anyhow::Result<bool> {

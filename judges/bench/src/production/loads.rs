@@ -22,7 +22,7 @@ pub(super) const LOADS: [Load; 7] = [
 const ORDERS: Paced = Paced { records: "orders", producers: 8, linger_ms: 5, groups: 2 };
 const POSITIONS: Paced = Paced { records: "positions", groups: 3, ..ORDERS };
 
-pub(super) const BUSINESS_LOADS: [Load; 5] = [
+pub(super) const BUSINESS_LOADS: [Load; 8] = [
     Load { letter: 'i', paced: Some(POSITIONS), ..Load::paced(3, 40_000) },
     Load {
         letter: 'j',
@@ -32,6 +32,14 @@ pub(super) const BUSINESS_LOADS: [Load; 5] = [
     Load { letter: 'k', ..Load::paced(3, 50_000) },
     Load { letter: 'l', ..Load::paced(3, 200_000) },
     Load { letter: 'm', ..Load::paced(1, 50_000) },
+    Load {
+        letter: 'n',
+        partitions: 12,
+        paced: Some(Paced { linger_ms: 20, ..ORDERS }),
+        ..Load::paced(1, 200_000)
+    },
+    Load { letter: 'o', ..Load::paced(1, 3000) },
+    Load::new('p', 1, Some(50_000), 48),
 ];
 
 #[derive(Debug, Clone, Copy)]

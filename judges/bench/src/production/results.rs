@@ -42,7 +42,7 @@ struct Conditions {
     warm_up: String,
     rounds: u32,
     rounds_kept_up: u32,
-    /// Rounds in which nodes and clients left no CPU time.
+    /// Rounds in which the nodes or the clients had no CPU time left.
     rounds_full: u32,
     failed_records: f64,
 }
@@ -155,6 +155,8 @@ impl Outcome {
         note("nodes' resident memory", "MiB", Better::Less, memory_kib as f64 / 1024.0);
         note("read by the slower group", "%", Better::Neither, report.number("read")? * 100.0 / records);
         note("clients' CPU", "cores", Better::Neither, report.number("clients_cpu")? / seconds);
+        note("longest stall of the clients", "ms", Better::Neither, report.number("clients_stall")?);
+        note("time that the hypervisor took", "ms", Better::Neither, report.number("stolen")?);
         if load.rate.is_some() && product == Product::Ottla {
             let messages = report.number("messages")?;
             anyhow::ensure!(messages > 0.0, "the nodes' metrics have counted no requests");
@@ -164,8 +166,15 @@ impl Outcome {
         let conditions = self.conditions(product);
         conditions.rounds += 1;
         conditions.rounds_kept_up += u32::from(report.number("read")? >= records * KEPT_UP);
+        let clients_cpu = report.number("clients_cpu")?;
         let cores = std::thread::available_parallelism().map_or(1, usize::from) as f64;
-        conditions.rounds_full += u32::from(cpu + report.number("clients_cpu")? >= seconds * cores * FULL);
+        let limits = [
+            (cpu, report.number("cores")?),
+            (clients_cpu, report.number("clients_cores")?),
+            (cpu + clients_cpu, cores),
+        ];
+        conditions.rounds_full +=
+            u32::from(limits.iter().any(|(used, cores)| *used >= seconds * cores * FULL));
         conditions.failed_records += report.number("failed")?;
         Ok(())
     }

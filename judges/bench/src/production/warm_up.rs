@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use ottla_rival::Product;
 
-/// A window is cheaper than another if it costs less than this share of it.
-const CHEAPER: f64 = 0.97;
+/// Costs are flat if the highest is at most this many times the lowest.
+const FLAT: f64 = 1.05;
 
 /// The windows of a load before its rounds.
 #[derive(Debug)]
@@ -39,11 +39,10 @@ impl WarmUp {
         is_warm || self.elapsed >= self.most
     }
 
-    /// Whether the last two windows together are no cheaper than the two before them. Earlier ones do not count: a JVM that
-    /// is overloaded at its start gets larger batches, and seems cheap.
+    /// Whether the last three windows have a flat cost.
     fn has_settled(&self) -> bool {
-        let [.., first, second, third, fourth] = self.costs[..] else { return false };
-        third + fourth >= (first + second) * CHEAPER
+        let [.., first, second, third] = self.costs[..] else { return false };
+        first.max(second).max(third) <= first.min(second).min(third) * FLAT
     }
 }
 
@@ -74,8 +73,9 @@ mod tests {
     }
 
     #[test]
-    fn kafka_is_warmed_until_its_cost_stops_falling() {
-        assert_eq!(end(Product::Kafka, [900, 500, 520, 400, 395, 410, 400, 400]), "70 s, settled");
+    fn kafka_is_warmed_until_its_cost_is_flat() {
+        assert_eq!(end(Product::Kafka, [900, 500, 520, 400, 395, 410, 400, 400]), "60 s, settled");
+        assert_eq!(end(Product::Kafka, [400, 500, 400, 500, 400, 500, 400, 500]), "70 s, NOT settled");
         assert_eq!(end(Product::Kafka, [300, 900, 500, 400, 300, 200, 100, 90]), "70 s, NOT settled");
     }
 
