@@ -31,7 +31,7 @@ enum NextBatch {
 struct Candidate {
     producer: ProducerStateEntry,
     next_batch: NextBatch,
-    next_marker: Option<ProducerMarker>,
+    next_marker: Option<(Offset, ProducerMarker)>,
 }
 
 impl Repair<'_> {
@@ -130,7 +130,12 @@ impl Repair<'_> {
         for Candidate { producer, next_batch, next_marker } in candidates {
             // A single offset cannot have held a marker and the start of the next transaction.
             let has_own_marker = next_batch == NextBatch::Marker && hole.end - hole.start == 1;
-            if knows_aborts && next_marker.is_none_or(|marker| marker.aborts) {
+            let knows_aborts = match next_marker {
+                Some((offset, marker)) if knows_aborts && marker.aborts => self.is_abort_indexed(offset)?,
+                _ => knows_aborts,
+            };
+
+            if knows_aborts && next_marker.is_none_or(|(_, marker)| marker.aborts) {
                 markers.push((producer, TransactionResult::Commit));
             } else if !knows_aborts && !has_own_marker {
                 first_lost =
@@ -139,6 +144,13 @@ impl Repair<'_> {
             }
         }
         Ok((markers, first_lost))
+    }
+
+    /// Only its entry proves that an abort belongs to a later transaction. Its index may have been lost without notice.
+    fn is_abort_indexed(&self, marker: Offset) -> Result<bool, CleanError> {
+        self.rewrite.unchanged(|log| {
+            Ok(log.aborted_transactions(marker, marker + 1)?.iter().any(|abort| abort.last_offset == marker))
+        })
     }
 
     /// Reads from `start` on until each producer has a marker.
@@ -156,8 +168,9 @@ impl Repair<'_> {
                 candidates.get_mut(&header.producer_id).filter(|candidate| candidate.next_marker.is_none())
             {
                 let control = batch.filter(|_| header.attributes.is_control());
-                candidate.next_marker =
-                    control.and_then(|batch| ProducerMarker::of(batch, None, &mut decompressor));
+                candidate.next_marker = control
+                    .and_then(|batch| ProducerMarker::of(batch, None, &mut decompressor))
+                    .map(|marker| (header.base_offset, marker));
                 open -= usize::from(candidate.next_marker.is_some());
                 if candidate.next_batch == NextBatch::None {
                     candidate.next_batch = match candidate.next_marker {
