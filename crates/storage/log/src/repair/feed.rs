@@ -26,6 +26,7 @@ pub(super) struct Feed<'a> {
     /// The log's leader epochs. An offset and an epoch identify a record.
     known_epochs: Vec<EpochEntry>,
     later_epoch: Option<LeaderEpoch>,
+    is_compacted: bool,
     /// The offsets that the returned batches cover.
     pub(super) covered: Range<Offset>,
     /// The first offset of each epoch in them.
@@ -57,6 +58,7 @@ impl<'a> Feed<'a> {
             later_epoch: later_epoch
                 .filter(|_| log.damage().unsure_epochs_from.is_some_and(|from| from < offsets.end)),
             known_epochs: if log.damage().has_wrong_epochs { Vec::new() } else { known_epochs },
+            is_compacted: log.config().cleanup_policy.compact,
             covered: offsets.start..offsets.start,
             epochs: Vec::new(),
             placeholders: Vec::new(),
@@ -143,6 +145,11 @@ impl<'a> Feed<'a> {
         let earlier = self.known_epochs.partition_point(|entry| entry.start_offset <= batch.last_offset());
         match (self.known_epochs[..earlier].last(), self.later_epoch) {
             _ if found == LeaderEpoch::NONE => true,
+            // A follower never saw the first batches of an epoch, or the whole epoch, if its leader had compacted them.
+            (Some(known), None) if self.is_compacted && found > known.epoch => self
+                .known_epochs
+                .get(earlier)
+                .is_some_and(|next| found == next.epoch || found < next.epoch && self.source.is_leader()),
             (Some(known), None) => found == known.epoch,
             (known, _) => {
                 known.is_none_or(|known| known.epoch <= found)
