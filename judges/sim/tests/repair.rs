@@ -34,6 +34,7 @@ fn rare_histories_end_equal() {
         (5_008_154, "a follower ends with a hole, and has lost the epoch that began in it"),
         (71_001_502, "a hole lies in a transaction whose abort is missing from the index of a later segment"),
         (71_003_093, "a follower has missed the compacted start of an epoch, which its source still has"),
+        (71_006_029, "a restored replica catches up from two leaders that have compacted differently"),
         (962_463_888, "the power fails while a repair writes a transaction index"),
         (962_464_477, "the log of a follower ends within a placeholder of its leader"),
         (962_465_687, "the first segment is removed with its indexes before its flush"),

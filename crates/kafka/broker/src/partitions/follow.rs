@@ -173,10 +173,11 @@ impl Partition {
                 self.with_log(|log| {
                     self.check_follows(epoch)?;
                     let starts_here = log.log_start_offset().max(leader_start) == log.log_end_offset();
-                    let missed = log.missed_compaction(records, options.now).filter(|_| !self.is_mirrored());
+                    let missed =
+                        log.missed_compaction(records, epoch, options.now).filter(|_| !self.is_mirrored());
                     let appended = log.append_as_follower(records, options);
                     if let Some(offsets) = missed {
-                        log.align_with_leader(offsets);
+                        log.align_with_leader(offsets, epoch);
                         self.replication.repairs.note(self.id(), log);
                     }
                     Ok::<_, FollowError>((appended, starts_here))

@@ -10,7 +10,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use ottla_io::{DirEntry, Disk};
-use ottla_record::{Offset, Timestamp};
+use ottla_record::{LeaderEpoch, Offset, Timestamp};
 
 use super::Log;
 use crate::error::DiskError;
@@ -40,8 +40,10 @@ pub struct Damage {
     pub(crate) lacks_aborts: bool,
     /// The offsets within holes at which followers have fetched. They cannot append a batch that spans their end.
     pub(crate) follower_ends: BTreeSet<Offset>,
-    /// Whether the log was loaded with records, and has not followed its leader across a gap since.
+    /// Whether the log was loaded with records, and has not been found recent enough to have all tombstones.
     pub(super) may_be_outdated: bool,
+    /// The epoch in which it has last followed a leader across a gap. Another leader may have removed other tombstones.
+    pub(super) aligned_in: Option<LeaderEpoch>,
     pub(crate) has_quarantine: bool,
     losses: Vec<LostRange>,
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use ottla_record::{Batches, Offset, Timestamp};
+use ottla_record::{Batches, LeaderEpoch, Offset, Timestamp};
 
 use super::directory::sync_dir;
 use super::{Log, LostRange, StorageError};
@@ -28,8 +28,16 @@ impl Log {
 
     /// The first offsets that the leader has compacted in these fetched batches, if this log is so old that they may have had a tombstone
     /// or marker for its records. After the append, pass them to [`Log::align_with_leader`].
-    pub fn missed_compaction(&mut self, records: &[u8], now: Timestamp) -> Option<Range<Offset>> {
-        if !self.damage.may_be_outdated || !self.config.cleanup_policy.compact {
+    pub fn missed_compaction(
+        &mut self,
+        records: &[u8],
+        epoch: LeaderEpoch,
+        now: Timestamp,
+    ) -> Option<Range<Offset>> {
+        if !self.damage.may_be_outdated
+            || self.damage.aligned_in == Some(epoch)
+            || !self.config.cleanup_policy.compact
+        {
             return None;
         }
 
@@ -47,10 +55,10 @@ impl Log {
     }
 
     /// Makes a repair copy these offsets again, and with them the earlier records as its source has compacted them.
-    pub fn align_with_leader(&mut self, offsets: Range<Offset>) {
+    pub fn align_with_leader(&mut self, offsets: Range<Offset>, epoch: LeaderEpoch) {
         if offsets.end <= self.log_end_offset {
             tracing::warn!(partition = %self.partition, "this replica may have missed tombstones, and copies its older records again");
-            self.damage.may_be_outdated = false;
+            self.damage.aligned_in = Some(epoch);
             self.note_damage(|damage| damage.add_hole(offsets));
         }
     }
