@@ -54,6 +54,14 @@ const FROM_4_3: &[Explained] = &[
 
 const FROM_4_4: &[Explained] = &[
     Explained {
+        script: RANDOM,
+        api: "InitializeShareGroupState",
+        path: "/results/*/partitions/*/errorCode",
+        kafka: "42",
+        ottla: "*",
+        why: "4.4 refuses a negative state epoch, which 4.3 and ours accept",
+    },
+    Explained {
         script: "unknown tags",
         api: "*",
         path: "",
