@@ -35,6 +35,7 @@ fn rare_histories_end_equal() {
         (71_001_502, "a hole lies in a transaction whose abort is missing from the index of a later segment"),
         (71_003_093, "a follower has missed the compacted start of an epoch, which its source still has"),
         (71_006_029, "a restored replica catches up from two leaders that have compacted differently"),
+        (71_007_046, "a bit flips in the epoch of a batch that begins an epoch, which is not stored yet"),
         (962_463_888, "the power fails while a repair writes a transaction index"),
         (962_464_477, "the log of a follower ends within a placeholder of its leader"),
         (962_465_687, "the first segment is removed with its indexes before its flush"),

@@ -194,8 +194,18 @@ impl<'a> Walk<'a> {
                 self.findings.epochs.insert(batch.position, entry.epoch);
             }
             // An epoch never returns after another one.
-            (None, Some((_, outer)), Some((position, inner))) if outer == found && inner != found => {
+            (None, Some((first, outer)), Some((position, inner))) if outer == found && inner != found => {
+                self.findings.epochs.remove(&first);
                 self.findings.epochs.insert(position, found);
+            }
+            // Between two epochs, the right one is that from which fewer bits have changed.
+            (None, Some((first, outer)), Some((position, inner)))
+                if outer < found
+                    && !(outer..=found).contains(&inner)
+                    && !self.findings.epochs.contains_key(&first) =>
+            {
+                let nearer = std::cmp::min_by_key(found, outer, |epoch| (epoch.0 ^ inner.0).count_ones());
+                self.findings.epochs.insert(position, nearer);
             }
             _ => {}
         }
