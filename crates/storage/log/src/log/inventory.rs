@@ -1,4 +1,4 @@
-//! The list of a log's rolled and flushed segments. The first segment and damaged ones are listed earlier.
+//! The list of a log's rolled and flushed segments. The first segment, those of a compacted log and damaged ones are listed earlier.
 //!
 //! A gap between two segments does not prove a loss, since compaction leaves gaps, too. A listed segment that has vanished or shrunk does.
 //! The log takes a segment off the list before it changes or deletes it. Other software removes the whole list, because of
@@ -202,15 +202,32 @@ impl Log {
 
     /// Lists the first segment with the size 0 when it is rolled. Recovery finds the gap that a later one leaves, but would take the loss of this one for
     /// retention. A failure only leaves the next start with less evidence.
-    pub(super) fn list_first_segment(&mut self) {
+    fn list_first_segment(&mut self) {
         if !self.inventory.is_used || self.inventory.may_exist && self.segment_count() > 1 {
             return;
         }
 
+        self.list_unflushed(self.segments.first().base_offset());
+    }
+
+    /// Does the same for each segment of a compacted log, whose loss recovery would take for compaction.
+    pub(super) fn list_rolling_segment(&mut self) {
+        self.list_first_segment();
+
+        let base_offset = self.active_segment_base_offset();
+        if self.inventory.is_used
+            && self.config.cleanup_policy.compact
+            && !self.damage.suspects.contains(&base_offset)
+        {
+            self.list_unflushed(base_offset);
+        }
+    }
+
+    fn list_unflushed(&mut self, base_offset: Offset) {
         self.inventory.may_exist = true;
-        let first = SegmentBounds { base_offset: self.segments.first().base_offset(), size: 0 };
-        if let Err(error) = write(&*self.disk, &self.dir, |listed| Some(listed.size), &[first]) {
-            tracing::debug!(partition = %self.partition, %error, "cannot list the first segment");
+        let segment = SegmentBounds { base_offset, size: 0 };
+        if let Err(error) = write(&*self.disk, &self.dir, |listed| Some(listed.size), &[segment]) {
+            tracing::debug!(partition = %self.partition, %error, "cannot list a segment");
         }
     }
 

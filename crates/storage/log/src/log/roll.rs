@@ -133,7 +133,7 @@ impl Log {
         if self.inventory.is_used && self.leader_epochs.is_dirty() {
             self.leader_epochs.flush().map_err(StorageError::refused)?;
         }
-        self.list_first_segment();
+        self.list_rolling_segment();
 
         let ended = self.segments.active_mut();
         ended.become_inactive()?;

@@ -73,7 +73,7 @@ impl Loader<'_> {
     fn listed_size(&self, base_offset: Offset) -> Option<u32> {
         let listed = &self.salvaging.listed;
         let index = listed.binary_search_by_key(&base_offset, |listed| listed.base_offset).ok()?;
-        Some(listed[index].size).filter(|size| *size > 0 || index > 0)
+        Some(listed[index].size).filter(|size| *size > 0)
     }
 
     fn is_shortened(&self, segment: &Segment) -> bool {
