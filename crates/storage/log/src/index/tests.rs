@@ -204,7 +204,7 @@ fn sanity_checks() {
     fails(transactions(&[0; 34]), "the marker's offset 0 is below 1000");
     let mut newer = [0; 34];
     newer[1] = 1;
-    fails(transactions(&newer), "has format version 1, this release reads version 0");
+    fails(transactions(&newer), "corrupt at position 0: version 1");
     transactions(&[]).expect("an empty one is fine");
     transactions(&[0; 33]).expect("so is a torn entry, which was never counted");
 }
