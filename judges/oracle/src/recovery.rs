@@ -74,6 +74,9 @@ const ALLOWED: &[Allowed] = &[
     // If a time index is missing and its segment is not recovered, Kafka leaves the index empty, so that lookups by
     // time miss the segment. We rebuild its indexes.
     Allowed { damage: &["time-indexes-gone", "indexes-gone"], place: "", suffix: "index" },
+    // Kafka refuses a log whose transaction index has an unknown version. We rebuild the index from the records.
+    Allowed { damage: &["transaction-index-noise"], place: "transactions-", suffix: "" },
+    Allowed { damage: &["transaction-index-noise"], place: "__consumer_offsets-", suffix: "" },
     // Without any snapshot we write one more on the way to where recovery begins.
     Allowed { damage: &["snapshots-gone"], place: "", suffix: ".snapshot" },
     // If the oldest segment is missing and no checkpoint has the log's new start, Kafka keeps the epochs that ended in
