@@ -45,7 +45,6 @@ enter_cached_checkout() {
   cd "$checkout" || return
   unset CARGO_TARGET_DIR
   export OTTLA_CI_CACHE=$cache OTTLA_CI_SOURCE=$source
-  trim_target
 }
 
 # Git writes only the files that differ, so the others keep their times and cargo does not rebuild them.

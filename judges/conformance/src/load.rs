@@ -8,6 +8,7 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::Context;
+use ottla_rival::files::see;
 
 use crate::process::{Followed, Running, follow};
 
@@ -51,8 +52,7 @@ impl Load {
     pub(crate) fn reaches(&mut self, records: u64) -> anyhow::Result<()> {
         while self.acknowledged < records {
             let told = self.told.recv();
-            self.acknowledged =
-                told.with_context(|| format!("the load has ended, see {}", self.errors.display()))?;
+            self.acknowledged = told.with_context(|| format!("the load has ended, {}", see(&self.errors)))?;
         }
         Ok(())
     }
@@ -60,6 +60,6 @@ impl Load {
     /// Waits until the producer has finished its current records and ended.
     pub(crate) fn stop(self) -> anyhow::Result<()> {
         fs::write(&self.stop, "")?;
-        self.process.finish()
+        self.process.finish().with_context(|| see(&self.errors))
     }
 }
