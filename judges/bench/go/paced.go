@@ -34,6 +34,8 @@ const (
 	recordsPerRequestMax = 2000
 	// Different batches for each number of records.
 	batchVariants = 16
+	// It names topics by id, as current clients do.
+	fetchVersion = 13
 )
 
 // Positions of fields in a batch.
@@ -52,6 +54,7 @@ const (
 // The partitions that a node leads.
 type leader struct {
 	address    string
+	topicID    [16]byte
 	partitions []int32
 }
 
@@ -98,7 +101,7 @@ func findLeaders(admin *kadm.Client) (leaders []leader) {
 		}
 		leaders = nil
 		for _, node := range cluster.Brokers {
-			found := leader{address: fmt.Sprintf("%s:%d", node.Host, node.Port)}
+			found := leader{address: fmt.Sprintf("%s:%d", node.Host, node.Port), topicID: cluster.Topics[*topic].ID}
 			for _, partition := range cluster.Topics[*topic].Partitions.Sorted() {
 				if partition.Leader == node.NodeID {
 					found.partitions = append(found.partitions, partition.Partition)
@@ -174,14 +177,15 @@ func (p *producers) countAnswers(node *connection, slots <-chan struct{}, asked 
 type fetchSession struct {
 	group   *group
 	node    *connection
+	topicID [16]byte
 	request kmsg.FetchRequest
 	changed []kmsg.FetchRequestTopicPartition
 }
 
 func newFetchSession(g *group, from leader) *fetchSession {
 	request := kmsg.NewFetchRequest()
-	request.Version, request.MaxWaitMillis, request.MinBytes, request.MaxBytes, request.SessionEpoch = 12, 500, 1, 50<<20, 0
-	session := &fetchSession{group: g, node: dial(from.address), request: request}
+	request.Version, request.MaxWaitMillis, request.MinBytes, request.MaxBytes, request.SessionEpoch = fetchVersion, 500, 1, 50<<20, 0
+	session := &fetchSession{group: g, node: dial(from.address), topicID: from.topicID, request: request}
 	for _, partition := range from.partitions {
 		session.moveTo(partition, 0)
 	}
@@ -202,12 +206,12 @@ func (s *fetchSession) follow() {
 }
 
 func (s *fetchSession) send() {
-	s.request.Topics = []kmsg.FetchRequestTopic{{Topic: *topic, Partitions: s.changed}}
+	s.request.Topics = []kmsg.FetchRequestTopic{{TopicID: s.topicID, Partitions: s.changed}}
 	s.node.write(&s.request)
 }
 
 func (s *fetchSession) receive() {
-	response := kmsg.FetchResponse{Version: 12}
+	response := kmsg.FetchResponse{Version: fetchVersion}
 	s.node.read(&response)
 	if response.ErrorCode != 0 || response.SessionID == 0 {
 		check(fmt.Errorf("%s has no fetch session, with the error %d", s.node.socket.RemoteAddr(), response.ErrorCode))
