@@ -85,7 +85,7 @@ struct Options {
     /// How many seeds the scenarios `copy`, `warehouses` and `platform` run
     #[arg(long, value_name = "COUNT")]
     seeds: Option<u64>,
-    /// How many rounds of kills the scenarios `tiered-faults`, `failover`, `mixed`, `crash`, `compaction` and `transactions` have
+    /// How many rounds of kills the scenarios `tiered-faults`, `balancing`, `failover`, `mixed`, `crash`, `compaction` and `transactions` have
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
     rounds: Option<u64>,
     /// Run the tests of suites as well that are listed as absent or untried, to find those that pass

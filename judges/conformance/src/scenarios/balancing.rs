@@ -26,7 +26,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     let few = [("offsets.topic.num.partitions", "4"), ("transaction.state.log.num.partitions", "4")];
     let mut cluster = Cluster::formatted_with(&bed.pair, [bed.subject; 3], "balancing", &few, &[])?;
     cluster.start()?;
-    let clients = start_clients(bed, &cluster)?;
+    let mut clients = start_clients(bed, &cluster)?;
     cluster
         .tool("topics", &["--create", "--topic", "bulk", "--partitions", "40", "--config", OWN_THROTTLE])?;
     let servers = format!("bootstrap.servers={}", cluster.bootstrap());
@@ -52,7 +52,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         Ok(())
     });
     cluster.add_broker(bed.subject, "balancing", &few)?.start()?;
-    until(|| Ok(cluster.tool("broker-api-versions", &[])?.matches("(id: ").count() == 4))?;
+    until_four_brokers(&cluster)?;
     report.check("balance continues after kill -9, and leaves only the user's throttle", || {
         kill_while_it_moves(bed, &cluster, "balance", &[])?;
         let said = cluster.tool("balance", &["--yes"])?;
@@ -87,15 +87,28 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         });
     }
     report.check("a dead broker is drained and unregistered", || {
-        cluster.tool("drain", &["4", "--cancel"])?;
-        cluster.tool("balance", &["--yes"])?;
-        cluster.node(4).kill()?;
-        let said = cluster.tool("drain", &["4", "--yes", "--unregister"])?;
-        ensure!(said.contains("no longer registered") && replicas_on(&cluster, 4)? == 0, "{said}");
-        cluster.until_in_sync()
+        for round in 0..bed.rounds(3_u64, 1) {
+            if round > 0 {
+                cluster.node(4).start()?;
+                until_four_brokers(&cluster)?;
+            }
+
+            cluster.tool("drain", &["4", "--cancel"])?;
+            cluster.tool("balance", &["--yes"])?;
+            cluster.node(4).kill()?;
+            let said = cluster.tool("drain", &["4", "--yes", "--unregister"])?;
+            ensure!(said.contains("no longer registered") && replicas_on(&cluster, 4)? == 0, "{said}");
+            cluster.until_in_sync()?;
+            clients.iter_mut().try_for_each(|client| client.makes_progress(100))?;
+        }
+        Ok(())
     });
     report.check("each record is there once and in order", || clients.into_iter().try_for_each(Load::stop));
     Ok(())
+}
+
+fn until_four_brokers(cluster: &Cluster<'_>) -> anyhow::Result<()> {
+    until(|| Ok(cluster.tool("broker-api-versions", &[])?.matches("(id: ").count() == 4))
 }
 
 /// Under this throttle a run takes minutes, unless busy partitions make it raise the throttle.
