@@ -13,6 +13,10 @@ pub const SKIP_HEADER: &str = "__ottla.skip";
 /// The header of a row that a copy has read although its topic has had it before. Whatever counts records must skip it.
 pub const REPEAT_HEADER: &str = "__ottla.repeat";
 
+/// The header of each row of a snapshot whose topic may have had some of its rows, but not all. Whatever counts records cannot skip
+/// these rows, and must warn of them.
+pub const OVERLAP_HEADER: &str = "__ottla.overlap";
+
 /// Where an event stands in a copy. The marked events alone make the whole table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CopyMark {
@@ -26,6 +30,8 @@ pub struct CopyMark {
     pub has_surplus: bool,
     /// Whether the event also gets [`REPEAT_HEADER`]. This is no part of the mark's text.
     pub is_repeat: bool,
+    /// Whether the event also gets [`OVERLAP_HEADER`]. This is no part of the mark's text.
+    pub is_overlap: bool,
     /// For a table without rows, whose event is a truncate: the places of the key's columns in a row.
     pub empty: Option<Vec<usize>>,
 }
@@ -91,6 +97,7 @@ mod tests {
             is_last: true,
             has_surplus: true,
             is_repeat: false,
+            is_overlap: false,
             empty: Some(vec![2, 0]),
         };
         let keyless = CopyMark { id: 7, empty: Some(Vec::new()), ..CopyMark::default() };

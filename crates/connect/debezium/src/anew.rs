@@ -2,9 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_connect_core::{
-    Choice, ConfigKey, ConfigType, CopyMark, Importance, PIPELINE, Validator, Warnings, choices,
-};
+use ottla_connect_core::{Choice, ConfigKey, ConfigType, CopyMark, Importance, PIPELINE, Validator, choices};
 use ottla_connect_data::topics::Settings;
 use serde_json::{Value as Json, json};
 
@@ -32,9 +30,6 @@ pub const VERIFICATION: &str = "ottla.snapshot.verification";
 
 /// The cause of a copy after `ottla connector snapshot`.
 pub(crate) const USER_ORDER: &str = "a user has asked for it";
-
-const UNMARKED_SNAPSHOT: &str = "the connector has started its snapshot again, and no header says which rows the topics had before. \
-    Streams of SQL and other consumers that count records count these rows twice: read the topics as a TABLE or with latest()";
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -101,13 +96,6 @@ impl AnewSettings {
     /// Whether keys, columns and topics are those of a connector that copies its tables anew.
     pub fn is_wanted(&self) -> bool {
         self.is_on() || self.is_verification
-    }
-
-    /// Called when a connector that has sent rows starts a snapshot of all tables, which has no marks. A pipeline applies rows by key.
-    pub fn warn_of_unmarked_snapshot(&self, warnings: &Warnings) {
-        if !self.is_pipeline && !self.is_verification {
-            warnings.incident("unmarked-snapshot", UNMARKED_SNAPSHOT);
-        }
     }
 
     const fn cost_ms(&self) -> i64 {
@@ -381,6 +369,11 @@ impl Running {
     pub(crate) fn repeats_row(&self) -> bool {
         !self.need.is_first_read || self.rereads_row
     }
+
+    /// Whether the topic may have had some of the copy's rows, and it is unknown which.
+    pub(crate) fn overlaps(&self) -> bool {
+        self.need.is_first_read && (self.need.was_interrupted || self.need.has_surplus)
+    }
 }
 
 #[cfg(test)]
@@ -453,15 +446,6 @@ mod tests {
         ] {
             assert_eq!(obstacle(key, value).as_deref(), Some(key));
             assert!(!test_settings(&[(key, value)]).is_on());
-        }
-    }
-
-    #[test]
-    fn unmarked_snapshot_is_announced_outside_pipelines() {
-        for (pipeline, expected) in [("", 1), ("shop", 0)] {
-            let warnings = Warnings::default();
-            test_settings(&[(PIPELINE, pipeline)]).warn_of_unmarked_snapshot(&warnings);
-            assert_eq!(warnings.incidents().len(), expected);
         }
     }
 }

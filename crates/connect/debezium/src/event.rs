@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytestring::ByteString;
-use ottla_connect_core::{COPY_HEADER, CopyMark, REPEAT_HEADER, SKIP_HEADER};
+use ottla_connect_core::{COPY_HEADER, CopyMark, OVERLAP_HEADER, REPEAT_HEADER, SKIP_HEADER};
 use ottla_connect_data::{
     Headers, Kind, Record, Schema, SchemaAndValue, SourceOffset, SourceRecord, Struct, Value,
 };
@@ -87,6 +87,8 @@ pub fn add_mark(event: &mut SourceRecord, mark: Option<CopyMark>) {
     let headers = &mut event.record.headers;
     if mark.is_repeat {
         headers.add(REPEAT_HEADER, SchemaAndValue::new(Schema::new(Kind::String), "true"));
+    } else if mark.is_overlap {
+        headers.add(OVERLAP_HEADER, SchemaAndValue::new(Schema::new(Kind::String), "true"));
     }
     headers.add(COPY_HEADER, SchemaAndValue::new(Schema::new(Kind::String), mark.to_string()));
 }

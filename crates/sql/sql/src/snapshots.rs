@@ -8,6 +8,9 @@ use crate::plan::{Plan, Source, Step};
 /// The header of such a row.
 pub const REPEAT_HEADER: &[u8] = b"__ottla.repeat";
 
+/// The header of a row that its topic may have had. Such a row is counted, with a warning.
+pub const OVERLAP_HEADER: &[u8] = b"__ottla.overlap";
+
 /// A sink replaces its table by the records with these headers. The results of those records need not be the whole result of a query:
 /// it may filter or multiply them, and other queries may write to the same topic.
 const MARKS: [&[u8]; 2] = [b"__ottla.snapshot", b"__ottla.skip"];
@@ -51,16 +54,32 @@ impl RepeatedRows {
 
     /// Whether the results of a record get its header with this name.
     pub fn keeps_header(self, name: &[u8]) -> bool {
-        !MARKS.contains(&name) && (name != REPEAT_HEADER || self == Self::Forwarded)
+        !MARKS.contains(&name)
+            && (![REPEAT_HEADER, OVERLAP_HEADER].contains(&name) || self == Self::Forwarded)
     }
 
     /// Whether the query skips the record of this source that has these headers.
     pub fn skips(self, source: &Source, headers: &[(Vec<u8>, Option<Vec<u8>>)]) -> bool {
-        self == Self::Skipped
-            && source.kind == SourceKind::Stream
-            && !source.counts_repeated_rows
-            && headers.iter().any(|(name, _)| name == REPEAT_HEADER)
+        self.counts(source) && headers.iter().any(|(name, _)| name == REPEAT_HEADER)
     }
+
+    /// Whether the query may count the row of this record a second time.
+    pub fn may_count_twice(self, source: &Source, headers: &[(Vec<u8>, Option<Vec<u8>>)]) -> bool {
+        self.counts(source) && headers.iter().any(|(name, _)| name == OVERLAP_HEADER)
+    }
+
+    /// Whether a second record of a row would falsify the result.
+    fn counts(self, source: &Source) -> bool {
+        self == Self::Skipped && source.kind == SourceKind::Stream && !source.counts_repeated_rows
+    }
+}
+
+/// The warning of a query that has read a record with [`OVERLAP_HEADER`].
+pub fn overlap_warning(source: &Source) -> String {
+    format!(
+        "{} may have rows twice, since its connector has started its snapshot again; to count each key once, read the topic as a TABLE",
+        source.name
+    )
 }
 
 /// The warning of a query that skips repeated rows, but cannot have read all of their originals.

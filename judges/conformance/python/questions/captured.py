@@ -68,6 +68,35 @@ def has_row(connection, topic, id):
         return False
 
 
+def check_overlap(connection, name):
+    """After a reset of its offsets, a connector writes its snapshot behind the events that the topic has."""
+    topic = f"{name}.public.things"
+    notices = []
+    connection.add_notice_handler(lambda notice: notices.append(notice.message_primary))
+
+    def warns(query):
+        notices.clear()
+        ask(connection, query)
+        return any("rows twice" in text for text in notices)
+
+    def connector(command):
+        return output(OTTLA, "connector", command, name, "--worker", os.environ["CONNECT"])
+
+    count = f'select count(*) from "{topic}"'
+    connection.execute(f"create materialized view counted as {count}")
+    assert not warns(count) and not warns("select * from counted") and "rows twice" not in connector("status")
+
+    connector("stop")
+    until(lambda: "STOPPED" in connector("status"), "the stop", 60)
+    connector("reset-offsets")
+    connector("resume")
+
+    until(lambda: warns(count), "the warning of the query", 60)
+    until(lambda: warns("select * from counted"), "the warning of the view", 60)
+    until(lambda: "rows twice" in connector("status"), "the warning of the connector", 60)
+    assert not warns(f"select count(*) from latest('{topic}')")
+
+
 def run():
     postgres, node = Postgres("captured"), Node()
     with postgres.connect() as database, node.connect() as connection:
@@ -96,3 +125,6 @@ def run():
                 with check(f"{format}: {question}"):
                     right = ask(database, question.replace("things", f"(select id, {columns} from things) things"))
                     assert_equal(ask(connection, question.replace("things", f"latest('{topic}')")), right)
+
+        with check("whatever counts the rows of a snapshot into a filled topic warns"):
+            check_overlap(connection, "plain")

@@ -29,6 +29,7 @@ mod metrics;
 mod node_resources;
 mod null_check;
 mod offsets;
+mod overlaps;
 mod pipeline;
 mod protected_files;
 mod retained_logs;

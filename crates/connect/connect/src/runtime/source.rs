@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use ottla_connect_core::{COPY_HEADER, CopyMark, Source, TaskContext, TaskError, Warnings, Work};
-use ottla_connect_data::{SourceOffset, SourceRecord};
+use ottla_connect_data::{ByteString, SourceOffset, SourceRecord};
 use tokio::time::{Instant, sleep_until};
 
 use super::clients::Clients;
 use super::offsets::read_offsets;
+use super::overlaps::{Overlaps, SnapshotRow, has_had_records};
 use super::pipeline::{Pipeline, Refusal, Written};
 use super::source_progress::SourceProgress;
 use super::source_topics::ClusterTopics;
@@ -30,25 +31,28 @@ pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start)
     let topic = super::source_writer::offsets_topic(&task.worker, &context.settings);
     let stored = read_offsets(&task.worker, &clients, &topic, &task.id.connector).await?;
     context.offsets = stored.into_iter().map(|(key, offset)| (key.partition, offset)).collect();
-    context.topics = Some(Arc::new(ClusterTopics::new(task, clients, context.warnings.clone())));
+    context.topics = Some(Arc::new(ClusterTopics::new(task, clients.clone(), context.warnings.clone())));
     let progress = SourceProgress::new(context.offsets.iter().map(|(_, offset)| offset));
     let warnings = context.warnings.clone();
+    let overlaps = Overlaps::new(&context.settings, warnings.clone());
     let source = tokio::select! {
         source = start(context) => source?,
         () = task.stopped() => return Ok(()),
     };
     task.show().await;
     let partition = source.idle_partition().map(Arc::new);
-    let reading = Reading { writer, pipeline, partition, progress, warnings };
+    let reading = Reading { writer, clients, pipeline, partition, progress, overlaps, warnings };
     reading.run(task, source).await
 }
 
 struct Reading {
     writer: SourceWriter,
+    clients: Clients,
     pipeline: Pipeline,
     /// Where positions belong that come without a record.
     partition: Option<Arc<SourceOffset>>,
     progress: SourceProgress,
+    overlaps: Overlaps,
     warnings: Warnings,
 }
 
@@ -154,6 +158,8 @@ impl Reading {
             record.headers.last(COPY_HEADER).and_then(|mark| CopyMark::read(mark.value.as_str()?.as_bytes()));
         let is_harmless = mark.is_some_and(|mark| mark.empty.is_some() && !mark.has_surplus);
         let truncated = truncated_table(&record);
+        let snapshot_row = SnapshotRow::of(&record);
+
         match (self.pipeline.write(record).await, truncated) {
             (Err(Refusal::Task(error)), _) => return Err(error),
             (Ok(Some(written)), Some(table)) => {
@@ -163,14 +169,34 @@ impl Reading {
             (Ok(None) | Err(Refusal::Record(_)), Some(table)) => {
                 Obstacle::Transform.report(&table, &self.warnings)
             }
-            (Ok(Some(written)), None) => self.writer.send(&written, task).await?,
+            (Ok(Some(mut written)), None) => {
+                if snapshot_row.is_some() {
+                    if !self.overlaps.knows(&written.topic) {
+                        Box::pin(self.inspect_topic(task, &written.topic)).await?;
+                    }
+                    self.overlaps.mark(&mut written);
+                }
+                self.writer.send(&written, task).await?;
+            }
             (Ok(None), None) => {}
             (Err(Refusal::Record(failure)), None) => {
                 Box::pin(self.writer.leave_out(task, &topic, &failure)).await?;
             }
         }
+
+        if snapshot_row.is_some_and(|row| row.is_last) {
+            self.overlaps.end_snapshot();
+        }
         self.writer.advance(&source_partition, &source_offset)?;
         self.partition = Some(source_partition);
+        Ok(())
+    }
+
+    /// Finds out whether the snapshot overlaps the records of a topic.
+    async fn inspect_topic(&mut self, task: &Task, topic: &ByteString) -> Result<(), TaskError> {
+        let is_new = self.writer.prepare_topic(topic, task).await?;
+        let has_records = !is_new && has_had_records(&self.writer.admin, &self.clients, topic).await;
+        self.overlaps.add_topic(topic.clone(), has_records);
         Ok(())
     }
 

@@ -299,18 +299,20 @@ impl SourceWriter {
         self.committed.take()
     }
 
-    /// Creates a topic unless the connector has used it before.
-    pub(super) async fn prepare_topic(&mut self, topic: &str, task: &Task) -> Result<(), TaskError> {
+    /// Creates a topic unless the connector has used it before. Returns whether the topic is new.
+    pub(super) async fn prepare_topic(&mut self, topic: &str, task: &Task) -> Result<bool, TaskError> {
         task.check_target(topic)?;
+
+        let mut is_new = false;
         if !self.worker.uses_topic(&self.connector, topic) {
-            self.create_topic(topic).await?;
+            is_new = self.create_topic(topic).await?;
             self.worker.report_topic(&task.id, topic).await;
         }
         self.topics.insert(topic.to_owned());
-        Ok(())
+        Ok(is_new)
     }
 
-    async fn create_topic(&self, topic: &str) -> Result<(), TaskError> {
+    async fn create_topic(&self, topic: &str) -> Result<bool, TaskError> {
         // Expressions describe whole names, as in Java.
         let matches = |pattern: &str, topic: &str| {
             let pattern = Regex::new(&format!("^(?:{pattern})$"));
@@ -321,10 +323,10 @@ impl SourceWriter {
         new.configs
             .extend(settings.configs.iter().map(|(key, value)| (key.as_str().into(), value.as_str().into())));
         match create_topic(&self.admin, new).await {
-            Ok(_) => Ok(()),
+            Ok(is_new) => Ok(is_new),
             Err(error) => match error.code() {
                 // A producer with a login of its own may have the topic created.
-                code if is_denial(code) && self.has_own_login => Ok(()),
+                code if is_denial(code) && self.has_own_login => Ok(false),
                 code if is_denial(code) => Err(not_created(topic)),
                 ErrorCode::InvalidReplicationFactor
                 | ErrorCode::InvalidPartitions

@@ -82,12 +82,12 @@ impl Obstacle {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use ottla_connect_data::{Field, Kind, Schema, SchemaAndValue, Struct};
 
     use super::*;
 
-    fn structure(fields: Vec<(&'static str, Value)>) -> Value {
+    pub(in crate::runtime) fn structure(fields: Vec<(&'static str, Value)>) -> Value {
         let schema =
             Schema::of_fields(fields.iter().map(|(name, _)| Field::new(*name, Schema::new(Kind::String))));
         Struct::new(schema.shared(), fields.into_iter().map(|(_, value)| value).collect()).into()

@@ -53,7 +53,6 @@ impl BinlogSource {
             cause(sentence)
         );
         self.settings.warnings.incident("gap", text);
-        self.settings.events.anew.warn_of_unmarked_snapshot(&self.settings.warnings);
     }
 
     /// Opens the transaction of a snapshot. Returns a position behind which the log has all that the transaction does not see.
@@ -119,9 +118,6 @@ impl BinlogSource {
                     Box::pin(self.stream(Position { requests, ..position.clone() }, Some(listing))).await?
                 );
             }
-        }
-        if has_copied && has_rows {
-            self.settings.events.anew.warn_of_unmarked_snapshot(&self.settings.warnings);
         }
 
         let (position, lock) = self.begin().await?;

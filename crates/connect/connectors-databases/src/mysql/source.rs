@@ -131,13 +131,9 @@ impl BinlogSource {
             signals,
             incremental: None,
         };
-        let has_streamed = stored.as_ref().is_some_and(|stored| !stored.is_snapshot);
         let stored = Position { requests: requests.clone(), ..stored.unwrap_or_default() };
         match plan {
             Plan::Snapshot { has_rows } => {
-                if has_streamed && has_rows {
-                    source.settings.events.anew.warn_of_unmarked_snapshot(&source.settings.warnings);
-                }
                 let broken_off = Some(stored).filter(|stored| stored.is_snapshot && stored.has_copied);
                 Box::pin(source.snapshot(has_rows, requests, broken_off)).await?;
             }

@@ -215,7 +215,6 @@ impl PostgresSource {
             );
             warn_of_all(survey, &self.settings, "loss", &text);
         }
-        let has_run = stored.is_some();
         let broken_off = stored.filter(|stored| stored.snapshot.is_some());
         let goes_on = plan.loss.is_none() && plan.slot.is_none() && plan.has_snapshot;
         if let Some(stored) = broken_off.as_ref().filter(|_| goes_on)
@@ -224,9 +223,6 @@ impl PostgresSource {
         {
             // The changes since its start bring the rows that it has sent up to date.
             return self.stream(Position { lsn: stored.lsn, anchor: stored.anchor, ..start }).await;
-        }
-        if has_run && plan.has_snapshot {
-            self.settings.events.anew.warn_of_unmarked_snapshot(&self.settings.warnings);
         }
         if broken_off.is_some() && plan.has_snapshot {
             for table in survey.to_read(&self.settings).iter().filter(|table| table.facts.key.is_empty()) {

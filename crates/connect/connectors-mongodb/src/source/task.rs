@@ -152,9 +152,6 @@ impl MongoSource {
             self.stream = Stream::at(Position { is_snapshot: false, ..position });
             return Ok(());
         }
-        if earlier.is_some() && !collections.is_empty() {
-            self.settings.events.anew.warn_of_unmarked_snapshot(&self.warnings);
-        }
 
         let collections = collections.into_iter().map(|listed| listed.namespace).collect();
         self.snapshot = Some(Box::new(Snapshot::new(collections, position, time, plan)));
@@ -310,7 +307,6 @@ impl MongoSource {
             gap(position)
         );
         self.warnings.incident("gap", text);
-        self.settings.events.anew.warn_of_unmarked_snapshot(&self.warnings);
     }
 }
 

@@ -43,11 +43,11 @@ impl Requests {
 
     /// The table of the running copy and a warning, if its consumers get rows twice although no user has asked for that.
     pub(crate) fn repetition_warning(&self, events: &EventSettings) -> Option<(&str, String)> {
-        let Running { table, need, .. } = self.copies.running.as_ref()?;
+        let running @ Running { table, need, .. } = self.copies.running.as_ref()?;
         let is_unordered = matches!(need.kind, NeedKind::Rows | NeedKind::Migration);
 
         let effect = match need.is_first_read {
-            true if need.was_interrupted || need.has_surplus => {
+            true if running.overlaps() => {
                 "The topic may have some of them already, and no header says which. Streams of SQL and other consumers count these twice"
             }
             false if is_unordered => {
@@ -137,8 +137,11 @@ impl Requests {
             return None;
         }
         running.rows += u64::from(operation == "r");
-        let mark =
-            CopyMark { is_repeat: operation == "r" && running.repeats_row(), ..running.mark(has_row)? };
+        let mark = CopyMark {
+            is_repeat: operation == "r" && running.repeats_row(),
+            is_overlap: operation == "r" && running.overlaps(),
+            ..running.mark(has_row)?
+        };
         if mark.is_last {
             self.end_table();
         } else if mark.is_first {
@@ -358,5 +361,18 @@ mod tests {
 
         requests.restart_copy(Timestamp(0));
         assert!(requests.repetition_warning(&test_events(&[])).unwrap().1.ends_with("count these twice"));
+    }
+
+    #[test]
+    fn first_read_that_starts_over_overlaps() {
+        let mut requests = Requests::default();
+        requests.need("public.t", Need::first_read(""));
+        requests.begin_copy(&test_settings(&[]), Timestamp(0));
+
+        for expected in [false, true] {
+            requests.restart_copy(Timestamp(0));
+            assert_eq!(requests.mark(|| "public.t".to_owned(), "r").unwrap().is_overlap, expected);
+            assert!(!requests.mark(|| "public.t".to_owned(), "c").unwrap().is_overlap);
+        }
     }
 }

@@ -9,7 +9,7 @@ use datafusion::arrow::array::{RecordBatch, RecordBatchOptions};
 use datafusion::arrow::datatypes::SchemaRef;
 use ottla_client::consumer::ConsumerRecord;
 use ottla_json::members;
-use ottla_sql::snapshots::REPEAT_HEADER;
+use ottla_sql::snapshots::{OVERLAP_HEADER, REPEAT_HEADER};
 use serde_json::Value;
 
 use super::declared::Window;
@@ -369,6 +369,17 @@ impl Decoder {
 /// Whether the record is a row of a repeated snapshot.
 pub(crate) fn is_repeated(record: &ConsumerRecord<'_>) -> bool {
     record.headers().any(|(name, _)| name == REPEAT_HEADER)
+}
+
+/// Whether the topic may have had the row of this record before.
+pub(crate) fn is_overlap(record: &ConsumerRecord<'_>) -> bool {
+    record.headers().any(|(name, _)| name == OVERLAP_HEADER)
+}
+
+pub(super) fn overlap_notice(topic: &str) -> String {
+    format!(
+        "{topic} may have rows twice, since its connector has started its snapshot again; latest('{topic}') has each key once"
+    )
 }
 
 pub(super) fn repeated_rows_notice(topic: &str) -> String {

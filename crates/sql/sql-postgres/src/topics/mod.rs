@@ -33,7 +33,7 @@ pub(crate) use self::cluster::Cluster;
 pub use self::cluster::Source;
 use self::cluster::Topic;
 use self::declared::Declaration;
-pub(crate) use self::decode::is_repeated;
+pub(crate) use self::decode::{is_overlap, is_repeated};
 pub(crate) use self::follow::Follower;
 pub(crate) use self::layout::Extras;
 use self::layout::Layout;

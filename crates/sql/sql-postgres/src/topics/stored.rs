@@ -373,6 +373,7 @@ impl StoredDecoder {
             rows,
             misfits: notices.total() as i64,
             problems: notices.take(),
+            has_overlap: false,
             is_narrow: self.wider().is_some() || self.decoder.new_truncations().is_some(),
         })
     }

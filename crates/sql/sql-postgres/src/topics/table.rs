@@ -27,7 +27,7 @@ use futures_util::{TryStreamExt, stream};
 
 use super::View;
 use super::cluster::{Cluster, Offsets, Topic};
-use super::decode::{Decoder, is_repeated, repeated_rows_notice};
+use super::decode::{Decoder, is_overlap, is_repeated, overlap_notice, repeated_rows_notice};
 use super::layout::{Column, Extras, Layout, Origin};
 use super::read::RangeReader;
 use super::schemas::WriterSchemas;
@@ -361,13 +361,22 @@ impl Reader {
                 decoder.schemas.fetch(ids).await?;
             }
             let mut has_repeated_row = false;
+            let mut has_overlap = false;
             for record in reader.within(records).filter(|record| times_ms.contains(&record.timestamp().0)) {
                 match table.view {
                     view if view.ends_before(record.timestamp().0) => has_later_record = true,
                     View::Latest | View::LatestAt(_) => decoder.add_to_state(&record),
                     View::Named if is_repeated(&record) => has_repeated_row = true,
-                    View::Named | View::History => decoder.add(&record),
+                    View::Named => {
+                        has_overlap |= is_overlap(&record);
+                        decoder.add(&record);
+                    }
+                    View::History => decoder.add(&record),
                 }
+            }
+
+            if has_overlap {
+                table.notices.add(overlap_notice(name));
             }
             if has_repeated_row {
                 table.warn_of_repeated_rows(reader.has_met_gap() || table.layout.may_lack_originals);

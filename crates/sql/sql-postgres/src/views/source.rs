@@ -20,7 +20,7 @@ use super::refusal;
 use crate::dialect::TableName;
 use crate::error::{QueryError, Result, code};
 use crate::functions::Context;
-use crate::topics::{StoredDecoder, StoredLayout, View, is_repeated};
+use crate::topics::{StoredDecoder, StoredLayout, View, is_overlap, is_repeated};
 
 /// Of the columns that a source of latest rows has after those in use: whether the record deletes its key, its time, and its offset. The
 /// columns of the key follow.
@@ -76,6 +76,8 @@ pub(crate) struct Decoded {
     pub(crate) rows: RecordBatch,
     pub(crate) misfits: i64,
     pub(crate) problems: Vec<String>,
+    /// Whether the view may have had some of the rows before.
+    pub(crate) has_overlap: bool,
     /// Whether a column needs a wider type for them, or one of them truncates the table.
     pub(crate) is_narrow: bool,
 }
@@ -203,7 +205,12 @@ impl SourceReader {
     pub(super) async fn read(&mut self, records: &[ConsumerRecord<'_>]) -> Result<Decoded> {
         let fields = match &mut self.decoder {
             Decoder::Topic(decoder) => {
-                return decoder.read(records, |record| !(self.skips_repeated && is_repeated(record))).await;
+                let decoded =
+                    decoder.read(records, |record| !(self.skips_repeated && is_repeated(record))).await?;
+                return Ok(Decoded {
+                    has_overlap: self.skips_repeated && records.iter().any(is_overlap),
+                    ..decoded
+                });
             }
             Decoder::View(fields) => fields,
         };
@@ -227,6 +234,7 @@ impl SourceReader {
             misfits,
             problems,
             is_narrow: false,
+            has_overlap: false,
         })
     }
 

@@ -231,6 +231,7 @@ impl ViewTask {
         progress.times.resize(self.readers.len(), 0);
         let accept = |(source, decoded): (usize, Decoded)| {
             progress.misfits += decoded.misfits;
+            progress.has_overlap |= decoded.has_overlap;
             if decoded.is_narrow {
                 progress.staleness = progress.staleness.max(Staleness::Narrow);
             }

@@ -10,7 +10,7 @@ use ottla_sql::operators::{Context, Failure, FlatMap, Key, Operator, Problem, Pr
 use ottla_sql::parser::ast::SourceKind;
 use ottla_sql::plan::{Input, Plan, Port, Record, Source, Step, decode, encode_key};
 use ottla_sql::size::{EXPLODED_BYTES_MAX, TOO_LARGE, bytes_of};
-use ottla_sql::snapshots::{RepeatedRows, unread_originals};
+use ottla_sql::snapshots::{RepeatedRows, overlap_warning, unread_originals};
 use ottla_sql::state::codec::{read_record, record};
 use ottla_sql::state::{Committed, KeyValues, TaskState};
 use ottla_sql::types::Value;
@@ -165,6 +165,8 @@ pub(crate) struct Task {
     repeated_rows: RepeatedRows,
     /// Whether this run has processed a record, or continues one that has.
     has_begun: bool,
+    /// Whether this run has warned of an overlapping snapshot.
+    has_overlap: bool,
     partition: i32,
     pub(crate) state: TaskState,
     /// The stream time of each node.
@@ -238,6 +240,7 @@ impl Task {
             queues: readers.map(queue).collect(),
             repeated_rows: RepeatedRows::of_plan(&plan, matches!(plan_output, PlanOutput::Records(_))),
             has_begun: false,
+            has_overlap: false,
             plan_output,
             partition: partition.number,
             state: TaskState::new(plan.stores.clone(), entries),
@@ -426,11 +429,15 @@ impl Task {
     /// Runs the plan on a record of one input. A record that cannot be decoded, or whose time the result cannot have, is skipped.
     fn process(&mut self, input: usize, queued: &QueuedRecord) -> Result<(), Failure> {
         let is_first = !std::mem::replace(&mut self.has_begun, true);
-        if let Some(Input { source, .. }) = self.plan.inputs.get(input)
-            && self.repeated_rows.skips(source, &queued.headers)
-        {
-            self.problems.extend(is_first.then(|| Problem::new(unread_originals(source))));
-            return Ok(());
+        if let Some(Input { source, .. }) = self.plan.inputs.get(input) {
+            if self.repeated_rows.skips(source, &queued.headers) {
+                self.problems.extend(is_first.then(|| Problem::new(unread_originals(source))));
+                return Ok(());
+            }
+            if !self.has_overlap && self.repeated_rows.may_count_twice(source, &queued.headers) {
+                self.has_overlap = true;
+                self.problems.push(Problem::new(overlap_warning(source)));
+            }
         }
 
         match self.row(input, queued) {

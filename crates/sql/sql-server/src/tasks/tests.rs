@@ -779,3 +779,35 @@ fn repeated_row_counts_once() {
     assert_eq!(outputs("TABLE", "", "CREATE TABLE t AS SELECT k, SUM(n) FROM s GROUP BY k;"), [1]);
     assert_eq!(outputs("STREAM", "", "CREATE STREAM t AS SELECT * FROM s WHERE n > 0 PARTITION BY n;"), [2]);
 }
+
+#[test]
+fn sum_over_an_overlapping_snapshot_warns_once() {
+    let problems = |query: &str| {
+        let (plan, sink) = planned(&[
+            "CREATE STREAM s (k STRING KEY, n INT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON');",
+            query,
+        ]);
+        let mut task =
+            Task::new(plan, PlanOutput::Records(sink), Partition::ONLY, Arc::new(Memory::new(usize::MAX)));
+        for key in ["a", "b"] {
+            let headers = vec![("__ottla.overlap".into(), None)];
+            task.add(
+                0,
+                QueuedRecord {
+                    key: Some(key.into()),
+                    value: Some(r#"{"n":1}"#.into()),
+                    headers,
+                    ..QueuedRecord::default()
+                },
+            );
+        }
+
+        while task.step(i64::MAX).unwrap().is_some() {}
+        assert_eq!(task.outputs.len(), 2);
+        (task.problems.len(), task.outputs[0].headers.len())
+    };
+
+    assert_eq!(problems("CREATE TABLE t AS SELECT k, SUM(n) FROM s GROUP BY k;"), (1, 0));
+    assert_eq!(problems("CREATE TABLE t AS SELECT k, LATEST_BY_OFFSET(n) FROM s GROUP BY k;"), (0, 0));
+    assert_eq!(problems("CREATE STREAM t AS SELECT * FROM s;"), (0, 1));
+}

@@ -14,7 +14,7 @@ use ottla_sql::operators::Row;
 use ottla_sql::parser::ast::SourceKind;
 use ottla_sql::plan::Pull;
 use ottla_sql::size::bytes_of;
-use ottla_sql::snapshots::{RepeatedRows, unread_originals};
+use ottla_sql::snapshots::{RepeatedRows, overlap_warning, unread_originals};
 use ottla_sql::topics::{has_all_offsets, list_offsets, offsets_since, partitions_of};
 use ottla_sql::types::Value;
 
@@ -80,6 +80,7 @@ impl TopicPull {
         }
         warnings.extend(reader.warning());
         warnings.extend(reader.begins_with_repeat.then(|| unread_originals(source)));
+        warnings.extend(reader.has_overlap.then(|| overlap_warning(source)));
         Ok((reader.finish()?, warnings))
     }
 
@@ -150,6 +151,8 @@ pub(super) struct TopicReader {
     fronts: BinaryHeap<Reverse<(i64, i32)>>,
     /// Whether the first record of a partition was a repeated row.
     begins_with_repeat: bool,
+    /// Whether a row may have been counted twice.
+    has_overlap: bool,
     skipped: u64,
     first_skipped: Option<String>,
 }
@@ -168,6 +171,7 @@ impl TopicReader {
             unfinished,
             fronts: BinaryHeap::new(),
             begins_with_repeat: false,
+            has_overlap: false,
             skipped: 0,
             first_skipped: None,
         }
@@ -180,6 +184,7 @@ impl TopicReader {
             self.begins_with_repeat |= self.partitions[&record.partition].records == 1;
             return Ok(());
         }
+        self.has_overlap |= RepeatedRows::Skipped.may_count_twice(&self.query.source, &record.headers);
 
         let row = match record.decode(&self.query.scanned) {
             Ok(row) => row,

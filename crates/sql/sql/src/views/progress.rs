@@ -10,6 +10,8 @@ pub struct Progress {
     pub is_published: bool,
     /// Whether it has more to do for input that it has committed.
     pub has_backlog: bool,
+    /// Whether it has read rows of a snapshot that their topic may have had before.
+    pub has_overlap: bool,
     /// How many inputs it has taken. It takes none while it has a backlog.
     pub inputs: i64,
     /// The number of the next row, in a view whose rows are numbered.
@@ -45,6 +47,7 @@ impl Progress {
             has_started: flags & 1 != 0,
             is_published: flags & 2 != 0,
             has_backlog: flags & 4 != 0,
+            has_overlap: flags & 8 != 0,
             inputs,
             next_row,
             left_out,
@@ -58,8 +61,10 @@ impl Progress {
 impl fmt::Display for Progress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { inputs, next_row, left_out, misfits, .. } = self;
-        let flags =
-            u8::from(self.has_started) | u8::from(self.is_published) << 1 | u8::from(self.has_backlog) << 2;
+        let flags = u8::from(self.has_started)
+            | u8::from(self.is_published) << 1
+            | u8::from(self.has_backlog) << 2
+            | u8::from(self.has_overlap) << 3;
         write!(f, ",v={flags}/{}/{inputs}/{next_row}/{left_out}/{misfits}", self.staleness as u8)?;
         self.times.iter().try_for_each(|time| write!(f, "/{time}"))
     }
@@ -75,5 +80,8 @@ mod tests {
         assert!(progress.is_published && !progress.has_backlog && progress.staleness == Staleness::Narrow);
         assert_eq!((progress.left_out, &progress.times[..]), (-1, &[99][..]));
         assert_eq!(progress.to_string(), ",v=3/1/7/2/-1/4/99");
+
+        let overlapping = Progress { has_overlap: true, ..progress };
+        assert!(Progress::read(&overlapping.to_string()).unwrap().has_overlap);
     }
 }

@@ -51,6 +51,7 @@ pub(super) struct State {
     inputs: i64,
     is_published: bool,
     is_paused: bool,
+    has_overlap: bool,
     staleness: Staleness,
     health: Health,
 }
@@ -113,6 +114,7 @@ pub(super) async fn state(engine: &Engine, build: &Build, must_be_new: bool) -> 
     state.is_published = (0..build.job.tasks)
         .all(|number| tasks.get(&number).is_some_and(|task| task.is_published && task.has_started));
     for task in tasks.values() {
+        state.has_overlap |= task.has_overlap;
         (state.left_out, state.misfits) =
             (state.left_out.wrapping_add(task.left_out), state.misfits + task.misfits);
         (state.inputs, state.staleness) = (state.inputs + task.inputs, state.staleness.max(task.staleness));
@@ -172,6 +174,9 @@ impl State {
                 "has read values or records that do not fit the columns of their topic: {}{problem}",
                 self.misfits
             ));
+        }
+        if self.has_overlap {
+            warnings.push("may count rows twice, since a connector has started its snapshot again; a view of latest() has each key once".to_owned());
         }
         let cause = match self.staleness {
             Staleness::None => None,
