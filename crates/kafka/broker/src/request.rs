@@ -22,6 +22,35 @@ use crate::security::Access;
 use crate::share::ShareConnection;
 use crate::zones::QueuedRequests;
 
+/// How a request has reached this node. A forwarded request has a [`Connection`] of its own.
+#[derive(Debug)]
+pub enum RequestOrigin {
+    /// From the client's own socket.
+    Client,
+    /// From a broker that forwards it to the controller in an envelope.
+    Envelope,
+    /// From the client's entry, which has checked the permissions. The list has the batches that are in the store, sorted by their
+    /// position in the request's body.
+    Entry(Vec<(usize, Reference)>),
+}
+
+impl RequestOrigin {
+    pub const fn is_envelope(&self) -> bool {
+        matches!(self, Self::Envelope)
+    }
+
+    pub const fn is_entry(&self) -> bool {
+        matches!(self, Self::Entry(_))
+    }
+
+    /// Where the store has the batch at this position of the request's body.
+    pub fn reference_at(&self, position: usize) -> Option<Reference> {
+        let Self::Entry(references) = self else { return None };
+        let found = references.binary_search_by_key(&position, |(start, _)| *start).ok()?;
+        Some(references[found].1)
+    }
+}
+
 /// A client's connection.
 #[derive(Debug)]
 pub struct Connection {
@@ -43,8 +72,8 @@ pub struct Connection {
     pub follower_session: AtomicI32,
     /// Whether another request has arrived and waits for the current one. The connection's task sets it before it polls that one.
     pub has_next_request: AtomicBool,
-    /// Whether it represents a client of another broker, which has forwarded the client's request in an envelope.
-    pub is_envelope: bool,
+    /// How its requests have reached this node.
+    pub origin: RequestOrigin,
     /// Whether a service of a node uses it for one of its callers.
     pub acts_for_user: bool,
     /// What that service adds to the caller's rights.
@@ -63,8 +92,6 @@ pub struct Connection {
     pub queued: OnceLock<Arc<QueuedRequests>>,
     /// See [`RequestContext::is_far`].
     is_far: OnceLock<Option<bool>>,
-    /// Set if it represents a client of an entry, for one request: where the batches begin in its body that the store has.
-    pub references: Option<Vec<(usize, Reference)>>,
 }
 
 impl Connection {
@@ -80,7 +107,7 @@ impl Connection {
             is_of_follower: AtomicBool::new(false),
             follower_session: AtomicI32::new(0),
             has_next_request: AtomicBool::new(false),
-            is_envelope: false,
+            origin: RequestOrigin::Client,
             acts_for_user: false,
             grants: None,
             member: None,
@@ -90,14 +117,14 @@ impl Connection {
             batch_sample: BatchSample::default(),
             queued: OnceLock::new(),
             is_far: OnceLock::new(),
-            references: None,
         }
     }
 
     /// Represents a client at this address, whose request came in an envelope.
     pub fn of_envelope(carrier: &Self, client: IpAddr, principal: Principal) -> Self {
         let (endpoint, client) = (Arc::clone(&carrier.endpoint), SocketAddr::new(client, 0));
-        let connection = Self { is_envelope: true, ..Self::new(endpoint, carrier.listener, client) };
+        let connection =
+            Self { origin: RequestOrigin::Envelope, ..Self::new(endpoint, carrier.listener, client) };
         connection.set_principal(Arc::new(principal));
         connection
     }
@@ -109,11 +136,7 @@ impl Connection {
         principal: Principal,
         references: Vec<(usize, Reference)>,
     ) -> Self {
-        Self {
-            is_envelope: false,
-            references: Some(references),
-            ..Self::of_envelope(carrier, client, principal)
-        }
+        Self { origin: RequestOrigin::Entry(references), ..Self::of_envelope(carrier, client, principal) }
     }
 
     /// The bytes of its requests in the queue of this broker as an entry.
@@ -140,7 +163,7 @@ impl Connection {
         let access = broker
             .access
             .as_ref()
-            .filter(|_| self.references.is_none())?
+            .filter(|_| !self.origin.is_entry())?
             .of(self.principal(), self.client_address.ip())?;
         Some(access.with_grants(self.grants.clone()).at(&self.endpoint))
     }
@@ -233,7 +256,7 @@ impl RequestContext {
     /// How a request reaches the controller: through a broker or directly.
     pub fn via(&self) -> Via {
         match self.connection.listener {
-            Listener::Controller if !self.connection.is_envelope => Via::Controller,
+            Listener::Controller if !self.connection.origin.is_envelope() => Via::Controller,
             Listener::Broker | Listener::Controller => Via::Broker,
         }
     }
@@ -250,7 +273,7 @@ impl RequestContext {
 
     /// The client's zone, if it has one and a topic has `ottla.cross.zone`.
     pub fn zone<'a>(&'a self, broker: &'a Broker) -> Option<ClientZone<'a>> {
-        (broker.partitions.zones.is_on() && self.connection.references.is_none()).then_some(())?;
+        (broker.partitions.zones.is_on() && !self.connection.origin.is_entry()).then_some(())?;
         let (client_id, image) = (self.client_id.as_deref().unwrap_or_default(), broker.metadata.peek());
         let racks = image.cluster().brokers.values().filter_map(|broker| broker.rack.as_deref());
         broker.partitions.zones.racks(&broker.partitions).zone_of(

@@ -59,7 +59,7 @@ impl AskedChanges {
     /// None for other requests. The broker that a client has asked notes a forwarded one.
     pub(super) fn of(broker: &Arc<Broker>, context: &RequestContext, body: &[u8]) -> Option<Box<Self>> {
         if !broker.audit.notes_changes()
-            || context.connection.is_envelope
+            || context.connection.origin.is_envelope()
             || !CHANGES.contains(&context.api_key)
         {
             return None;

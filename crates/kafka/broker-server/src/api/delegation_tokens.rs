@@ -10,7 +10,7 @@ pub(super) fn refusal(context: &RequestContext) -> Option<ErrorCode> {
     let connection = &context.connection;
     let principal = connection.principal();
     let is_known = match connection.endpoint.security_protocol {
-        _ if connection.is_envelope => true,
+        _ if connection.origin.is_envelope() => true,
         SecurityProtocol::Plaintext => false,
         SecurityProtocol::Ssl => *principal != Principal::anonymous(),
         SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl => true,

@@ -39,7 +39,7 @@ pub(super) async fn handle(
         };
     }
     if request.topics.is_empty()
-        && context.connection.references.is_none()
+        && !context.connection.origin.is_entry()
         && context.connection.endpoint.listener == broker.config.listeners.inter_broker_listener
         && is_of_broker()
         && let Some(bundle) = messages::carried(&request.unknown_tagged_fields)

@@ -226,9 +226,7 @@ impl<'a> TopicAppender<'a> {
 
     fn count(&self, batch: &IncomingBatch<'_>, info: &AppendInfo) {
         let AppendContext { broker, partitions, request, now, .. } = *self.context;
-        let references = request.connection.references.as_deref().unwrap_or_default();
-        let found = references.binary_search_by_key(&batch.position, |(start, _)| *start);
-        let reference = found.ok().map(|found| references[found].1);
+        let reference = request.connection.origin.reference_at(batch.position);
 
         let state = &self.topic.state;
         let records = info.last_offset - info.first_offset + 1;

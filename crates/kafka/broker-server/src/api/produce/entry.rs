@@ -43,7 +43,7 @@ pub(super) fn must_queue(
     let topics = broker.partitions.topics();
     let mut named =
         request.topics.iter().filter_map(|at| find_topic(&topics, context.api_version, at, body, None).ok());
-    context.connection.references.is_none()
+    !context.connection.origin.is_entry()
         && (context.connection.queued_bytes() > 0
             || named.any(|topic| topic.state.settings().crosses_by_store))
         && Refusal::of(request, body, access).is_none()
