@@ -15,27 +15,37 @@ use ottla_wire::{ErrorCode, KafkaString};
 
 use super::{Reply, Started};
 
-const CHANGES: &[ApiKey] = &[
-    ApiKey::CreateTopics,
-    ApiKey::DeleteTopics,
-    ApiKey::CreatePartitions,
-    ApiKey::DeleteRecords,
-    ApiKey::CreateAcls,
-    ApiKey::DeleteAcls,
-    ApiKey::AlterConfigs,
-    ApiKey::IncrementalAlterConfigs,
-    ApiKey::AlterClientQuotas,
-    ApiKey::AlterUserScramCredentials,
-    ApiKey::DeleteGroups,
-    ApiKey::CreateDelegationToken,
-    ApiKey::RenewDelegationToken,
-    ApiKey::ExpireDelegationToken,
-    ApiKey::AlterPartitionReassignments,
-    ApiKey::UpdateFeatures,
-    ApiKey::UnregisterBroker,
-    ApiKey::AddRaftVoter,
-    ApiKey::RemoveRaftVoter,
-];
+/// Whether the API is one by which administrators change the cluster. The match has no wildcard, so a new API needs a decision.
+#[rustfmt::skip]
+const fn is_change(api: ApiKey) -> bool {
+    use ApiKey::*;
+
+    match api {
+        CreateTopics | DeleteTopics | CreatePartitions | DeleteRecords | CreateAcls | DeleteAcls
+        | AlterConfigs | IncrementalAlterConfigs | AlterClientQuotas | AlterUserScramCredentials
+        | DeleteGroups | CreateDelegationToken | RenewDelegationToken | ExpireDelegationToken
+        | AlterPartitionReassignments | UpdateFeatures | UnregisterBroker | AddRaftVoter
+        | RemoveRaftVoter | OffsetDelete | ElectLeaders | AlterReplicaLogDirs | AlterShareGroupOffsets
+        | DeleteShareGroupOffsets | UnregisterController => true,
+        // Queries, the work of clients, and requests between nodes.
+        Produce | Fetch | ListOffsets | Metadata | OffsetCommit | OffsetFetch | FindCoordinator
+        | JoinGroup | Heartbeat | LeaveGroup | SyncGroup | DescribeGroups | ListGroups | SaslHandshake
+        | ApiVersions | InitProducerId | OffsetForLeaderEpoch | AddPartitionsToTxn | AddOffsetsToTxn
+        | EndTxn | WriteTxnMarkers | TxnOffsetCommit | DescribeAcls | DescribeConfigs | DescribeLogDirs
+        | SaslAuthenticate | DescribeDelegationToken | ListPartitionReassignments | DescribeClientQuotas
+        | DescribeUserScramCredentials | Vote | BeginQuorumEpoch | EndQuorumEpoch | DescribeQuorum
+        | AlterPartition | Envelope | FetchSnapshot | DescribeCluster | DescribeProducers
+        | BrokerRegistration | BrokerHeartbeat | DescribeTransactions | ListTransactions
+        | AllocateProducerIds | ConsumerGroupHeartbeat | ConsumerGroupDescribe | ControllerRegistration
+        | GetTelemetrySubscriptions | PushTelemetry | AssignReplicasToDirs | ListConfigResources
+        | DescribeTopicPartitions | ShareGroupHeartbeat | ShareGroupDescribe | ShareFetch
+        | ShareAcknowledge | UpdateRaftVoter | InitializeShareGroupState | ReadShareGroupState
+        | WriteShareGroupState | DeleteShareGroupState | ReadShareGroupStateSummary
+        | StreamsGroupHeartbeat | StreamsGroupDescribe | DescribeShareGroupOffsets
+        | StreamsGroupTopologyDescriptionUpdate | LeaderAndIsr | StopReplica | UpdateMetadata
+        | ControlledShutdown => false,
+    }
+}
 
 /// One thing that a request changes.
 #[derive(Debug, PartialEq)]
@@ -60,7 +70,7 @@ impl AskedChanges {
     pub(super) fn of(broker: &Arc<Broker>, context: &RequestContext, body: &[u8]) -> Option<Box<Self>> {
         if !broker.audit.notes_changes()
             || context.connection.origin.is_envelope()
-            || !CHANGES.contains(&context.api_key)
+            || !is_change(context.api_key)
         {
             return None;
         }
@@ -272,6 +282,56 @@ fn changes(broker: &Broker, request: &RequestBody, response: Option<&ResponseBod
         (RequestBody::DeleteGroups(request), _) => {
             each(&request.groups_names, |group| change(Delete, "GROUP", group, String::new()))
         }
+        (RequestBody::OffsetDelete(request), _) => {
+            vec![change(
+                Delete,
+                "GROUP",
+                &request.group_id,
+                offsets_text(request.topics.iter().map(|topic| &topic.name)),
+            )]
+        }
+        (RequestBody::DeleteShareGroupOffsets(request), _) => {
+            vec![change(
+                Delete,
+                "GROUP",
+                &request.group_id,
+                offsets_text(request.topics.iter().map(|topic| &topic.topic_name)),
+            )]
+        }
+        (RequestBody::AlterShareGroupOffsets(request), _) => {
+            vec![change(
+                Update,
+                "GROUP",
+                &request.group_id,
+                offsets_text(request.topics.iter().map(|topic| &topic.topic_name)),
+            )]
+        }
+        (RequestBody::ElectLeaders(request), _) => {
+            let detail = if request.election_type == UNCLEAN_ELECTION {
+                "unclean election"
+            } else {
+                "preferred election"
+            };
+            match &request.topic_partitions {
+                Some(topics) => {
+                    each(topics, |topic| change(Update, "TOPIC", &topic.topic, detail.to_owned()))
+                }
+                None => vec![change(Update, "CLUSTER", ResourceType::CLUSTER_NAME, detail.to_owned())],
+            }
+        }
+        (RequestBody::AlterReplicaLogDirs(request), _) => {
+            let moves = request.dirs.iter().flat_map(|dir| dir.topics.iter().map(move |topic| (dir, topic)));
+            moves
+                .map(|(dir, topic)| {
+                    change(
+                        Update,
+                        "TOPIC",
+                        &topic.name,
+                        format!("{} partitions to {}", topic.partitions.len(), dir.path),
+                    )
+                })
+                .collect()
+        }
         (RequestBody::AlterPartitionReassignments(request), _) => each(&request.topics, |topic| {
             change(Update, "TOPIC", &topic.name, format!("replicas of {} partitions", topic.partitions.len()))
         }),
@@ -291,6 +351,10 @@ fn each<T>(items: &[T], change: impl FnMut(&T) -> Change) -> Vec<Change> {
     items.iter().map(change).collect()
 }
 
+fn offsets_text<'a>(topics: impl Iterator<Item = &'a KafkaString>) -> String {
+    format!("offsets of {}", list(topics.map(ToString::to_string)))
+}
+
 fn list(items: impl Iterator<Item = String>) -> String {
     items.collect::<Vec<_>>().join(", ")
 }
@@ -301,6 +365,16 @@ fn errors_by_name(response: &ResponseBody) -> std::collections::HashMap<&str, i1
         ($items:expr, $name:ident) => {
             $items.iter().map(|item| (item.$name.as_str(), item.error_code)).collect()
         };
+        // If one partition has changed, the topic has.
+        ($topics:expr, $name:ident, $partitions:ident) => {
+            $topics
+                .iter()
+                .map(|topic| {
+                    let codes = topic.$partitions.iter().map(|partition| partition.error_code);
+                    (topic.$name.as_str(), codes.min_by_key(|code| *code != 0).unwrap_or(0))
+                })
+                .collect()
+        };
     }
     match response {
         ResponseBody::CreateTopics(response) => of!(response.topics, name),
@@ -309,21 +383,16 @@ fn errors_by_name(response: &ResponseBody) -> std::collections::HashMap<&str, i1
         ResponseBody::IncrementalAlterConfigs(response) => of!(response.responses, resource_name),
         ResponseBody::AlterUserScramCredentials(response) => of!(response.results, user),
         ResponseBody::DeleteGroups(response) => of!(response.results, group_id),
-        ResponseBody::DeleteRecords(response) => {
-            // If one partition has lost records, the topic has changed.
-            let best = |topic: &'_ ottla_wire::api::delete_records::DeleteRecordsTopicResult| {
-                topic
-                    .partitions
-                    .iter()
-                    .map(|partition| partition.error_code)
-                    .min_by_key(|code| *code != 0)
-                    .unwrap_or(0)
-            };
-            response.topics.iter().map(|topic| (topic.name.as_str(), best(topic))).collect()
+        ResponseBody::DeleteRecords(response) => of!(response.topics, name, partitions),
+        ResponseBody::ElectLeaders(response) => {
+            of!(response.replica_election_results, topic, partition_result)
         }
+        ResponseBody::AlterReplicaLogDirs(response) => of!(response.results, topic_name, partitions),
         _ => std::collections::HashMap::new(),
     }
 }
+
+const UNCLEAN_ELECTION: i8 = 1;
 
 /// Types of resources with settings.
 const TOPIC: i8 = 2;
@@ -360,4 +429,34 @@ fn acl_text(principal: &str, host: &str, [permission, operation, pattern, resour
     ]
     .map(|name| name.unwrap_or("ANY"));
     format!("{permission} {principal} from {host}: {operation} on {pattern} {resource}")
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_broker::testing::Rig;
+    use ottla_wire::api::elect_leaders::ElectLeadersRequest;
+    use ottla_wire::api::offset_delete::{OffsetDeleteRequest, OffsetDeleteRequestTopic};
+
+    use super::*;
+
+    #[test]
+    fn deleted_offsets_and_elections_are_changes() {
+        let rig = Rig::new();
+        let describe = |request: RequestBody| {
+            assert!(is_change(request.api_key()));
+            let change = changes(&rig.broker, &request, None).remove(0);
+            format!("{} {}: {}", change.resource_type, change.name, change.detail)
+        };
+
+        let topics = vec![OffsetDeleteRequestTopic { name: "orders".into(), ..Default::default() }];
+        let deletion = OffsetDeleteRequest { group_id: "billing".into(), topics, ..Default::default() };
+        assert_eq!(describe(deletion.into()), "GROUP billing: offsets of orders");
+
+        let election = ElectLeadersRequest {
+            election_type: UNCLEAN_ELECTION,
+            topic_partitions: None,
+            ..Default::default()
+        };
+        assert_eq!(describe(election.into()), "CLUSTER kafka-cluster: unclean election");
+    }
 }
