@@ -46,18 +46,18 @@ pub enum FetchContext {
         session: SessionHandle,
         /// The epoch of the session after this request arrived.
         epoch: i32,
-        /// The changes of its partitions, if it follows them.
-        changes: Option<Arc<SessionChanges>>,
+        /// The changes of its partitions.
+        changes: Arc<SessionChanges>,
         /// Whether the session has other partitions than those to read.
         has_others: bool,
     },
 }
 
 impl FetchContext {
-    /// The changes of the session's partitions, if it follows them.
+    /// The changes of the session's partitions, if the request continues one.
     pub fn changes(&self) -> Option<&Arc<SessionChanges>> {
         match self {
-            Self::Incremental { changes, .. } => changes.as_ref(),
+            Self::Incremental { changes, .. } => Some(changes),
             Self::Sessionless | Self::Full(_) => None,
         }
     }
@@ -67,20 +67,22 @@ impl FetchContext {
         matches!(self, Self::Incremental { has_others: true, .. })
     }
 
-    /// Watches the partitions that the request is about to read.
-    pub fn watch<'a>(&self, partitions: impl Iterator<Item = (&'a PartitionKey, &'a Arc<Partition>)>) {
-        if let Self::Incremental { session, changes: Some(_), .. } = self {
-            let mut session = session.lock();
-            partitions.for_each(|(key, partition)| session.watch(key, partition));
+    /// Watches the partitions that the request is about to read, each by its slot.
+    pub fn watch<'a>(&self, partitions: impl Iterator<Item = (usize, &'a Arc<Partition>)>) {
+        if let Some(mut session) = self.lock() {
+            partitions.for_each(|(slot, partition)| session.watch(slot, partition));
         }
     }
 
-    /// Takes the partitions that have changed since the request began.
-    pub fn take_changed(&self) -> Vec<WantedPartition> {
-        let Self::Incremental { session, epoch, .. } = self else { return Vec::new() };
-        let session = session.lock();
-        // If a later request has continued the session, the changes are for that one.
-        if session.epoch == *epoch { session.take_changed() } else { Vec::new() }
+    /// Takes the changes since the last call, and returns the partitions that are new to the request; `None` without any change.
+    pub fn take_changed(&self) -> Option<Vec<WantedPartition>> {
+        self.lock()?.take_changed()
+    }
+
+    /// The session, unless a later request has continued it. Its changes and slots belong to that one.
+    fn lock(&self) -> Option<parking_lot::MutexGuard<'_, Session>> {
+        let Self::Incremental { session, epoch, .. } = self else { return None };
+        Some(session.lock()).filter(|session| session.epoch == *epoch)
     }
 }
 
@@ -128,7 +130,9 @@ impl FetchSessions {
             self.remove(header.session_id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
-        wanted.into_iter().for_each(|wanted| session.add_or_update(wanted));
+        for wanted in wanted {
+            session.add_or_update(wanted);
+        }
         forgotten.iter().for_each(|key| session.forget(key));
         if session.is_empty() {
             drop(session);
@@ -138,7 +142,8 @@ impl FetchSessions {
         session.last_used = header.now;
         session.epoch = next_epoch(session.epoch);
         let wanted = session.wanted(header.now, header.read_all_interval, header.follower);
-        let (epoch, changes) = (session.epoch, session.changes().cloned());
+        let epoch = session.epoch;
+        let changes = Arc::clone(session.changes());
         let has_others = wanted.len() < session.len();
         drop(session);
         Ok((FetchContext::Incremental { session: handle, epoch, changes, has_others }, wanted))
@@ -164,7 +169,7 @@ impl FetchSessions {
                 if session.epoch != *epoch {
                     return Err((ErrorCode::InvalidFetchSessionEpoch, session.id));
                 }
-                partitions.retain(|(wanted, data)| session.update(&wanted.key, &summary(data)));
+                partitions.retain(|(wanted, data)| session.update(wanted.slot, &summary(data)));
                 session.end_reading();
                 Ok(session.id)
             }
@@ -201,12 +206,10 @@ impl FetchSessions {
         }
         let create = |id| {
             let mut session = Session::new(id, header.follower.is_some(), header.uses_topic_ids, header.now);
-            for (wanted, _) in partitions {
-                session.add_or_update(wanted.clone());
-            }
             for (wanted, data) in partitions {
+                let slot = session.add_or_update(wanted.clone());
                 let sent = PartitionSummary { has_records: false, has_error: false, ..summary(data) };
-                session.update(&wanted.key, &sent);
+                session.update(slot, &sent);
             }
             session
         };

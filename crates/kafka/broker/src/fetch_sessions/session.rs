@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 use ottla_record::{LeaderEpoch, Offset};
-use ottla_replica::TopicIdPartition;
+
 use ottla_wire::{KafkaString, Uuid};
 
 use crate::partitions::{Partition, SessionChanges, WatchedPartition};
@@ -43,6 +43,8 @@ pub struct WantedPartition {
     pub last_fetched_epoch: Option<LeaderEpoch>,
     /// The follower's log start offset.
     pub log_start_offset: Offset,
+    /// Where its session keeps it, which saves a lookup by key. The session sets it.
+    pub slot: usize,
 }
 
 /// The parts of a partition's response that decide whether it must be sent to the session's client.
@@ -74,6 +76,8 @@ struct CachedPartition {
     watched: Option<WatchedPartition>,
     /// The session's number of requests when it was last read.
     read_at: u64,
+    /// Whether its last response had records, and the client has named no other leader epoch since.
+    has_delivered: bool,
 }
 
 /// In place of the offset that was last sent: differs from every offset, so that the partition is sent with the next
@@ -95,8 +99,18 @@ impl CachedPartition {
         is_idle
     }
 
+    /// Whether a consumer continues at the high watermark of its last response, so that only a change can give it more.
+    fn is_caught_up(&self) -> bool {
+        self.has_delivered
+            && self.watched.is_some()
+            && self.wanted.fetch_offset.0 == self.high_watermark
+            && self.wanted.last_fetched_epoch.is_none()
+    }
+
     /// Stores the offsets of a response; returns whether it must be sent to the client.
     fn update(&mut self, summary: &PartitionSummary) -> bool {
+        self.has_delivered = summary.has_records;
+
         let mut must_send = summary.has_records || summary.is_diverging;
         if self.high_watermark != summary.high_watermark {
             self.high_watermark = summary.high_watermark;
@@ -132,21 +146,23 @@ pub struct Session {
     pub(super) uses_topic_ids: bool,
     pub(super) created: Duration,
     pub(super) last_used: Duration,
-    partitions: HashMap<PartitionKey, CachedPartition>,
+    slots: HashMap<PartitionKey, usize>,
+    /// The partitions by slot.
+    partitions: Vec<Option<CachedPartition>>,
+    free_slots: Vec<usize>,
     next_place: u64,
     /// The number of requests that have continued it.
     requests: u64,
-    /// Which partitions it must read; `None` if it always reads all.
-    unread: Option<Unread>,
+    unread: Unread,
 }
 
 /// The partitions that a session must read with its next request. Few of them change between two requests.
 #[derive(Debug)]
 struct Unread {
-    /// Partitions that have changed.
+    /// Partitions that have changed. A deletion is a change, after which the name of the topic is looked up again.
     changes: Arc<SessionChanges>,
-    /// Partitions that a request has named, or that were not read to their end.
-    unfinished: Vec<PartitionKey>,
+    /// The slots of partitions that a request has named, or that were not read to their end.
+    unfinished: Vec<usize>,
     /// When all partitions were last read; `None` if they must be read now.
     all_read: Option<Duration>,
     /// Whether the last request has taken partitions without storing their results: it still waits, or was throttled or dropped.
@@ -167,7 +183,7 @@ const READ_ALL_PACE: Duration = Duration::from_millis(2);
 
 impl Session {
     pub(super) fn new(id: i32, is_privileged: bool, uses_topic_ids: bool, now: Duration) -> Self {
-        let unread = || Unread {
+        let unread = Unread {
             changes: SessionChanges::new(is_privileged),
             unfinished: Vec::new(),
             all_read: None,
@@ -180,51 +196,73 @@ impl Session {
             uses_topic_ids,
             created: now,
             last_used: now,
-            partitions: HashMap::new(),
+            slots: HashMap::new(),
+            partitions: Vec::new(),
+            free_slots: Vec::new(),
             next_place: 0,
             requests: 0,
-            // A name may come to mean another topic, so sessions of older clients look all partitions up each time.
-            unread: uses_topic_ids.then(unread),
+            unread,
         }
     }
 
     pub(super) fn len(&self) -> usize {
-        self.partitions.len()
+        self.slots.len()
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.partitions.is_empty()
+        self.slots.is_empty()
     }
 
-    /// Adds a partition at the end, or updates it. The next request reads it.
-    pub(super) fn add_or_update(&mut self, wanted: WantedPartition) {
-        if let Some(unread) = self.unread.as_mut().filter(|unread| unread.all_read.is_some()) {
-            unread.unfinished.push(wanted.key.clone());
+    /// Adds a partition at the end, or updates it. Returns its slot.
+    pub(super) fn add_or_update(&mut self, mut wanted: WantedPartition) -> usize {
+        let slot = match self.slots.get(&wanted.key).and_then(|slot| self.partitions[*slot].as_mut()) {
+            Some(cached) => {
+                cached.has_delivered &= cached.wanted.current_leader_epoch == wanted.current_leader_epoch;
+                // The request's key would keep its bytes in memory.
+                std::mem::swap(&mut wanted.key, &mut cached.wanted.key);
+                cached.wanted = WantedPartition { slot: cached.wanted.slot, ..wanted };
+                cached.wanted.slot
+            }
+            None => self.add(wanted),
+        };
+
+        if self.unread.all_read.is_some() {
+            self.unread.unfinished.push(slot);
         }
-        if let Some(cached) = self.partitions.get_mut(&wanted.key) {
-            cached.wanted = WantedPartition { key: cached.wanted.key.clone(), ..wanted };
-            return;
-        }
+        slot
+    }
+
+    fn add(&mut self, wanted: WantedPartition) -> usize {
+        let slot = self.free_slots.pop().unwrap_or_else(|| {
+            self.partitions.push(None);
+            self.partitions.len() - 1
+        });
         let key = detached(&wanted.key);
-        let cached = CachedPartition {
-            wanted: WantedPartition { key: key.clone(), ..wanted },
+        self.slots.insert(key.clone(), slot);
+
+        self.partitions[slot] = Some(CachedPartition {
+            wanted: WantedPartition { key, slot, ..wanted },
             high_watermark: NOT_SENT,
             log_start_offset: NOT_SENT,
             place: self.next_place,
             watched: None,
             read_at: self.requests,
-        };
+            has_delivered: false,
+        });
         self.next_place += 1;
-        self.partitions.insert(key, cached);
+        slot
     }
 
-    /// Removes a partition.
+    /// Removes a partition. If its slot is still listed as changed, the next owner is read once in vain.
     pub(super) fn forget(&mut self, key: &PartitionKey) {
-        self.partitions.remove(key);
+        if let Some(slot) = self.slots.remove(key) {
+            self.partitions[slot] = None;
+            self.free_slots.push(slot);
+        }
     }
 
-    /// The partitions to read, in order: those that the request names, that have changed, or that were not read to the end.
-    /// From time to time these are all, except those in which the `follower` is in sync and idle.
+    /// The partitions to read, in order: those that have changed, and those that the request names or that were not read to the end,
+    /// unless a consumer has caught up with them. From time to time these are all, except those in which the `follower` is in sync and idle.
     pub(super) fn wanted(
         &mut self,
         now: Duration,
@@ -232,66 +270,89 @@ impl Session {
         follower: Option<i32>,
     ) -> Vec<WantedPartition> {
         self.requests += 1;
-        let Some(unread) = &mut self.unread else { return in_order(self.partitions.values()) };
-        unread.changes.take(|changed| unread.unfinished.push(key_of(changed)));
-        let interval = (READ_ALL_PACE * self.partitions.len() as u32).max(interval.min).min(interval.max);
+        let Self { unread, partitions, slots, .. } = self;
+        if follower.is_none() {
+            unread
+                .unfinished
+                .retain(|slot| partitions[*slot].as_ref().is_some_and(|cached| !cached.is_caught_up()));
+        }
+        unread.changes.take(|slot| unread.unfinished.push(slot));
+
+        let interval = (READ_ALL_PACE * slots.len() as u32).max(interval.min).min(interval.max);
         let is_due = unread.all_read.is_none_or(|read| now.saturating_sub(read) >= interval);
         let has_missed_changes = std::mem::replace(&mut unread.is_reading, true) || unread.all_read.is_none();
         if has_missed_changes || is_due {
             unread.all_read = Some(now);
-            let Some(follower) = follower.filter(|_| !has_missed_changes) else {
-                unread.unfinished.clear();
-                return in_order(self.partitions.values());
+            let follower = follower.filter(|_| !has_missed_changes);
+            let active = partitions
+                .iter()
+                .flatten()
+                .filter(|cached| !follower.is_some_and(|follower| cached.note_idle_fetch(follower)));
+            unread.unfinished.extend(active.map(|cached| cached.wanted.slot));
+        }
+        self.take_unfinished()
+    }
+
+    /// The partitions that have changed during the current request and that it has not read yet, in order; `None` if none has changed.
+    pub(super) fn take_changed(&mut self) -> Option<Vec<WantedPartition>> {
+        let Unread { changes, unfinished, .. } = &mut self.unread;
+        changes.take(|slot| unfinished.push(slot));
+        (!unfinished.is_empty()).then(|| self.take_unfinished())
+    }
+
+    /// What the client wants of the listed partitions, in the session's order. A request gets each partition once.
+    fn take_unfinished(&mut self) -> Vec<WantedPartition> {
+        let mut places = Vec::with_capacity(self.unread.unfinished.len());
+        for slot in self.unread.unfinished.drain(..) {
+            let Some(cached) =
+                self.partitions[slot].as_mut().filter(|cached| cached.read_at != self.requests)
+            else {
+                continue;
             };
+            places.push((cached.place, slot));
 
-            let active = self.partitions.values().filter(|cached| !cached.note_idle_fetch(follower));
-            unread.unfinished.extend(active.map(|cached| cached.wanted.key.clone()));
+            // Each fetch of a consumer counts for all partitions of its session, also for those that it did not have to read.
+            let skipped = self.requests - std::mem::replace(&mut cached.read_at, self.requests) - 1;
+            if let Some(watched) = cached.watched.as_ref().filter(|_| skipped > 0 && !self.is_privileged) {
+                watched.partition().topic().metrics.total_fetch_requests.add(skipped);
+            }
         }
+        places.sort_unstable_by_key(|(place, _)| *place);
 
-        in_order(unread.unfinished.drain(..).filter_map(|key| self.partitions.get(&key)))
+        let mut wanted = Vec::with_capacity(places.len());
+        wanted.extend(
+            places.iter().filter_map(|(_, slot)| Some(self.partitions[*slot].as_ref()?.wanted.clone())),
+        );
+        wanted
     }
 
-    /// The partitions that have changed since they were last taken, in order.
-    pub(super) fn take_changed(&self) -> Vec<WantedPartition> {
-        let mut changed = Vec::new();
-        if let Some(unread) = &self.unread {
-            unread.changes.take(|id| changed.extend(self.partitions.get(&key_of(id))));
-        }
-        in_order(changed.into_iter())
-    }
-
-    /// The changes of its partitions, if it follows them.
-    pub(super) fn changes(&self) -> Option<&Arc<SessionChanges>> {
-        self.unread.as_ref().map(|unread| &unread.changes)
+    pub(super) fn changes(&self) -> &Arc<SessionChanges> {
+        &self.unread.changes
     }
 
     /// Watches a partition that is about to be read.
-    pub(super) fn watch(&mut self, key: &PartitionKey, partition: &Arc<Partition>) {
-        let (Some(unread), Some(cached)) = (&self.unread, self.partitions.get_mut(key)) else { return };
-        // Each fetch of a consumer counts for all partitions of its session, also for those that it did not have to read.
-        let skipped =
-            (self.requests - std::mem::replace(&mut cached.read_at, self.requests)).saturating_sub(1);
-        if skipped > 0 && !self.is_privileged {
-            partition.topic().metrics.total_fetch_requests.add(skipped);
-        }
-        if !cached.watched.as_ref().is_some_and(|watched| watched.is(partition)) {
-            cached.watched = Some(unread.changes.watch(partition));
+    pub(super) fn watch(&mut self, slot: usize, partition: &Arc<Partition>) {
+        if let Some(cached) = &mut self.partitions[slot]
+            && !cached.watched.as_ref().is_some_and(|watched| watched.is(partition))
+        {
+            cached.watched = Some(self.unread.changes.watch(partition, slot));
         }
     }
 
     /// Called when a request has stored the results of all partitions that it took.
     pub(super) fn end_reading(&mut self) {
-        if let Some(unread) = &mut self.unread {
-            unread.is_reading = false;
-        }
+        self.unread.is_reading = false;
     }
 
-    /// Stores the offsets of a partition's response; returns whether it must be sent to the client. A partition that
-    /// was removed meanwhile need not be sent.
-    pub(super) fn update(&mut self, key: &PartitionKey, summary: &PartitionSummary) -> bool {
-        let Some(cached) = self.partitions.get_mut(key) else { return false };
-        if let Some(unread) = self.unread.as_mut().filter(|_| !summary.is_at_end) {
-            unread.unfinished.push(key.clone());
+    /// Stores the offsets of a partition's response; returns whether it must be sent to the client.
+    pub(super) fn update(&mut self, slot: usize, summary: &PartitionSummary) -> bool {
+        let Some(cached) = &mut self.partitions[slot] else { return false };
+        if !summary.is_at_end {
+            self.unread.unfinished.push(slot);
+        }
+        if summary.has_error {
+            // The watch would keep the files of a deleted partition open.
+            cached.watched.take_if(|watched| watched.partition().is_retired());
         }
         if summary.has_records {
             cached.place = self.next_place;
@@ -304,23 +365,8 @@ impl Session {
 impl Drop for Session {
     fn drop(&mut self) {
         self.partitions.clear();
-        if let Some(unread) = &self.unread {
-            unread.changes.close();
-        }
+        self.unread.changes.close();
     }
-}
-
-/// What the client wants of these partitions, in the session's order and each once.
-fn in_order<'a>(partitions: impl Iterator<Item = &'a CachedPartition>) -> Vec<WantedPartition> {
-    let mut partitions: Vec<&CachedPartition> = partitions.collect();
-    partitions.sort_unstable_by_key(|cached| cached.place);
-    partitions.dedup_by_key(|cached| cached.place);
-    partitions.iter().map(|cached| cached.wanted.clone()).collect()
-}
-
-/// The key of a partition that a request names by id.
-fn key_of(partition: TopicIdPartition) -> PartitionKey {
-    PartitionKey { topic: TopicKey::Id(partition.topic), index: partition.partition }
 }
 
 /// A copy of the key that does not keep the request's bytes in memory.

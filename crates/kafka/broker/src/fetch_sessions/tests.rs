@@ -19,6 +19,7 @@ fn wanted(index: i32) -> WantedPartition {
         current_leader_epoch: None,
         last_fetched_epoch: None,
         log_start_offset: Offset(-1),
+        slot: 0,
     }
 }
 
@@ -244,7 +245,7 @@ fn reads_only_changed_partitions(is_from_follower: bool) {
         let named = named.iter().copied().map(wanted).collect();
         let (context, read) = sessions.begin(at(id, epoch, seconds), named, Vec::new()).unwrap();
         let partitions: Vec<_> = read.iter().map(|wanted| rig.partition(wanted.key.index)).collect();
-        context.watch(read.iter().map(|wanted| &wanted.key).zip(&partitions));
+        context.watch(read.iter().map(|wanted| wanted.slot).zip(&partitions));
         let indexes: Vec<i32> = read.iter().map(|wanted| wanted.key.index).collect();
         assert_eq!(context.has_others(), indexes.len() < 4);
         let summary = PartitionSummary { is_at_end, ..UNCHANGED };
@@ -283,11 +284,11 @@ fn idle_follower_stays_caught_up_without_reads() {
     };
 
     let mut session = session::Session::new(1, true, true, Duration::ZERO);
-    session.add_or_update(at_end.clone());
+    let slot = session.add_or_update(at_end);
     let mut count_reads = || {
         let count = session.wanted(Duration::ZERO, every(Duration::ZERO), Some(2)).len();
-        session.watch(&at_end.key, &partition);
-        session.update(&at_end.key, &UNCHANGED);
+        session.watch(slot, &partition);
+        session.update(slot, &UNCHANGED);
         session.end_reading();
         count
     };
@@ -315,4 +316,43 @@ fn idle_follower_stays_caught_up_without_reads() {
 
     partition.with_log(|log| log.maybe_increment_log_start_offset(Offset(1))).unwrap();
     assert_eq!(count_reads(), 1, "retention tells no session");
+}
+
+#[test]
+fn consumer_at_the_high_watermark_is_not_read_before_a_change() {
+    let rig = Rig::new();
+    rig.create_topic(1);
+    let mut session = session::Session::new(1, false, false, Duration::ZERO);
+    let mut is_read = |offset, epoch| {
+        let current_leader_epoch = Some(ottla_record::LeaderEpoch(epoch));
+        let slot = session.add_or_update(WantedPartition {
+            fetch_offset: Offset(offset),
+            current_leader_epoch,
+            ..wanted(0)
+        });
+        let is_read = !session.wanted(Duration::ZERO, every(Duration::from_secs(1)), None).is_empty();
+        if is_read {
+            session.watch(slot, &rig.partition(0));
+            session.update(slot, &PartitionSummary { has_records: true, is_at_end: false, ..UNCHANGED });
+        }
+        session.end_reading();
+        is_read
+    };
+
+    assert!(is_read(0, 0) && !is_read(5, 0));
+    assert!(is_read(4, 0) && is_read(6, 0), "other offsets have records or are out of range");
+    assert!(is_read(5, 1), "another epoch must be checked");
+    rig.append(0, 1);
+    assert!(is_read(5, 1) && !is_read(5, 1));
+}
+
+#[test]
+fn slot_of_a_forgotten_partition_is_reused() {
+    let mut session = session::Session::new(1, false, false, Duration::ZERO);
+    let slots = [0, 1].map(|index| session.add_or_update(wanted(index)));
+    session.forget(&key(0));
+    assert_eq!(session.add_or_update(wanted(2)), slots[0]);
+
+    let read = session.wanted(Duration::ZERO, every(Duration::ZERO), None);
+    assert_eq!(read.iter().map(|wanted| wanted.key.index).collect::<Vec<_>>(), [1, 2]);
 }

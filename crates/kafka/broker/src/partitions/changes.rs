@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Waker};
 
-use ottla_replica::TopicIdPartition;
 use parking_lot::Mutex;
 
 use super::Partition;
@@ -35,7 +34,8 @@ struct Changes {
 /// A partition that a session watches.
 #[derive(Debug)]
 pub(super) struct Watch {
-    id: TopicIdPartition,
+    /// The partition's slot in the session.
+    slot: usize,
     session: Arc<SessionChanges>,
     /// Whether it is in the session's list.
     is_listed: AtomicBool,
@@ -54,22 +54,21 @@ impl SessionChanges {
     }
 
     /// Watches a partition. The session must read it afterwards, since earlier changes are not listed.
-    pub(crate) fn watch(self: &Arc<Self>, partition: &Arc<Partition>) -> WatchedPartition {
-        let watch =
-            Watch { id: partition.id(), session: Arc::clone(self), is_listed: AtomicBool::new(false) };
+    pub(crate) fn watch(self: &Arc<Self>, partition: &Arc<Partition>, slot: usize) -> WatchedPartition {
+        let watch = Watch { slot, session: Arc::clone(self), is_listed: AtomicBool::new(false) };
         let watch = Arc::new(watch);
         partition.waiters().add_watch(Arc::clone(&watch));
         WatchedPartition { partition: Arc::clone(partition), watch }
     }
 
-    /// Takes the changed partitions. The session must read them afterwards.
-    pub(crate) fn take(&self, mut changed: impl FnMut(TopicIdPartition)) {
+    /// Takes the slots of the changed partitions. The session must read them afterwards.
+    pub(crate) fn take(&self, mut changed: impl FnMut(usize)) {
         let mut state = self.state.lock();
         (state.bytes, state.has_moved) = (0, false);
         for watch in state.changed.drain(..) {
             // Before the partition is read: a later change lists it again.
             watch.is_listed.store(false, Ordering::SeqCst);
-            changed(watch.id);
+            changed(watch.slot);
         }
     }
 
@@ -169,9 +168,9 @@ mod tests {
     use super::*;
     use crate::testing::Rig;
 
-    fn ids(changes: &SessionChanges) -> Vec<i32> {
+    fn ids(changes: &SessionChanges) -> Vec<usize> {
         let mut ids = Vec::new();
-        changes.take(|id| ids.push(id.partition));
+        changes.take(|slot| ids.push(slot));
         ids
     }
 
@@ -180,7 +179,8 @@ mod tests {
         let rig = Rig::new();
         rig.create_topic(3);
         let changes = SessionChanges::new(true);
-        let watched: Vec<_> = (0..3).map(|index| changes.watch(&rig.partition(index))).collect();
+        let watched: Vec<_> =
+            (0..3).map(|index| changes.watch(&rig.partition(index), index as usize)).collect();
         for index in [2, 0, 2] {
             rig.append(index, 1);
         }
@@ -198,7 +198,7 @@ mod tests {
         let rig = Rig::new();
         rig.create_topic(1);
         let changes = SessionChanges::new(true);
-        let _watched = changes.watch(&rig.partition(0));
+        let _watched = changes.watch(&rig.partition(0), 0);
         let has = |bytes| changes.poll_bytes(&Context::from_waker(Waker::noop()), bytes).is_ready();
         assert!(!has(1));
         rig.append(0, 1);
@@ -214,7 +214,7 @@ mod tests {
         let rig = Rig::new();
         rig.create_topic(1);
         let (changes, partition) = (SessionChanges::new(false), rig.partition(0));
-        let _watched = changes.watch(&partition);
+        let _watched = changes.watch(&partition, 0);
         let progress =
             Progress { high_watermark: partition.high_watermark(), visible_bytes: 0, appended_bytes: 9 };
         partition.announce(&progress);

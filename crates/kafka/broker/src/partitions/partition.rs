@@ -216,7 +216,7 @@ impl Partition {
     }
 
     /// Whether the use of this replica has ended.
-    pub(super) fn is_retired(&self) -> bool {
+    pub(crate) fn is_retired(&self) -> bool {
         self.retired.load(Ordering::Acquire)
     }
 

@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use futures_util::future::select;
-use hashbrown::HashSet;
+
 use ottla_broker::Broker;
 use ottla_broker::fetch_sessions::{
     FetchContext, FetchHeader, FetchSessions, PartitionKey, PartitionSummary, ReadAllInterval, TopicKey,
@@ -58,9 +58,6 @@ const READ_UNCOMMITTED: i8 = 0;
 const READ_COMMITTED: i8 = 1;
 /// The replica id of a log that moves between directories of one broker. All other negative ids are consumers.
 const FUTURE_LOCAL_REPLICA: i32 = -3;
-
-/// Up to this many partitions are searched one by one, which is quicker than hashing them.
-const SEARCHED_TARGETS_MAX: usize = 32;
 
 /// As often as an idle client fetches by default.
 const READ_ALL_INTERVAL_MIN: Duration = Duration::from_millis(500);
@@ -160,8 +157,11 @@ pub(super) fn start(
 
 /// Counts a fetch for the topics of these partitions. One that reads a partition again while it waits counts once.
 fn count_requests(targets: &[Target]) {
-    for partition in targets.iter().flat_map(|target| &target.partition) {
-        partition.topic().metrics.total_fetch_requests.add(1);
+    for of_topic in targets.chunk_by(Target::has_topic_of) {
+        let mut partitions = of_topic.iter().flat_map(|target| &target.partition);
+        if let Some(first) = partitions.next() {
+            first.topic().metrics.total_fetch_requests.add(1 + partitions.count() as u64);
+        }
     }
 }
 
@@ -173,13 +173,16 @@ fn targets_of(
     sender: &Sender,
     wanted: Vec<WantedPartition>,
 ) -> Vec<Target> {
-    let topics = broker.partitions.topics();
-    let mut targets: Vec<Target> = wanted.into_iter().map(|wanted| Target::find(&topics, wanted)).collect();
+    if wanted.is_empty() {
+        return Vec::new();
+    }
+
+    let mut targets = Target::find_all(&broker.partitions.topics(), wanted);
     if let Some(access) = context.access(broker) {
         refuse::forbidden(&access, sender.is_follower(), &mut targets);
     }
     session.watch(
-        targets.iter().filter_map(|target| Some((&target.wanted.key, target.partition.as_ref().ok()?))),
+        targets.iter().filter_map(|target| Some((target.wanted.slot, target.partition.as_ref().ok()?))),
     );
     targets
 }
@@ -309,10 +312,12 @@ impl Fetch {
             let is_over = self.wait_until(deadline, done).await;
             has_waited = true;
             drop(awaited);
+            let known = self.targets.len();
             let has_changed = self.add_changed();
+            let has_lost_partition = self.targets[known..].iter().any(|target| target.partition.is_err());
             latest = at_rest.filter(|_| is_over && !has_changed).unwrap_or_else(|| self.read(false));
             self.mark_deleted(&mut latest);
-            if is_over || self.is_satisfied(&latest) {
+            if is_over || has_lost_partition || self.is_satisfied(&latest) {
                 return self.end_confirmed(latest).await;
             }
         }
@@ -333,12 +338,14 @@ impl Fetch {
     /// Like Kafka, reports partitions as unknown if their topic was deleted during the wait. Partitions that now have
     /// another leader keep their error.
     fn mark_deleted(&self, reading: &mut ReadResults) {
-        let topics = self.broker.partitions.topics();
         for (target, result) in self.targets.iter().zip(&mut reading.results) {
             if result.error != ErrorCode::NotLeaderOrFollower {
                 continue;
             }
-            let is_known = target.topic.as_ref().is_none_or(|topic| topics.by_id(topic.id).is_some());
+            let is_known = target
+                .topic
+                .as_ref()
+                .is_none_or(|topic| self.broker.partitions.topics().by_id(topic.id).is_some());
             if !is_known {
                 result.error = ErrorCode::UnknownTopicOrPartition;
             }
@@ -347,22 +354,16 @@ impl Fetch {
 
     /// Adds the partitions of the session that have changed during the wait. Returns whether there are any.
     fn add_changed(&mut self) -> bool {
-        let mut changed = self.session.take_changed();
-        let has_changed = !changed.is_empty();
+        let Some(changed) = self.session.take_changed() else { return false };
+        let mut new = targets_of(&self.broker, &self.context, &self.session, &self.sender, changed);
+        count_requests(&new);
 
-        let known = self.targets.iter().map(|target| &target.wanted.key);
-        if known.len() <= SEARCHED_TARGETS_MAX {
-            changed.retain(|wanted| !known.clone().any(|key| *key == wanted.key));
-        } else if !changed.is_empty() {
-            let known: HashSet<&PartitionKey> = known.collect();
-            changed.retain(|wanted| !known.contains(&wanted.key));
-        }
-        if !changed.is_empty() {
-            let mut new = targets_of(&self.broker, &self.context, &self.session, &self.sender, changed);
-            count_requests(&new);
+        if self.targets.is_empty() {
+            self.targets = new;
+        } else {
             self.targets.append(&mut new);
         }
-        has_changed
+        true
     }
 
     /// The bytes that are missing: in all partitions of a session, or in the partitions that were read.
@@ -397,7 +398,7 @@ impl Fetch {
         let Self { broker, context, session, sender, targets, takes_references, .. } = self;
         for (target, result) in targets.iter().zip(&reading.results) {
             match (&target.partition, u64::from(result.bytes())) {
-                (Ok(partition), bytes) if sender.is_follower() => partition.count_sent(bytes),
+                (Ok(partition), bytes @ 1..) if sender.is_follower() => partition.count_sent(bytes),
                 (Ok(partition), bytes @ 1..) => partition.traffic.count_out(bytes),
                 _ => {}
             }
@@ -405,10 +406,10 @@ impl Fetch {
         let mut partitions: Vec<(WantedPartition, PartitionResponse)> = targets
             .into_iter()
             .zip(reading.results)
-            .map(|(target, result)| {
-                let mut partition = PartitionResponse::new(&target, result, context.api_version);
+            .map(|(mut target, result)| {
+                let mut partition = PartitionResponse::new(&mut target, result, context.api_version);
                 if takes_references
-                    && let Some((slice, topic)) = partition.slice.as_ref().zip(target.topic.as_ref())
+                    && let Some((slice, topic)) = partition.slice.as_ref().zip(partition.state.as_ref())
                 {
                     let (id, offset) = ((topic.id, partition.index), target.wanted.fetch_offset);
                     partition.packed = broker.partitions.zones.pack(id, offset, slice).map(Box::new);
@@ -505,6 +506,7 @@ fn wanted_partition(topic: TopicKey, partition: &FetchPartition) -> WantedPartit
         current_leader_epoch: epoch(partition.current_leader_epoch),
         last_fetched_epoch: epoch(partition.last_fetched_epoch),
         log_start_offset: Offset(partition.log_start_offset),
+        slot: 0,
     }
 }
 

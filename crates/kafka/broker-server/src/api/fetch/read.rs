@@ -43,12 +43,29 @@ pub(super) struct Target {
 }
 
 impl Target {
-    /// Looks the partition up by the topic's name or id.
-    pub(super) fn find(topics: &Topics, mut wanted: WantedPartition) -> Self {
-        let found: Result<&Arc<Topic>, PartitionError> = match &wanted.key.topic {
-            TopicKey::Name(name) => topics.by_name(name).ok_or(PartitionError::UnknownTopicOrPartition),
-            TopicKey::Id(id) => topics.by_id(*id).ok_or(PartitionError::UnknownTopicId),
-        };
+    /// Looks partitions up by their topic's name or id, once for all neighbours of one topic.
+    pub(super) fn find_all(topics: &Topics, wanted: Vec<WantedPartition>) -> Vec<Self> {
+        let mut targets: Vec<Self> = Vec::with_capacity(wanted.len());
+        let mut found = Err(PartitionError::UnknownTopicId);
+        for wanted in wanted {
+            if targets.last().is_none_or(|last| last.wanted.key.topic != wanted.key.topic) {
+                found = match &wanted.key.topic {
+                    TopicKey::Name(name) => {
+                        topics.by_name(name).ok_or(PartitionError::UnknownTopicOrPartition)
+                    }
+                    TopicKey::Id(id) => topics.by_id(*id).ok_or(PartitionError::UnknownTopicId),
+                };
+            }
+            targets.push(Self::new(found, wanted));
+        }
+        targets
+    }
+
+    pub(super) fn has_topic_of(&self, other: &Self) -> bool {
+        self.wanted.key.topic == other.wanted.key.topic
+    }
+
+    fn new(found: Result<&Arc<Topic>, PartitionError>, mut wanted: WantedPartition) -> Self {
         let partition = found.and_then(|topic| topic.partition(wanted.key.index)).cloned();
         let topic = found.ok().map(|topic| Arc::clone(&topic.state));
         if let (TopicKey::Name(name), Some(topic)) = (&mut wanted.key.topic, &topic) {

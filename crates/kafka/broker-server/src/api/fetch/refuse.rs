@@ -45,8 +45,8 @@ pub(super) fn whole(request: &FetchRequest, version: i16) -> FetchResponse {
 /// Refuses the partitions that the client may not read. For a follower, one ACL on the cluster decides for all of them.
 pub(super) fn forbidden(access: &Access, is_follower: bool, targets: &mut [Target]) {
     let may_copy = is_follower && access.cluster(AclOperation::ClusterAction);
-    for target in targets {
-        let name = match (&target.topic, &target.wanted.key.topic) {
+    for of_topic in targets.chunk_by_mut(Target::has_topic_of) {
+        let name = match (&of_topic[0].topic, &of_topic[0].wanted.key.topic) {
             (Some(topic), _) => &topic.name,
             (None, TopicKey::Name(name)) => name,
             // `UNKNOWN_TOPIC_ID` for a topic that does not exist reveals nothing.
@@ -54,7 +54,7 @@ pub(super) fn forbidden(access: &Access, is_follower: bool, targets: &mut [Targe
         };
         let is_allowed = if is_follower { may_copy } else { access.topic(AclOperation::Read, name) };
         if !is_allowed {
-            target.partition = Err(PartitionError::NotAllowed);
+            of_topic.iter_mut().for_each(|target| target.partition = Err(PartitionError::NotAllowed));
         }
     }
 }

@@ -87,7 +87,7 @@ pub(super) struct PartitionResponse {
 }
 
 impl PartitionResponse {
-    pub(super) fn new(target: &Target, result: PartitionResult, version: i16) -> Self {
+    pub(super) fn new(target: &mut Target, result: PartitionResult, version: i16) -> Self {
         let (topic, topic_id) = target.topic_names();
         let error = match result.error {
             ErrorCode::KafkaStorageError if version <= OLD_STORAGE_ERROR_VERSION_MAX => {
@@ -116,7 +116,7 @@ impl PartitionResponse {
             packed: None,
             preferred_replica: result.preferred_replica,
             current_leader: None,
-            state: target.topic.clone(),
+            state: target.topic.take(),
         }
     }
 
@@ -143,7 +143,10 @@ impl PartitionResponse {
     }
 
     fn has_topic_of(&self, other: &Self) -> bool {
-        self.topic_id == other.topic_id && self.topic == other.topic
+        match (&self.state, &other.state) {
+            (Some(one), Some(other)) if Arc::ptr_eq(one, other) => true,
+            _ => self.topic_id == other.topic_id && self.topic == other.topic,
+        }
     }
 }
 
@@ -182,14 +185,16 @@ pub(super) fn reply(
     is_from_follower: bool,
     partitions: &mut [PartitionResponse],
 ) -> Reply {
-    for partition in &*partitions {
-        let Some(slice) = &partition.slice else { continue };
-        match &partition.state {
-            _ if is_from_follower => broker.partitions.replication_metrics().bytes_out.add(slice.len.into()),
-            Some(state) => state.metrics.bytes_out.add(slice.len.into()),
+    for of_topic in partitions.chunk_by(PartitionResponse::has_topic_of) {
+        let bytes =
+            of_topic.iter().flat_map(|partition| &partition.slice).map(|slice| u64::from(slice.len)).sum();
+        match &of_topic[0].state {
+            _ if is_from_follower => broker.partitions.replication_metrics().bytes_out.add(bytes),
+            Some(state) => state.metrics.bytes_out.add(bytes),
             None => {}
         }
     }
+
     broker.requests.fetched(is_from_follower, partitions.iter().map(|partition| partition.error));
     let head = Head { error: ErrorCode::None, session_id, ..Head::of(context) };
     let is_elsewhere = |error| matches!(error, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch);
