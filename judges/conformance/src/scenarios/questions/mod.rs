@@ -97,7 +97,7 @@ const PARTS: &[&[Part]] = &[
             program: "state",
             node: NodeKind::Plain(&[("log.cleaner.backoff.ms", "100")]),
         },
-        Part { name: "analysts/captured", program: "captured", node: NodeKind::Plain(&[]) },
+        Part { name: "analysts/captured", program: "captured", node: NodeKind::WithViews },
         Part { name: "clients/libraries", program: "libraries", node: NodeKind::Plain(&[]) },
     ],
 ];
