@@ -18,6 +18,9 @@ use crate::spread::rounded;
 
 const PARTITIONS: usize = 48;
 
+/// Callgrind counts `rep movsb` as one instruction for each byte, so the C library must not use it.
+const VECTOR_COPIES: &str = "GLIBC_TUNABLES=glibc.cpu.x86_rep_movsb_threshold=0x40000000:glibc.cpu.x86_rep_stosb_threshold=0x40000000";
+
 /// The entry points of the system's allocator, and of jemalloc without their prefix.
 const ALLOCATING: [&str; 6] = ["malloc", "calloc", "realloc", "posix_memalign", "mallocx", "rallocx"];
 
@@ -40,7 +43,7 @@ pub fn run(options: &BatchesOptions) -> anyhow::Result<()> {
     let profiles = run.pair.kafka.work.join("callgrind");
     renew(&profiles)?;
     let valgrind = "valgrind --tool=callgrind --instr-atstart=no --collect-systime=yes --compress-strings=no --fair-sched=yes";
-    run.launcher = valgrind.split(' ').map(str::to_owned).collect();
+    run.launcher = ["env", VECTOR_COPIES].into_iter().chain(valgrind.split(' ')).map(str::to_owned).collect();
     run.launcher.push(format!("--callgrind-out-file={}/%p", profiles.display()));
 
     let mut rows = Vec::new();
@@ -70,13 +73,14 @@ fn count(run: &Run<'_>, nodes: &[Node<'_>], steps: u64, profiles: &Path) -> anyh
     let pids: Vec<u32> = nodes.iter().map(|node| Ok(node.server()?.pid())).collect::<anyhow::Result<_>>()?;
     control(&pids, &["instrumentation", "on"])?;
     client.window(steps.div_ceil(5))?;
-    control(&pids, &["zero"])?;
+    // Unlike "zero", this also resets the count of system calls.
+    control(&pids, &["dump"])?;
     let batches = client.window(steps)?.number("batches")?;
     control(&pids, &["dump"])?;
 
     let mut counts = Counts::default();
     for pid in pids {
-        counts.add(&fs::read_to_string(profiles.join(format!("{pid}.1")))?)?;
+        counts.add(&fs::read_to_string(profiles.join(format!("{pid}.2")))?)?;
     }
     ensure!(counts.allocations > 0, "the profile names no allocator; use a binary with symbols");
     Ok([
