@@ -8,7 +8,7 @@ use ottla_broker::partitions::{LocalLogs, Topic, TopicState};
 use ottla_broker::request::RequestContext;
 use ottla_cost::{CostReport, Period, Requests, TopicReport};
 use ottla_log::config::Tiering;
-use ottla_record::{Batches, Codec, Compression, Compressor, HEADER_SIZE, Offset};
+use ottla_record::{BatchHeader, Batches, Codec, Compression, Compressor, HEADER_SIZE, Offset};
 use ottla_security::{AclOperation, ResourceType};
 use ottla_zones::{Gap, Reference};
 
@@ -19,32 +19,46 @@ const TRIED_TOPICS_MAX: usize = 100;
 const TRIED_RECORDS: i64 = 1000;
 const TRIED_PARTITIONS: usize = 2;
 
-/// Counts an appended batch. `reference` says where the store has it.
-pub(super) fn count_produced(
-    broker: &Broker,
-    context: &RequestContext,
-    topic: &TopicState,
-    batch: &[u8],
-    reference: Option<Reference>,
-) {
-    let is_uncompressed = Batches::new(batch)
-        .next()
-        .is_some_and(|batch| batch.is_ok_and(|batch| batch.attributes.codec() == Ok(Codec::None)));
-    let is_from_other_entry =
-        reference.is_some_and(|reference| reference.object.broker != broker.config.node_id);
-    let (sent, is_far) = (
-        if is_from_other_entry { HEADER_SIZE + Gap::BYTES } else { batch.len() },
-        context.is_far(broker, ""),
-    );
-    let mut meter = topic.meter.lock();
-    let counts = meter.client(context.client_id.as_deref().unwrap_or_default());
-    counts.produced.add(batch.len(), sent, is_far);
-    counts.batches += 1.0;
-    if is_uncompressed {
-        counts.uncompressed += batch.len() as f64;
+/// The batches that one request has appended to a topic.
+#[derive(Debug, Default)]
+pub(super) struct ProducedBatches {
+    batches: usize,
+    pub(super) bytes: usize,
+    /// The bytes that have reached this broker over the network.
+    sent: usize,
+    uncompressed: usize,
+    /// The bytes that the store has carried.
+    carried: usize,
+}
+
+impl ProducedBatches {
+    /// `reference` says where the store has the batch, if it has come that way.
+    pub(super) fn add(&mut self, broker: &Broker, batch: &[u8], reference: Option<Reference>) {
+        let is_uncompressed =
+            BatchHeader::parse(batch).is_ok_and(|header| header.attributes.codec() == Ok(Codec::None));
+        let is_from_other_entry =
+            reference.is_some_and(|reference| reference.object.broker != broker.config.node_id);
+
+        self.batches += 1;
+        self.bytes += batch.len();
+        self.sent += if is_from_other_entry { HEADER_SIZE + Gap::BYTES } else { batch.len() };
+        self.uncompressed += if is_uncompressed { batch.len() } else { 0 };
+        self.carried += reference.map_or(0, |_| batch.len());
     }
-    if reference.is_some() {
-        counts.carried += batch.len() as f64;
+
+    /// Adds them to the meter of their topic.
+    pub(super) fn count(&self, broker: &Broker, context: &RequestContext, topic: &TopicState) {
+        if self.batches == 0 {
+            return;
+        }
+
+        let is_far = context.is_far(broker, "");
+        let mut meter = topic.meter.lock();
+        let counts = meter.client(context.client_id.as_deref().unwrap_or_default());
+        counts.produced.add(self.bytes, self.sent, is_far);
+        counts.batches += self.batches as f64;
+        counts.uncompressed += self.uncompressed as f64;
+        counts.carried += self.carried as f64;
     }
 }
 
@@ -187,7 +201,9 @@ mod tests {
         for (id, address, reference) in
             [("near", near, None), ("far", far, None), ("entry", far, Some(of_entry))]
         {
-            count_produced(&rig.broker, &client(id, address), partition.topic(), &batch, reference);
+            let mut produced = ProducedBatches::default();
+            produced.add(&rig.broker, &batch, reference);
+            produced.count(&rig.broker, &client(id, address), partition.topic());
         }
         count_consumed(&rig.broker, &client("far", far), partition.topic(), 70, "a");
         count_consumed(&rig.broker, &client("far", "127.0.0.1:1"), partition.topic(), 10, "typo");

@@ -309,7 +309,8 @@ impl Partition {
         append: &Append,
         scratch: &mut ValidationScratch,
     ) -> Result<AppendInfo, AppendFailure> {
-        let (info, progress) = self.append_unannounced(records, append, scratch, Depth::Records)?;
+        let (info, progress) =
+            self.append_unannounced(records, append, &self.topic.settings(), scratch, Depth::Records)?;
         if let Some(progress) = progress {
             self.announce(&progress);
         }
@@ -322,13 +323,14 @@ impl Partition {
         &self,
         records: &mut [u8],
         append: &Append,
+        settings: &TopicSettings,
         scratch: &mut ValidationScratch,
         depth: Depth<'_>,
     ) -> Result<(AppendInfo, Option<Progress>), AppendFailure> {
-        let (home, settings) = (self.home.load(), self.topic.settings());
+        let home = self.home.load();
         self.check_leader_in(&home)?;
         if append.needs_all_replicas {
-            let (in_sync, needed) = self.replicas_in_sync_with(&settings);
+            let (in_sync, needed) = self.replicas_in_sync_with(settings);
             if in_sync < needed {
                 return Err(AppendFailure::NotEnoughReplicas { in_sync, needed });
             }

@@ -114,10 +114,10 @@ pub(super) fn append(
             }
         };
 
-        let appender = topic.map(|topic| TopicAppender::new(context, request, topic));
+        let mut appender = topic.map(|topic| TopicAppender::new(context, request, topic));
         let partitions = at.partitions.clone().zip(&request.partitions[at.partitions.clone()]);
         for (number, partition) in partitions.filter(|(_, partition)| !partition.is_superseded) {
-            let outcome = match (&refusal, &appender, verdicts.get(number)) {
+            let outcome = match (&refusal, &mut appender, verdicts.get(number)) {
                 (Some(refusal), ..) => Outcome::whole(refusal),
                 (None, Err(error), _) => Outcome::error(error.code()),
                 (None, Ok(_), Some(Verdict::Refuse(error))) => Outcome::refused(context.version, *error),

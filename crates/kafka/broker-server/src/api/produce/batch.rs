@@ -22,7 +22,7 @@ use super::decode::Request;
 use super::find::header;
 use super::outcome::{Deferred, Outcome, has_log_start};
 use super::{ACKS_ALL, ACKS_LEADER, ACKS_NONE};
-use crate::api::cost;
+use crate::api::cost::ProducedBatches;
 
 /// From this version on, batches may be compressed with zstd (KIP-110).
 const ZSTD_VERSION_MIN: i16 = 7;
@@ -37,7 +37,7 @@ thread_local! {
 
 type AppendResult = Result<(AppendInfo, Option<Progress>), AppendFailure>;
 
-/// Appends the batches that a request has for one topic.
+/// Appends the batches that a request has for one topic. It updates the topic's counters once, when it is dropped.
 pub(super) struct TopicAppender<'a> {
     context: &'a AppendContext<'a>,
     request: &'a Request,
@@ -46,6 +46,16 @@ pub(super) struct TopicAppender<'a> {
     client_id: &'a str,
     /// Whether the topic is an internal one that this client must not write to.
     is_reserved: bool,
+    totals: Totals,
+}
+
+#[derive(Default)]
+struct Totals {
+    requests: u64,
+    records: u64,
+    /// The records without duplicates.
+    new_records: i64,
+    batches: ProducedBatches,
 }
 
 struct IncomingBatch<'a> {
@@ -68,11 +78,17 @@ impl<'a> TopicAppender<'a> {
             client_id: context.request.client_id.as_deref().unwrap_or_default(),
             is_reserved: INTERNAL_TOPICS.contains(&topic.state.name.as_str())
                 && !context.may_write_internal_topics,
+            totals: Totals::default(),
         }
     }
 
     /// Appends the batch of the request's partition with this number.
-    pub(super) fn append(&self, number: usize, guard: Option<VerificationGuard>, body: &mut [u8]) -> Outcome {
+    pub(super) fn append(
+        &mut self,
+        number: usize,
+        guard: Option<VerificationGuard>,
+        body: &mut [u8],
+    ) -> Outcome {
         let located = &self.request.partitions[number];
         let partition = match self.topic.partition(located.index) {
             Ok(partition) => partition,
@@ -86,7 +102,7 @@ impl<'a> TopicAppender<'a> {
         outcome
     }
 
-    fn run_steps(&self, batch: &mut IncomingBatch<'_>) -> ControlFlow<Outcome, Outcome> {
+    fn run_steps(&mut self, batch: &mut IncomingBatch<'_>) -> ControlFlow<Outcome, Outcome> {
         let context = self.context;
         self.admit(batch)?;
 
@@ -109,7 +125,7 @@ impl<'a> TopicAppender<'a> {
     }
 
     /// The checks that need no record of the batch.
-    fn admit(&self, batch: &IncomingBatch<'_>) -> ControlFlow<Outcome> {
+    fn admit(&mut self, batch: &IncomingBatch<'_>) -> ControlFlow<Outcome> {
         if self.context.version < ZSTD_VERSION_MIN {
             match header(batch.records).map(|header| header.attributes.codec()) {
                 Some(Ok(Codec::Zstd)) => return Break(Outcome::error(ErrorCode::UnsupportedCompressionType)),
@@ -125,11 +141,7 @@ impl<'a> TopicAppender<'a> {
         }
 
         let state = &self.topic.state;
-        state
-            .metrics
-            .produced()
-            .total_produce_requests
-            .add((*self.context.freshness == Freshness::Unknown).into());
+        self.totals.requests += u64::from(*self.context.freshness == Freshness::Unknown);
         if self.is_reserved {
             return Break(Outcome::error(ErrorCode::InvalidTopicException));
         }
@@ -218,25 +230,24 @@ impl<'a> TopicAppender<'a> {
         };
 
         SCRATCH.with_borrow_mut(|scratch| {
-            let result = batch.partition.append_unannounced(batch.records, &append, scratch, depth);
+            let result =
+                batch.partition.append_unannounced(batch.records, &append, &self.settings, scratch, depth);
             scratch.shrink_to(SCRATCH_BYTES_MAX);
             result
         })
     }
 
-    fn count(&self, batch: &IncomingBatch<'_>, info: &AppendInfo) {
-        let AppendContext { broker, partitions, request, now, .. } = *self.context;
+    fn count(&mut self, batch: &IncomingBatch<'_>, info: &AppendInfo) {
+        let AppendContext { broker, partitions, request, .. } = *self.context;
         let reference = request.connection.origin.reference_at(batch.position);
 
         let state = &self.topic.state;
         let records = info.last_offset - info.first_offset + 1;
-        let counters = state.metrics.produced();
-        counters.bytes_in.add(batch.records.len() as u64);
-        counters.messages_in.add(records.unsigned_abs());
-        cost::count_produced(broker, request, state, batch.records, reference);
+        self.totals.records += records.unsigned_abs();
+        self.totals.batches.add(broker, batch.records, reference);
 
         if !info.is_duplicate {
-            state.producers.lock().count(self.client_id, records, now);
+            self.totals.new_records += records;
             if let Some(reference) = reference {
                 partitions.zones.note_append((state.id, batch.partition.index()), batch.records, reference);
             }
@@ -258,6 +269,21 @@ impl<'a> TopicAppender<'a> {
             state.producers.lock().refuse(self.client_id, failure.code(), self.context.now);
         }
         Outcome::failed(batch.partition, failure)
+    }
+}
+
+impl Drop for TopicAppender<'_> {
+    fn drop(&mut self) {
+        let state = &self.topic.state;
+        let counters = state.metrics.produced();
+        counters.total_produce_requests.add(self.totals.requests);
+        counters.bytes_in.add(self.totals.batches.bytes as u64);
+        counters.messages_in.add(self.totals.records);
+
+        self.totals.batches.count(self.context.broker, self.context.request, state);
+        if self.totals.new_records > 0 {
+            state.producers.lock().count(self.client_id, self.totals.new_records, self.context.now);
+        }
     }
 }
 

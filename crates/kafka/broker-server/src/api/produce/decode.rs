@@ -67,10 +67,21 @@ impl Request {
             // The general decoder returns an error that says what is wrong.
             None => Self::of_decoded(Bytes::copy_from_slice(body), version)?,
         };
-        if request.partitions.len() > 1 {
+        if request.may_repeat_partition() {
             request.mark_superseded(body);
         }
         Ok(request)
+    }
+
+    /// A check without hashing, which the usual request for one topic passes.
+    fn may_repeat_partition(&self) -> bool {
+        let mut seen = [0_u64; 16];
+        self.partitions.iter().any(|partition| {
+            let index = partition.index.cast_unsigned() as usize;
+            let word = &mut seen[index / 64 % 16];
+            let bit = 1 << (index % 64);
+            std::mem::replace(word, *word | bit) & bit != 0
+        })
     }
 
     /// Marks partitions that the request names again later.
@@ -132,7 +143,7 @@ impl Parser<'_> {
         let topic_count = self.count()?;
         // A topic has more than eight bytes: allocate for the bytes that are there, not for the announced count.
         let mut topics = Vec::with_capacity(topic_count.min(self.remaining() / 8));
-        let mut partitions = Vec::with_capacity(topic_count.min(self.remaining() / 8));
+        let mut partitions = Vec::new();
         for _ in 0..topic_count {
             topics.push(self.topic(version, &mut partitions)?);
         }
@@ -147,7 +158,9 @@ impl Parser<'_> {
             false => (self.string()??, Uuid::ZERO),
         };
         let first = partitions.len();
-        for _ in 0..self.count()? {
+        let count = self.count()?;
+        partitions.reserve(count.min(self.remaining() / ottla_record::HEADER_SIZE));
+        for _ in 0..count {
             let index = i32::from_be_bytes(self.array()?);
             let len = self.bytes_len()?;
             let records = match len {

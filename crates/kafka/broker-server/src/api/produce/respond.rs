@@ -79,19 +79,19 @@ fn reply_without_acks(appended: &[Appended]) -> Reply {
 }
 
 /// The partitions' responses by topic, in the order of the request.
-pub(super) fn message(appended: Vec<Appended>) -> ProduceResponse {
+pub(super) fn message(mut appended: Vec<Appended>) -> ProduceResponse {
     let mut responses = ByTopic::new();
-    let mut appended = appended.into_iter().peekable();
-    while let Some(Appended { topic, topic_id, response, .. }) = appended.next() {
-        let name = topic.clone();
-        let new = || TopicProduceResponse { name, topic_id, ..TopicProduceResponse::default() };
-        let of_topic = responses.topic((topic_id, topic), new);
-        of_topic.partition_responses.push(response);
-        while let Some(next) =
-            appended.next_if(|next| next.topic_id == of_topic.topic_id && next.topic == of_topic.name)
-        {
-            of_topic.partition_responses.push(next.response);
-        }
+    for same in appended.chunk_by_mut(|one, next| one.topic_id == next.topic_id && one.topic == next.topic) {
+        let Appended { topic, topic_id, .. } = &same[0];
+        let new = || TopicProduceResponse {
+            name: topic.clone(),
+            topic_id: *topic_id,
+            ..TopicProduceResponse::default()
+        };
+        let of_topic = responses.topic((*topic_id, topic.clone()), new);
+        of_topic
+            .partition_responses
+            .extend(same.iter_mut().map(|appended| std::mem::take(&mut appended.response)));
     }
     ProduceResponse { responses: responses.into_topics(), ..ProduceResponse::default() }
 }
