@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use rustix::fs::{OFlags, statvfs};
-use rustix::io::{Errno, ReadWriteFlags, preadv2, pwritev, retry_on_intr};
+use rustix::io::{Errno, ReadWriteFlags, preadv2, pwrite, pwritev, retry_on_intr};
 
 use crate::{DirEntry, Disk, DiskFile, DiskLock, DiskSpace, EntryKind, OpenMode};
 
@@ -204,7 +204,11 @@ impl DiskFile for RealFile {
         if i64::try_from(offset).is_err() {
             return Err(Errno::INVAL.into());
         }
-        Ok(retry_on_intr(|| pwritev(&self.file, bufs, offset))?)
+        Ok(retry_on_intr(|| match bufs {
+            // The kernel need not copy a list of buffers.
+            [only] => pwrite(&self.file, only, offset),
+            _ => pwritev(&self.file, bufs, offset),
+        })?)
     }
 
     fn modified_ms(&self) -> io::Result<i64> {

@@ -241,10 +241,13 @@ impl<const N: usize> Entries<N> {
         CorruptIndexError { path: self.place.path(), position: u64::from(slot) * N as u64, what }
     }
 
+    #[inline]
     fn opened(&self) -> Result<&Opened<N>, IndexError> {
-        if let Some(opened) = self.opened.get() {
-            return Ok(opened);
-        }
+        self.opened.get().map_or_else(|| self.open_at_first_use(), Ok)
+    }
+
+    #[cold]
+    fn open_at_first_use(&self) -> Result<&Opened<N>, IndexError> {
         let opened = self.open(OpenMode::Create)?;
         Ok(self.opened.get_or_init(|| opened))
     }

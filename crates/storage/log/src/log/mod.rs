@@ -307,15 +307,17 @@ impl Log {
     }
 
     /// Takes the log out of use if written data may not have reached the disk.
+    #[inline]
     fn poison_on_failure<T>(&mut self, result: Result<T, StorageError>) -> Result<T, StorageError> {
-        if let Err(error) = &result
-            && self.poison.is_none()
-            && !matches!(error, StorageError::NoRoom(_) | StorageError::NoFiles(_))
-        {
+        result.inspect_err(|error| self.note_failure(error))
+    }
+
+    #[cold]
+    fn note_failure(&mut self, error: &StorageError) {
+        if self.poison.is_none() && !matches!(error, StorageError::NoRoom(_) | StorageError::NoFiles(_)) {
             tracing::error!(partition = %self.partition, %error, "log is out of use until it is opened anew");
             self.take_out_of_use(&error.to_string());
         }
-        result
     }
 
     /// Checks the log's invariants.

@@ -142,8 +142,10 @@ pub struct ProducerMarker {
 #[derive(Debug)]
 pub struct ProducerAppendInfo {
     origin: AppendOrigin,
-    /// State before the append.
-    current: ProducerStateEntry,
+    /// The producer's epoch before the append.
+    former_epoch: i16,
+    /// Its last sequence before the append, if it has a batch.
+    former_sequence: Option<i32>,
     verification: Option<VerificationState>,
     /// State after the append, with only the append's own batches.
     pub(super) updated: ProducerStateEntry,
@@ -153,12 +155,18 @@ pub struct ProducerAppendInfo {
 
 impl ProducerAppendInfo {
     pub(super) fn new(
-        current: ProducerStateEntry,
+        current: &ProducerStateEntry,
         origin: AppendOrigin,
         verification: Option<VerificationState>,
     ) -> Self {
-        let updated = current.without_batches();
-        Self { origin, current, verification, updated, started: Vec::new() }
+        Self {
+            origin,
+            former_epoch: current.producer_epoch,
+            former_sequence: current.batches().last().map(|batch| batch.last_sequence),
+            verification,
+            updated: current.without_batches(),
+            started: Vec::new(),
+        }
     }
 
     /// The producer.
@@ -253,7 +261,7 @@ impl ProducerAppendInfo {
             Err(ProducerStateError::OutOfOrderSequence { producer_id, offset, epoch, sequence, last, why })
         };
         if let Some(verification) = &self.verification {
-            if verification.supports_epoch_bump && sequence != 0 && self.current.batches().is_empty() {
+            if verification.supports_epoch_bump && sequence != 0 && self.former_sequence.is_none() {
                 return refuse(NO_SEQUENCE, "a transaction's producer without state begins with 0");
             }
             if sequence > verification.lowest_sequence {
@@ -267,7 +275,7 @@ impl ProducerAppendInfo {
             return Ok(());
         }
         // If retention has deleted all records of a producer, it may continue with any sequence.
-        if self.current.producer_epoch == NO_PRODUCER_EPOCH {
+        if self.former_epoch == NO_PRODUCER_EPOCH {
             return Ok(());
         }
         let last = self.last_sequence_of(epoch);
@@ -278,8 +286,8 @@ impl ProducerAppendInfo {
     fn last_sequence_of(&self, epoch: i16) -> i32 {
         if !self.updated.batches().is_empty() {
             self.updated.last_sequence()
-        } else if epoch == self.current.producer_epoch {
-            self.current.last_sequence()
+        } else if epoch == self.former_epoch {
+            self.former_sequence.unwrap_or(NO_SEQUENCE)
         } else {
             NO_SEQUENCE
         }

@@ -53,7 +53,7 @@ impl LastBatches {
 
     pub(super) fn push(&mut self, batch: BatchMetadata) {
         if self.len == BATCHES_RETAINED {
-            self.batches.rotate_left(1);
+            self.batches.copy_within(1.., 0);
             self.len -= 1;
         }
         self.batches[self.len] = batch;

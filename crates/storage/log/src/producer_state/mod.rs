@@ -84,9 +84,11 @@ impl ProducerStateManager {
 
     /// Begins the checks of an append; [`ProducerStateManager::update`] applies the changes.
     pub fn prepare_update(&self, producer_id: ProducerId, origin: AppendOrigin) -> ProducerAppendInfo {
-        let current = self.producers.get(&producer_id).cloned();
-        let current = current.unwrap_or_else(|| ProducerStateEntry::empty(producer_id));
-        ProducerAppendInfo::new(current, origin, self.verifications.state(producer_id).copied())
+        let verification = self.verifications.state(producer_id).copied();
+        match self.producers.get(&producer_id) {
+            Some(current) => ProducerAppendInfo::new(current, origin, verification),
+            None => ProducerAppendInfo::new(&ProducerStateEntry::empty(producer_id), origin, verification),
+        }
     }
 
     /// Applies checked changes.

@@ -120,13 +120,13 @@ impl LogFile {
     /// Writes `bytes`, which are `len` bytes in total, after the last batch. If the volume has no room for them, the
     /// file is not changed.
     pub(super) fn append(&mut self, mut bytes: &mut [IoSlice<'_>], len: u32) -> Result<(), DiskError> {
-        let file = Arc::clone(self.file()?);
+        self.file()?;
         self.dirty = true;
         let mut position = u64::from(self.size);
         let end = position + u64::from(len);
         self.file_len = self.file_len.max(end);
         while position < end {
-            let written = match file.write_vectored_at(bytes, position) {
+            let written = match self.file()?.write_vectored_at(bytes, position) {
                 Ok(0) => return Err(self.place.failed("append to", std::io::ErrorKind::WriteZero.into())),
                 Ok(written) => written,
                 Err(source) => {

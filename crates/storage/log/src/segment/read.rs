@@ -29,9 +29,12 @@ impl Segment {
 
     /// Finds the first batch whose last offset is at or above `offset`.
     pub fn translate_offset(&self, offset: Offset) -> Result<Option<BatchPosition>, SegmentError> {
-        if let Some(recent) = self.recent.find(offset) {
-            return Ok(Some(recent));
-        }
+        self.recent.find(offset).map_or_else(|| self.search_offset(offset), |recent| Ok(Some(recent)))
+    }
+
+    /// Its buffers take pages of the stack, which a reader of recent batches should not have to touch.
+    #[inline(never)]
+    fn search_offset(&self, offset: Offset) -> Result<Option<BatchPosition>, SegmentError> {
         let (below, above) = self.offset_index.around(offset)?;
         // Readers go on where a batch ends. Most batches have an entry, and then the next entry is that of the next batch.
         if let Some(next) = above.filter(|_| below.offset == Offset(offset.0.saturating_sub(1)))
@@ -154,6 +157,12 @@ impl Segment {
         if let Some(timestamp) = self.first_batch_timestamp.get() {
             return Ok(Some(*timestamp));
         }
+        self.read_first_batch_timestamp()
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn read_first_batch_timestamp(&self) -> Result<Option<Timestamp>, SegmentError> {
         let Some(first) = HeaderWalk::new(&self.log, 0).next()? else { return Ok(None) };
         Ok(Some(*self.first_batch_timestamp.get_or_init(|| first.header.max_timestamp)))
     }

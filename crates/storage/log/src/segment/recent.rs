@@ -32,6 +32,12 @@ impl RecentBatches {
 
     /// The first batch whose last offset is at or above `offset`; `None` if it is not among these.
     pub(super) fn find(&self, offset: Offset) -> Option<BatchPosition> {
+        // Most readers want the last batch, and the search would load the others from memory.
+        let last = self.0.back()?;
+        if (last.place.base_offset..=last.last_offset).contains(&offset) {
+            return Some(last.place);
+        }
+
         if offset < self.0.front()?.place.base_offset {
             return None;
         }
