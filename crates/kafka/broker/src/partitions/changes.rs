@@ -37,7 +37,7 @@ pub(super) struct Watch {
     /// The partition's slot in the session.
     slot: usize,
     session: Arc<SessionChanges>,
-    /// Whether it is in the session's list.
+    /// Whether it is in the session's list. It changes only under the session's lock.
     is_listed: AtomicBool,
 }
 
@@ -92,13 +92,13 @@ impl SessionChanges {
 impl Watch {
     /// Lists the partition, and wakes the waiting fetch if that has all it waits for.
     fn note(self: &Arc<Self>, bytes: u32, has_moved: bool) {
-        let was_listed = self.is_listed.swap(true, Ordering::SeqCst);
-        if was_listed && bytes == 0 && !has_moved {
+        if bytes == 0 && !has_moved && self.is_listed.load(Ordering::SeqCst) {
             return;
         }
         let mut guard = self.session.state.lock();
         let state = &mut *guard;
-        if !was_listed {
+        if !self.is_listed.load(Ordering::Relaxed) {
+            self.is_listed.store(true, Ordering::Relaxed);
             state.changed.push(Arc::clone(self));
         }
         state.bytes = state.bytes.saturating_add(bytes.into());

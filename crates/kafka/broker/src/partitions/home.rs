@@ -1,6 +1,7 @@
 //! The log of a partition and its directory. Both change when the log moves to another directory while in use.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::{ArcSwap, Guard};
 use ottla_log::log::{Log, StorageError};
@@ -20,38 +21,58 @@ pub(super) struct Home {
 
 /// The current log and directory of a partition.
 #[derive(Debug)]
-pub(super) struct HomeCell(ArcSwap<Home>);
+pub(super) struct HomeCell {
+    current: ArcSwap<Home>,
+    /// Few logs ever move, and each load of `current` takes two atomic operations.
+    has_moved: AtomicBool,
+    first_directory: Arc<Directory>,
+}
 
 impl HomeCell {
     pub(super) fn new(log: LogHandle, directory: Arc<Directory>) -> Self {
-        Self(ArcSwap::from_pointee(Home { log, directory }))
+        Self {
+            first_directory: Arc::clone(&directory),
+            has_moved: AtomicBool::new(false),
+            current: ArcSwap::from_pointee(Home { log, directory }),
+        }
     }
 
     pub(super) fn load(&self) -> Guard<Arc<Home>> {
-        self.0.load()
+        self.current.load()
+    }
+
+    fn has_moved(&self) -> bool {
+        self.has_moved.load(Ordering::SeqCst)
     }
 }
 
 impl Partition {
     pub(super) fn home(&self) -> Arc<Home> {
-        self.home.0.load_full()
+        self.home.current.load_full()
     }
 
     /// Switches to a log in another directory. The caller holds the lock of the old log, so that no request appends to
     /// it any more.
     pub(super) fn set_home(&self, home: Home) {
-        self.home.0.store(Arc::new(home));
+        self.home.has_moved.store(true, Ordering::SeqCst);
+        self.home.current.store(Arc::new(home));
         self.forget_lack_of_room();
     }
 
     /// Its log directory.
     pub fn directory(&self) -> Arc<Directory> {
-        Arc::clone(&self.home.0.load().directory)
+        self.with_directory(Arc::clone)
+    }
+
+    #[inline]
+    pub(super) fn with_directory<T>(&self, work: impl FnOnce(&Arc<Directory>) -> T) -> T {
+        let moved = self.home.has_moved().then(|| self.home.load());
+        work(moved.as_ref().map_or(&self.home.first_directory, |home| &home.directory))
     }
 
     /// Whether its log directory works.
     pub fn is_online(&self) -> bool {
-        self.home.0.load().directory.is_online()
+        self.with_directory(|directory| directory.is_online())
     }
 
     /// Calls `work` with the locked log.
@@ -68,18 +89,17 @@ impl Partition {
         loop {
             let mut log = lock(&home.log);
             // The log may have moved during the wait for the lock. It cannot move while the lock is held.
-            let current = self.home.load();
-            if Arc::ptr_eq(&home, &current) {
+            if !self.home.has_moved() || Arc::ptr_eq(&home, &self.home.load()) {
                 return work(&mut log, &home);
             }
             drop(log);
-            home = current;
+            home = self.home.load();
         }
     }
 
     /// Whether its log directory has space for an append of this many bytes.
     pub(super) fn has_room(&self, bytes: usize, origin: AppendOrigin) -> bool {
-        self.has_room_in(&self.home.0.load().directory, bytes, origin)
+        self.with_directory(|directory| self.has_room_in(directory, bytes, origin))
     }
 
     pub(super) fn has_room_in(&self, directory: &Directory, bytes: usize, origin: AppendOrigin) -> bool {
@@ -88,6 +108,6 @@ impl Partition {
 
     /// Reports a failure to its log directory.
     pub(super) fn report_failure(&self, error: &StorageError) {
-        self.home.0.load().directory.report_failure(error);
+        self.with_directory(|directory| directory.report_failure(error));
     }
 }

@@ -384,7 +384,7 @@ impl Partition {
 
     /// Runs an append, and notes if it stalls.
     pub(super) fn watch_append<T>(&self, append: impl FnOnce() -> T) -> T {
-        self.home.load().directory.appends.watch(|| self.replication.now().0, append)
+        self.with_directory(|directory| directory.appends.watch(|| self.replication.now().0, append))
     }
 
     /// Wakes the requests that waited for this progress.

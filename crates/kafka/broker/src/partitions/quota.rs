@@ -128,28 +128,27 @@ impl ReplicationQuotas {
 impl Partition {
     /// Whether a follower gets no records now: the quota is exceeded, and its replica is throttled and not in sync.
     pub fn is_held_back_from(&self, follower: i32) -> bool {
-        let settings = self.topic().settings();
-        settings.throttled_replicas.as_leader.contains(self.index())
+        self.topic().throttles(|replicas| replicas.as_leader.contains(self.index()))
             && self.replication.quotas.leader.is_exceeded(self.replication.elapsed())
             && !self.is_in_sync(follower)
     }
 
     /// Counts bytes of records sent to a follower.
     pub fn count_sent(&self, bytes: u64) {
-        if self.topic().settings().throttled_replicas.as_leader.contains(self.index()) {
+        if self.topic().throttles(|replicas| replicas.as_leader.contains(self.index())) {
             self.replication.quotas.leader.add(bytes, self.replication.elapsed());
         }
     }
 
     /// Whether this node must not copy records now, unless its replica is in sync.
     pub(super) fn is_throttled(&self) -> bool {
-        self.topic().settings().throttled_replicas.as_follower.contains(self.index())
+        self.topic().throttles(|replicas| replicas.as_follower.contains(self.index()))
             && self.replication.quotas.follower.is_exceeded(self.replication.elapsed())
     }
 
     /// Counts bytes of records copied from the leader.
     pub(super) fn count_copied(&self, bytes: u64) {
-        if self.topic().settings().throttled_replicas.as_follower.contains(self.index()) {
+        if self.topic().throttles(|replicas| replicas.as_follower.contains(self.index())) {
             self.replication.quotas.follower.add(bytes, self.replication.elapsed());
         }
     }

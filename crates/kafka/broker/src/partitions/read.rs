@@ -126,14 +126,14 @@ impl Partition {
             isolation: FetchIsolation::LogEnd,
         };
         let check = self.with_log(|log| match log.read(&options) {
-            Ok(read) => log.check_of(offset, &read).map(Some),
+            Ok(read) => log.check_of(offset, &read).map(|check| Some(Box::new(check))),
             Err(error @ ReadError::Storage(_)) => Err(error),
             Err(_) => Ok(None),
         });
         check.and_then(|check| self.verify(check)).map_err(|error| self.report_read_error(error, offset))
     }
 
-    fn verify(&self, check: Option<ReadCheck>) -> Result<(), ReadError> {
+    fn verify(&self, check: Option<Box<ReadCheck>>) -> Result<(), ReadError> {
         check.map_or(Ok(()), |check| check.run(&self.home().log))
     }
 
@@ -261,7 +261,7 @@ fn read_log(
     partition: &Partition,
     log: &mut Log,
     read: &Read,
-) -> Result<(PartitionRead, Option<ReadCheck>), ReadFailure> {
+) -> Result<(PartitionRead, Option<Box<ReadCheck>>), ReadFailure> {
     let (high_watermark, last_stable_offset) = (log.high_watermark(), log.last_stable_offset());
     let (log_start_offset, log_end_offset) = (log.log_start_offset(), log.log_end_offset());
     // A consumer that has moved here may be ahead of the mirror. It gets nothing until the copy reaches its offset, since it would
@@ -280,7 +280,7 @@ fn read_log(
                 || log.damage().needs_repair();
             let advances = found.slice.is_some() || found.fetch_offset.offset != read.offset;
             if is_unverified && advances && !found.first_batch_incomplete {
-                check = Some(log.check_of(read.offset, &found)?);
+                check = Some(Box::new(log.check_of(read.offset, &found)?));
             }
 
             let is_behind = is_behind(log, &found, read.isolation);

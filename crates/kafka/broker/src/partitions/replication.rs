@@ -70,6 +70,13 @@ impl std::fmt::Debug for Replication {
     }
 }
 
+/// Loads the brokers only when one is asked for, which an append with all followers in sync never does.
+impl Brokers for Replication {
+    fn serving(&self, broker: i32) -> Option<ServingBroker> {
+        self.brokers().serving(broker)
+    }
+}
+
 impl Replication {
     pub(super) fn new(node_id: i32, clock: Arc<dyn Clock>, config: &ServerConfig) -> Arc<Self> {
         Arc::new(Self {

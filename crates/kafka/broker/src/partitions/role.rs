@@ -16,7 +16,7 @@ use super::Partition;
 use super::assignment::Assignment;
 use super::error::PartitionError;
 use super::partition::{FOLLOWING, NOT_LEADING};
-use super::replication::LiveBrokers;
+use super::replication::Replication;
 use super::waiters::Progress;
 
 /// The role of this node for a partition. Locked while the log is locked, or alone.
@@ -157,12 +157,12 @@ impl Partition {
     fn handle_leader_event(
         &self,
         log: &mut Log,
-        event: impl FnOnce(&mut Leader, Timestamp, &LiveBrokers) -> Outcome,
+        event: impl FnOnce(&mut Leader, Timestamp, &Replication) -> Outcome,
     ) {
         let Role::Leads(leader) = &mut *self.role.lock() else { return };
         // Without followers the time decides nothing, and reading the clock would slow down every append.
         let now = if leader.followers().is_empty() { Timestamp(0) } else { self.replication.now() };
-        let outcome = event(leader, now, &self.replication.brokers());
+        let outcome = event(leader, now, &self.replication);
         let max = log.high_watermark_max();
         self.apply_outcome(leader, outcome, log, max);
     }

@@ -3,7 +3,7 @@
 use std::borrow::Borrow;
 use std::hash::{BuildHasher, Hash};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, Guard};
@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use super::Partition;
 use super::error::PartitionError;
 use super::metrics::TopicMetrics;
+use super::quota::ThrottledReplicas;
 use super::settings::TopicSettings;
 use crate::contracts::Breaches;
 
@@ -26,6 +27,8 @@ pub struct TopicState {
     /// Its id.
     pub id: Uuid,
     settings: ArcSwap<TopicSettings>,
+    /// Whether the settings have ever throttled a replica. If not, replication need not load them.
+    was_throttled: AtomicBool,
     /// Its counters.
     pub metrics: TopicMetrics,
     pub breaches: Breaches,
@@ -39,11 +42,11 @@ pub struct TopicState {
 
 impl TopicState {
     pub(super) fn new(name: KafkaString, id: Uuid, settings: TopicSettings, now: Duration) -> Arc<Self> {
-        let settings = ArcSwap::from_pointee(settings);
         Arc::new(Self {
             name,
             id,
-            settings,
+            was_throttled: AtomicBool::new(settings.throttled_replicas != ThrottledReplicas::default()),
+            settings: ArcSwap::from_pointee(settings),
             metrics: TopicMetrics::default(),
             breaches: Breaches::default(),
             producers: Mutex::default(),
@@ -58,7 +61,14 @@ impl TopicState {
     }
 
     pub(super) fn set_settings(&self, settings: TopicSettings) {
+        self.was_throttled
+            .fetch_or(settings.throttled_replicas != ThrottledReplicas::default(), Ordering::Relaxed);
         self.settings.store(Arc::new(settings));
+    }
+
+    /// Whether the topic has throttled replicas that pass the test.
+    pub(super) fn throttles(&self, test: impl FnOnce(&ThrottledReplicas) -> bool) -> bool {
+        self.was_throttled.load(Ordering::Relaxed) && test(&self.settings().throttled_replicas)
     }
 }
 

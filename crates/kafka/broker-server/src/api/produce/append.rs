@@ -86,6 +86,13 @@ impl Appended {
         is_ok.then(|| partition.acknowledgement(wait))
     }
 
+    /// Whether replicas still lack the batch. A batch that all have is safe, and is not checked again.
+    pub(super) fn is_pending(&mut self) -> bool {
+        let acknowledgement = self.acknowledgement();
+        self.is_safe |= acknowledgement == Some(Acknowledgement::Done);
+        acknowledgement == Some(Acknowledgement::Pending)
+    }
+
     /// Reports a failure, although the batch was appended.
     pub(super) fn fail(&mut self, error: ErrorCode) {
         self.response.error_code = error.number();

@@ -189,9 +189,10 @@ async fn flush(broker: &Arc<Broker>, appended: &mut [Appended]) {
 async fn wait_for_replicas(appended: &mut [Appended], deadline: Instant) {
     let waited = timeout_at(deadline, async {
         // The response needs all of them, so one at a time is enough, and followers copy them together.
-        for appended in appended.iter().rev() {
-            let Some((partition, wait)) = &appended.required else { continue };
-            while appended.acknowledgement() == Some(Acknowledgement::Pending) {
+        for appended in appended.iter_mut().rev() {
+            while appended.is_pending()
+                && let Some((partition, wait)) = &appended.required
+            {
                 let mut registration = Registration::for_high_watermarks(1);
                 registration.add(partition, Wanted::HighWatermark(wait.offset));
                 registration.done().await;
