@@ -10,6 +10,7 @@ use ottla_record::{LeaderEpoch, Offset, Timestamp};
 use ottla_replica::{FollowerLog, Step};
 
 use super::Partition;
+use super::partition::FOLLOWING;
 use super::waiters::Progress;
 
 /// A log as the follower's state machine sees it.
@@ -98,11 +99,13 @@ impl Partition {
     /// Fails unless this node follows in this leader epoch. The result stays true while the log or `truncating` is
     /// locked.
     fn check_follows(&self, epoch: LeaderEpoch) -> Result<(), FollowError> {
-        let follows = self.source().is_some_and(|(_, known)| known == epoch) && !self.is_retired();
+        let follows = self.leader_epoch.load(Ordering::Acquire) == FOLLOWING
+            && self.known_epoch.load(Ordering::Acquire) == epoch.0
+            && !self.is_retired();
         if follows { Ok(()) } else { Err(FollowError::NotFollowing(epoch)) }
     }
 
-    /// Applies a step of the follower to the log. Blocks for as long as the disk takes.
+    /// Applies a step of the follower to the log, and then shows the log to `resume`. Blocks for as long as the disk takes.
     ///
     /// Returns the offset up to which the log must be flushed before the next fetch, which tells the leader that it has the records.
     pub(super) fn apply_step(
@@ -111,12 +114,13 @@ impl Partition {
         step: &Step,
         records: &[u8],
         now: Timestamp,
+        resume: impl FnOnce(&FollowedLog<'_>),
     ) -> Result<Option<Offset>, FollowError> {
         match *step {
             Step::Append { epoch_max, high_watermark, log_start } => {
                 let options = FollowerAppendOptions { leader_epoch: epoch_max, now };
                 let unflushed = self.append_as_follower(epoch, records, &options, log_start)?;
-                self.apply_leader_offsets(epoch, high_watermark, log_start)?;
+                self.apply_leader_offsets(epoch, high_watermark, log_start, resume)?;
                 return Ok(unflushed);
             }
             Step::Truncate(target) => {
@@ -141,6 +145,8 @@ impl Partition {
             }
             Step::AskBounds | Step::Wait | Step::Ignore => {}
         }
+
+        self.as_follower(epoch, resume)?;
         Ok(None)
     }
 
@@ -209,6 +215,7 @@ impl Partition {
         epoch: LeaderEpoch,
         high_watermark: Offset,
         log_start: Offset,
+        resume: impl FnOnce(&FollowedLog<'_>),
     ) -> Result<(), FollowError> {
         let before = self.high_watermark();
         self.with_log(|log| {
@@ -231,6 +238,7 @@ impl Partition {
                 }
             }
             self.high_watermark.store(log.high_watermark().0, Ordering::SeqCst);
+            resume(&FollowedLog(log));
             Ok::<_, FollowError>(())
         })?;
         let high_watermark = self.high_watermark();

@@ -23,7 +23,7 @@ impl Partition {
         let epoch = leader.leader_epoch().unwrap();
         let (mut follower, first) = self.as_follower(epoch, |log| Follower::new(NOW, epoch, 0, log)).unwrap();
         if let Some(first) = first {
-            self.apply_step(epoch, &first, &[], NOW).unwrap();
+            self.apply_step(epoch, &first, &[], NOW, |_| ()).unwrap();
             return false;
         }
         let position = follower.position();
@@ -72,7 +72,7 @@ impl Partition {
                 step => step,
             });
         let step = step.unwrap();
-        match self.apply_step(epoch, &step, &records, self.replication.wall_time()) {
+        match self.apply_step(epoch, &step, &records, self.replication.wall_time(), |_| ()) {
             // A fetcher tries again after these.
             Err(FollowError::Damaged(_) | FollowError::Append(AppendError::Corrupt(_))) => return false,
             applied => applied.unwrap().into_iter().for_each(|end| self.sync_segments(end, NOW).unwrap()),

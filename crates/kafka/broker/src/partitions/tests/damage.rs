@@ -264,7 +264,7 @@ fn damage_report_has_old_losses_of_visible_topics() {
 #[test]
 fn follower_saves_committed_records_that_its_leader_lacks() {
     let rig = filled_with(NODE, "ottla.quarantine.bytes=1");
-    lead(&rig, OTHER).apply_step(LeaderEpoch(1), &Step::Truncate(Offset(6)), &[], NOW).unwrap();
+    lead(&rig, OTHER).apply_step(LeaderEpoch(1), &Step::Truncate(Offset(6)), &[], NOW, |_| ()).unwrap();
     repair(&rig, None);
 
     assert_eq!((quarantined(&rig), lost(&rig)), (1, vec![(6, 8)]));
@@ -440,7 +440,7 @@ fn damage_is_found_just_after_other_segments_have_changed() {
 fn deleted_records_do_not_return_when_a_follower_is_killed() {
     let rig = filled(NODE);
     let step = Step::Append { epoch_max: LeaderEpoch(1), high_watermark: Offset(9), log_start: Offset(1) };
-    lead(&rig, OTHER).apply_step(LeaderEpoch(1), &step, &[], NOW).unwrap();
+    lead(&rig, OTHER).apply_step(LeaderEpoch(1), &step, &[], NOW, |_| ()).unwrap();
     rig.partitions().run_tick();
 
     assert_eq!(restart(rig).partition(0).log_start_offset(), Offset(1));

@@ -84,7 +84,7 @@ fn log_below_the_leaders_start_is_saved_only_after_a_recovery() {
             leader: 2,
             ..assignment(epoch)
         });
-        partition.apply_step(LeaderEpoch(epoch), &Step::StartAt(Offset(10)), &[], NOW).unwrap();
+        partition.apply_step(LeaderEpoch(epoch), &Step::StartAt(Offset(10)), &[], NOW, |_| ()).unwrap();
         let listing = rig.disk.list(Path::new("/data/a")).unwrap();
         assert_eq!(listing.iter().filter(|entry| entry.name.ends_with("-stray")).count(), strays);
     }

@@ -3,14 +3,16 @@
 mod references;
 mod tiered;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use hashbrown::HashMap;
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
 use ottla_replica::{
-    Answer, FetchPosition, FetchSession, FetchTarget, Follower, LeaderBounds, Step, TopicIdPartition,
+    Answer, FetchPosition, FetchSession, FetchTarget, Follower, FollowerLog, LeaderBounds, Step,
+    TopicIdPartition,
 };
 use ottla_wire::ErrorCode;
 use ottla_wire::api::fetch::{FetchRequest, FetchResponse, PartitionData, ReplicaState};
@@ -59,6 +61,8 @@ struct Followed {
     resumes: Timestamp,
     /// Whether its log may have records that must be flushed before a fetch acknowledges them.
     awaits_flush: bool,
+    /// The start of its log after the last step, which saves the next request a lock.
+    log_start: Option<Offset>,
 }
 
 impl Followed {
@@ -67,18 +71,22 @@ impl Followed {
     }
 
     /// What to fetch now, or else when to look again: `None` before new metadata.
-    fn target(&self, now: Timestamp) -> Result<FetchTarget, Option<Timestamp>> {
+    fn target(&mut self, now: Timestamp) -> Result<FetchTarget, Option<Timestamp>> {
+        let log_start = self.log_start.take();
         let due = self.follower.due().map(|due| due.max(self.resumes));
         if due.is_none_or(|due| due > now) {
             return Err(due);
         }
-        let is_paused = !self.is_in_sync && self.partition.is_throttled() || self.partition.directory().is_exhausted()
+        let is_paused = !self.is_in_sync && self.partition.is_throttled() || self.partition.with_directory(|directory| directory.is_exhausted())
             // The background thread tries again.
             || self.awaits_flush && self.partition.must_flush();
         if is_paused {
             return Err(Some(Timestamp(now.0 + PAUSE_MS)));
         }
-        Ok(FetchTarget { position: self.follower.position(), log_start: self.partition.log_start_offset() })
+        Ok(FetchTarget {
+            position: self.follower.position(),
+            log_start: log_start.unwrap_or_else(|| self.partition.log_start_offset()),
+        })
     }
 }
 
@@ -90,7 +98,12 @@ struct Resting {
 
 impl Resting {
     /// The target of a partition, if it is followed and need not rest.
-    fn target(&mut self, id: TopicIdPartition, followed: &Followed, now: Timestamp) -> Option<FetchTarget> {
+    fn target(
+        &mut self,
+        id: TopicIdPartition,
+        followed: &mut Followed,
+        now: Timestamp,
+    ) -> Option<FetchTarget> {
         followed.target(now).map_err(|due| self.partitions.extend(due.map(|due| (due, id)))).ok()
     }
 
@@ -114,7 +127,7 @@ pub enum Next {
 
 pub struct Fetcher {
     options: FetcherOptions,
-    followed: BTreeMap<TopicIdPartition, Followed>,
+    followed: HashMap<TopicIdPartition, Followed>,
     session: FetchSession,
     /// Partitions whose fetch position may have changed since the last request.
     changed: Vec<TopicIdPartition>,
@@ -133,7 +146,7 @@ impl Fetcher {
     pub fn new(options: FetcherOptions) -> Self {
         Self {
             options,
-            followed: BTreeMap::new(),
+            followed: HashMap::new(),
             session: FetchSession::default(),
             changed: Vec::new(),
             resting: Resting::default(),
@@ -240,14 +253,15 @@ impl Fetcher {
             changed.extend(std::iter::from_fn(|| resting.take_due(now)));
             changed.sort_unstable();
             changed.dedup();
-            let target = |id| (id, followed.get(&id).and_then(|followed| resting.target(id, followed, now)));
+            let target =
+                |id| (id, followed.get_mut(&id).and_then(|followed| resting.target(id, followed, now)));
             return session.request_changed(changed.drain(..).map(target), bytes_max);
         }
         self.all_checked = Some(now);
         changed.clear();
         resting.partitions.clear();
         let targets =
-            followed.iter().filter_map(|(id, followed)| Some((*id, resting.target(*id, followed, now)?)));
+            followed.iter_mut().filter_map(|(id, followed)| Some((*id, resting.target(*id, followed, now)?)));
         session.request(targets.collect(), bytes_max)
     }
 
@@ -277,6 +291,7 @@ impl Fetcher {
                 is_anchored: false,
                 resumes: now,
                 awaits_flush,
+                log_start: None,
             },
         );
         if let Some(first) = first {
@@ -332,7 +347,7 @@ impl Fetcher {
         let (mut out_of_range, mut moved) = (Vec::new(), Vec::new());
         let mut copied = 0;
         for topic in response.responses {
-            for data in topic.partitions {
+            for data in &topic.partitions {
                 if copied >= BULK_BYTES {
                     copied = 0;
                     make_way().await;
@@ -341,7 +356,7 @@ impl Fetcher {
                 let id = TopicIdPartition { topic: topic.topic_id, partition: data.partition_index };
                 let Some(position) = self.session.sent(&id).map(|target| target.position) else { continue };
                 self.changed.push(id);
-                if self.makes_way(partitions, id, &data, now) {
+                if self.makes_way(partitions, id, data, now) {
                     continue;
                 }
                 let is_moved = data.error_code == ErrorCode::OffsetMovedToTieredStorage.number();
@@ -389,10 +404,11 @@ impl Fetcher {
         data: &PartitionData,
         came: Timestamp,
     ) -> bool {
-        let has_records = data.records.as_ref().is_some_and(|records| !records.is_empty());
-        let Some(followed) =
-            self.followed.get_mut(&id).filter(|followed| has_records && !followed.is_anchored)
-        else {
+        if data.records.as_ref().is_none_or(|records| records.is_empty()) {
+            return false;
+        }
+
+        let Some(followed) = self.followed.get_mut(&id).filter(|followed| !followed.is_anchored) else {
             return false;
         };
         let now = partitions.replication.now();
@@ -408,11 +424,11 @@ impl Fetcher {
         &mut self,
         id: TopicIdPartition,
         position: &FetchPosition,
-        data: PartitionData,
+        data: &PartitionData,
         now: Timestamp,
     ) -> Option<Step> {
         let followed = self.followed.get_mut(&id)?;
-        let answer = answer_of(&data);
+        let answer = answer_of(data);
         if answer.error != ErrorCode::None {
             let (topic, error) = (&followed.partition.topic().name, answer.error.name());
             tracing::debug!(%topic, partition = id.partition, ?position, error, "the leader refused a fetch");
@@ -424,9 +440,9 @@ impl Fetcher {
             self.followed.remove(&id);
             return None;
         };
-        let records = data.records.unwrap_or_default();
+        let records = data.records.as_deref().unwrap_or_default();
         followed.partition.count_copied(records.len() as u64);
-        self.apply_step(id, &step, &records, now);
+        self.apply_step(id, &step, records, now);
         if let Some(followed) = self.followed.get_mut(&id) {
             followed.is_in_sync = followed.follower.position().offset >= answer.high_watermark;
         }
@@ -436,27 +452,29 @@ impl Fetcher {
     /// Applies a step of the follower, and continues at the new end of the log.
     fn apply_step(&mut self, id: TopicIdPartition, step: &Step, records: &[u8], now: Timestamp) {
         let Some(followed) = self.followed.get_mut(&id) else { return };
-        let (epoch, partition) = (followed.epoch(), Arc::clone(&followed.partition));
-        let Some(_copying) = partition.lock_for_fetcher(followed.turn) else {
-            self.followed.remove(&id);
-            return;
-        };
+        let epoch = followed.epoch();
+        let Followed { partition, follower, log_start, turn, .. } = followed;
         if let Step::Truncate(_) | Step::StartAt(_) = step {
-            self.truncated.push(Arc::clone(&partition));
+            self.truncated.push(Arc::clone(partition));
             tracing::debug!(topic = %partition.topic().name, partition = id.partition, ?step, "truncating a log that diverges from its leader's");
         }
-        let Some(partitions) = self.options.partitions.upgrade() else { return };
-        partitions.replication.metrics.bytes_in.add(records.len() as u64);
-        let follower = &mut followed.follower;
-        let taken = partition
-            .apply_step(epoch, step, records, partitions.now())
-            .map(|end| self.unflushed.extend(end.map(|end| (Arc::clone(&partition), end))))
-            .and_then(|()| partition.as_follower(epoch, |log| follower.resume(log)));
+
+        let taken =
+            partition.lock_for_fetcher(*turn).ok_or(FollowError::NotFollowing(epoch)).and_then(|_copying| {
+                if !records.is_empty() {
+                    partition.replication.metrics.bytes_in.add(records.len() as u64);
+                }
+                partition.apply_step(epoch, step, records, partition.replication.wall_time(), |log| {
+                    follower.resume(log);
+                    *log_start = Some(log.log_start());
+                })
+            });
+
         match taken {
-            Ok(()) => {}
+            Ok(end) => self.unflushed.extend(end.map(|end| (Arc::clone(partition), end))),
             Err(FollowError::NotFollowing(_)) => drop(self.followed.remove(&id)),
             // The directory logs it once.
-            Err(FollowError::NoRoom) => drop(followed.follower.handle_failure(now)),
+            Err(FollowError::NoRoom) => drop(follower.handle_failure(now)),
             Err(error) => {
                 let (topic, number) = (&partition.topic().name, id.partition);
                 // The directory logs a lack of descriptors once.
@@ -466,7 +484,7 @@ impl Fetcher {
                 if let Some(error) = error.storage() {
                     partition.report_failure(error);
                 }
-                followed.follower.handle_failure(now);
+                follower.handle_failure(now);
             }
         }
     }

@@ -50,6 +50,7 @@ impl Fetcher {
             self.segment_of_leader(partitions.node_id, &segments, &partition, epoch, first?).await?;
         let start = remote.start_behind(&partition, &segment, log_start).ok()?;
         let followed = self.followed.get_mut(&id)?;
+        followed.log_start = None;
         let (_copying, follower) = (partition.lock_for_fetcher(followed.turn)?, &mut followed.follower);
         let started = partition.start_behind_remote(epoch, &start, partitions.now());
         match started.and_then(|()| partition.as_follower(epoch, |log| follower.resume(log))) {
