@@ -6,18 +6,23 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 
-use futures_util::task::AtomicWaker;
+use parking_lot::Mutex;
 
 /// Waits for a future that is rarely ready, and polls it only when it has woken the task. Each poll of a shared signal takes a
 /// lock of the signal, and a connection is polled for each of its requests.
 pub async fn signalled<F: Future>(signal: F) -> F::Output {
     let mut signal = pin!(signal);
-    let wakes = Arc::new(Wakes { is_woken: AtomicBool::new(true), task: AtomicWaker::new() });
+    let wakes = Arc::new(Wakes { is_woken: AtomicBool::new(true), task: Mutex::new(None) });
     let waker = Waker::from(Arc::clone(&wakes));
+    let mut registered: Option<Waker> = None;
+
     poll_fn(|context| {
         // Before the flag is read: the signal sets it, and then wakes the task.
-        wakes.task.register(context.waker());
-        match wakes.is_woken.swap(false, Ordering::AcqRel) {
+        if !registered.as_ref().is_some_and(|task| task.will_wake(context.waker())) {
+            registered = Some(context.waker().clone());
+            wakes.task.lock().clone_from(&registered);
+        }
+        match wakes.is_woken.load(Ordering::Acquire) && wakes.is_woken.swap(false, Ordering::AcqRel) {
             true => signal.as_mut().poll(&mut Context::from_waker(&waker)),
             false => Poll::Pending,
         }
@@ -27,13 +32,15 @@ pub async fn signalled<F: Future>(signal: F) -> F::Output {
 
 struct Wakes {
     is_woken: AtomicBool,
-    task: AtomicWaker,
+    /// It stays after a wake-up, so that most polls need no atomic operation.
+    task: Mutex<Option<Waker>>,
 }
 
 impl Wake for Wakes {
     fn wake(self: Arc<Self>) {
         self.is_woken.store(true, Ordering::Release);
-        self.task.wake();
+        let task = self.task.lock().clone();
+        task.into_iter().for_each(Waker::wake);
     }
 }
 

@@ -73,7 +73,9 @@ impl PendingRequests {
         if self.requests.is_empty() {
             return Poll::Ready(None);
         }
-        self.requests.iter_mut().for_each(|pending| pending.advance(context));
+
+        let mut now = None;
+        self.requests.iter_mut().for_each(|pending| pending.advance(context, &mut now));
         match self.requests.pop_front_if(|oldest| matches!(oldest.step, Step::Done(_))) {
             Some(PendingRequest { request, step: Step::Done(reply) }) => Poll::Ready(Some((request, reply))),
             _ => Poll::Pending,
@@ -105,14 +107,14 @@ enum Step {
 }
 
 impl PendingRequest {
-    /// Works on the response, and measures the time of that.
-    fn advance(&mut self, context: &mut Context<'_>) {
+    /// Works on the response, and measures the time of that. `now` is when the work on the request before it ended.
+    fn advance(&mut self, context: &mut Context<'_>, now: &mut Option<Instant>) {
         let Step::Waiting(reply) = &mut self.step else { return };
-        let begun = Instant::now();
+        let begun = now.unwrap_or_else(Instant::now);
         if let Poll::Ready(reply) = reply.as_mut().poll(context) {
             self.step = Step::Done(reply);
         }
-        self.request.times.worked += begun.elapsed();
+        self.request.times.worked += *now.insert(Instant::now()) - begun;
     }
 }
 

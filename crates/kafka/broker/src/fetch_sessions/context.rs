@@ -150,26 +150,31 @@ impl FetchSessions {
     }
 
     /// Ends a request whose partitions have been read: updates the session, and removes the partitions that need not be
-    /// sent. Returns the session id for the response, 0 for none.
+    /// sent. `wanted` has an item for each of them. Returns the session id for the response, 0 for none.
     ///
     /// # Errors
     ///
     /// If another request has continued the session meanwhile; with the session's id.
-    pub fn end<T>(
+    pub fn end<'a, T>(
         &self,
         context: &FetchContext,
-        partitions: &mut Vec<(WantedPartition, T)>,
+        mut wanted: impl Iterator<Item = &'a WantedPartition>,
+        partitions: &mut Vec<T>,
         summary: impl Fn(&T) -> PartitionSummary,
     ) -> Result<i32, (ErrorCode, i32)> {
         match context {
             FetchContext::Sessionless => Ok(NO_SESSION),
-            FetchContext::Full(header) => Ok(self.create(header, partitions, summary)),
+            FetchContext::Full(header) => {
+                Ok(self.create(header, &wanted.zip(partitions.iter().map(summary)).collect::<Vec<_>>()))
+            }
             FetchContext::Incremental { session, epoch, .. } => {
                 let mut session = session.lock();
                 if session.epoch != *epoch {
                     return Err((ErrorCode::InvalidFetchSessionEpoch, session.id));
                 }
-                partitions.retain(|(wanted, data)| session.update(wanted.slot, &summary(data)));
+                partitions.retain(|data| {
+                    wanted.next().is_some_and(|wanted| session.update(wanted.slot, &summary(data)))
+                });
                 session.end_reading();
                 Ok(session.id)
             }
@@ -195,20 +200,15 @@ impl FetchSessions {
         }
     }
 
-    fn create<T>(
-        &self,
-        header: &FetchHeader,
-        partitions: &[(WantedPartition, T)],
-        summary: impl Fn(&T) -> PartitionSummary,
-    ) -> i32 {
+    fn create(&self, header: &FetchHeader, partitions: &[(&WantedPartition, PartitionSummary)]) -> i32 {
         if partitions.len() > PARTITIONS_MAX {
             return NO_SESSION;
         }
         let create = |id| {
             let mut session = Session::new(id, header.follower.is_some(), header.uses_topic_ids, header.now);
-            for (wanted, data) in partitions {
+            for &(wanted, summary) in partitions {
                 let slot = session.add_or_update(wanted.clone());
-                let sent = PartitionSummary { has_records: false, has_error: false, ..summary(data) };
+                let sent = PartitionSummary { has_records: false, has_error: false, ..summary };
                 session.update(slot, &sent);
             }
             session

@@ -56,7 +56,7 @@ fn begin(sessions: &FetchSessions, partitions: i32, header: FetchHeader) -> i32 
     let (context, wanted) =
         sessions.begin(header, (0..partitions).map(wanted).collect(), Vec::new()).unwrap();
     let mut answers: Vec<_> = wanted.into_iter().map(|wanted| (wanted, UNCHANGED)).collect();
-    sessions.end(&context, &mut answers, |answer| *answer).unwrap()
+    end(sessions, &context, &mut answers).unwrap()
 }
 
 /// Continues a session; returns the partitions that must be sent.
@@ -68,8 +68,18 @@ fn continue_session(
     let (context, wanted) = sessions.begin(header, Vec::new(), Vec::new())?;
     let mut answers: Vec<_> =
         wanted.into_iter().map(|wanted| (wanted.clone(), answer(wanted.key.index))).collect();
-    sessions.end(&context, &mut answers, |answer| *answer).map_err(|(error, _)| error)?;
+    end(sessions, &context, &mut answers).map_err(|(error, _)| error)?;
     Ok(answers.iter().map(|(wanted, _)| wanted.key.index).collect())
+}
+
+/// Ends a request, and keeps the partitions that must be sent.
+fn end(
+    sessions: &FetchSessions,
+    context: &FetchContext,
+    answers: &mut Vec<(WantedPartition, PartitionSummary)>,
+) -> Result<i32, (ErrorCode, i32)> {
+    let wanted: Vec<_> = answers.iter().map(|(wanted, _)| wanted.clone()).collect();
+    sessions.end(context, wanted.iter(), answers, |(_, summary)| *summary)
 }
 
 #[test]
@@ -126,7 +136,7 @@ fn session_does_not_keep_request_in_memory() {
         let named = WantedPartition { key: PartitionKey { topic, index: 0 }, ..wanted(0) };
         let (context, wanted) = sessions.begin(header, vec![named], Vec::new()).unwrap();
         let mut answers: Vec<_> = wanted.into_iter().map(|wanted| (wanted, UNCHANGED)).collect();
-        sessions.end(&context, &mut answers, |answer| *answer).unwrap()
+        end(&sessions, &context, &mut answers).unwrap()
     };
     let id = fetch(header(0, 0, 0));
     fetch(header(id, 1, 1));
@@ -152,7 +162,7 @@ fn second_request_with_same_epoch_fails() {
     // The client continues before it has the first response.
     sessions.begin(header(id, 2, 0), Vec::new(), Vec::new()).unwrap();
     let mut answers = vec![(wanted(0), UNCHANGED)];
-    let late = sessions.end(&first, &mut answers, |answer| *answer);
+    let late = end(&sessions, &first, &mut answers);
     assert_eq!(late, Err((ErrorCode::InvalidFetchSessionEpoch, id)));
 }
 
@@ -237,7 +247,7 @@ fn reads_only_changed_partitions(is_from_follower: bool) {
     };
     let (context, all) = sessions.begin(at(0, 0, 0), (0..4).map(wanted).collect(), Vec::new()).unwrap();
     let mut answers: Vec<_> = all.into_iter().map(|wanted| (wanted, UNCHANGED)).collect();
-    let id = sessions.end(&context, &mut answers, |answer| *answer).unwrap();
+    let id = end(&sessions, &context, &mut answers).unwrap();
 
     let mut epoch = 0;
     let mut read = |named: &[i32], seconds, is_at_end| {
@@ -250,7 +260,7 @@ fn reads_only_changed_partitions(is_from_follower: bool) {
         assert_eq!(context.has_others(), indexes.len() < 4);
         let summary = PartitionSummary { is_at_end, ..UNCHANGED };
         let mut answers = read.into_iter().map(|wanted| (wanted, summary)).collect();
-        sessions.end(&context, &mut answers, |answer| *answer).unwrap();
+        end(&sessions, &context, &mut answers).unwrap();
         indexes
     };
     assert_eq!(read(&[], 0, true), [0, 1, 2, 3], "earlier changes are unknown");

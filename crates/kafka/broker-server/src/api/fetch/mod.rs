@@ -395,7 +395,7 @@ impl Fetch {
 
     /// Ends the request and builds the response.
     fn end(self, reading: ReadResults) -> Reply {
-        let Self { broker, context, session, sender, targets, takes_references, .. } = self;
+        let Self { broker, context, session, sender, mut targets, takes_references, .. } = self;
         for (target, result) in targets.iter().zip(&reading.results) {
             match (&target.partition, u64::from(result.bytes())) {
                 (Ok(partition), bytes @ 1..) if sender.is_follower() => partition.count_sent(bytes),
@@ -403,25 +403,27 @@ impl Fetch {
                 _ => {}
             }
         }
-        let mut partitions: Vec<(WantedPartition, PartitionResponse)> = targets
-            .into_iter()
-            .zip(reading.results)
-            .map(|(mut target, result)| {
-                let mut partition = PartitionResponse::new(&mut target, result, context.api_version);
-                if takes_references
-                    && let Some((slice, topic)) = partition.slice.as_ref().zip(partition.state.as_ref())
-                {
-                    let (id, offset) = ((topic.id, partition.index), target.wanted.fetch_offset);
-                    partition.packed = broker.partitions.zones.pack(id, offset, slice).map(Box::new);
-                }
-                (target.wanted, partition)
-            })
+
+        let results = targets.iter_mut().zip(reading.results);
+        let mut partitions: Vec<_> = results
+            .map(|(target, result)| PartitionResponse::new(target, result, context.api_version))
             .collect();
+        if takes_references {
+            for (target, partition) in targets.iter().zip(&mut partitions) {
+                let (Some(slice), Some(topic)) = (&partition.slice, &partition.state) else { continue };
+                partition.packed = broker
+                    .partitions
+                    .zones
+                    .pack((topic.id, partition.index), target.wanted.fetch_offset, slice)
+                    .map(Box::new);
+            }
+        }
+
         if let Some(account) = &context.account {
             if sender.is_follower() {
                 context.exempt_from_quotas();
             } else {
-                let bytes = respond::size(partitions.iter().map(|(_, partition)| partition));
+                let bytes = respond::size(partitions.iter());
                 let wait = broker.quotas.charge_fetch(account, bytes);
                 if !wait.is_zero() {
                     return match broker.fetch_sessions.end_throttled(&session) {
@@ -433,13 +435,15 @@ impl Fetch {
                 }
             }
         }
-        match broker.fetch_sessions.end(&session, &mut partitions, PartitionResponse::summary) {
+
+        let wanted = targets.iter().map(|target| &target.wanted);
+        match broker.fetch_sessions.end(&session, wanted, &mut partitions, PartitionResponse::summary) {
             Ok(session_id) => {
                 if sender.is_follower() && matches!(session, FetchContext::Full(_)) {
                     let of_connection = &context.connection.follower_session;
                     broker.fetch_sessions.replace_of_follower(of_connection, Some(session_id));
                 }
-                let mut partitions: Vec<_> = partitions.into_iter().map(|(_, partition)| partition).collect();
+
                 respond::count_cost(&broker, &context, &sender, &partitions);
                 respond::reply(&broker, &context, session_id, sender.is_follower(), &mut partitions)
             }

@@ -101,7 +101,7 @@ pub(super) struct PartitionResult {
     /// The replica that the consumer should read from instead of this one.
     pub(super) preferred_replica: Option<i32>,
     /// Ends when the records may have come from the remote store.
-    pub(super) arrival: Option<Arrival>,
+    pub(super) arrival: Option<Box<Arrival>>,
 }
 
 impl PartitionResult {
@@ -141,7 +141,7 @@ impl PartitionResult {
                 (result, Available::default())
             }
             Found::Pending(arrival) => {
-                result.arrival = Some(arrival);
+                result.arrival = Some(Box::new(arrival));
                 (result, Available::default())
             }
             Found::Records { read, is_behind } => {
