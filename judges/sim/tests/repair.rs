@@ -37,6 +37,8 @@ fn rare_histories_end_equal() {
         (71_006_029, "a restored replica catches up from two leaders that have compacted differently"),
         (71_007_046, "a bit flips in the epoch of a batch that begins an epoch, which is not stored yet"),
         (71_011_306, "a segment of a compacted log is removed with its indexes before its flush"),
+        (72_009_461, "a segment of a compacted log is cut between two batches before its flush"),
+        (72_013_321, "such a segment is emptied while the last one is cut"),
         (962_463_888, "the power fails while a repair writes a transaction index"),
         (962_464_477, "the log of a follower ends within a placeholder of its leader"),
         (962_465_687, "the first segment is removed with its indexes before its flush"),

@@ -150,10 +150,12 @@ impl Loader<'_> {
             return false;
         }
 
-        // Another replica can tell whether compaction has left the gap.
+        // The size of a segment that was rolled but not flushed is unknown. Another replica can tell whether compaction has left the gap.
+        let is_listed =
+            self.salvaging.listed.binary_search_by_key(&base_offset, |listed| listed.base_offset).is_ok();
         let may_be_torn = |salvage: Salvage| {
             salvage.is_replicated
-                && salvage.lost_unsynced
+                && (salvage.lost_unsynced || is_listed)
                 && next > salvage.clean_to
                 && self.listed_size(base_offset).is_none()
         };
