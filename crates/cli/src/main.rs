@@ -7,7 +7,8 @@ use std::process::ExitCode;
 use ottla_cli::{Console, Terminals, run};
 
 /// With the system's allocator, each thread that had a load keeps some of its memory.
-#[cfg(feature = "jemalloc")]
+// Unoptimised, it is slower than the allocator of the system.
+#[cfg(all(feature = "jemalloc", not(debug_assertions)))]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
