@@ -8,8 +8,8 @@ mod api;
 mod net;
 mod node;
 mod probes;
-#[cfg(test)]
-mod testing;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 

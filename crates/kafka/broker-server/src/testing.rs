@@ -4,12 +4,16 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use ottla_broker::Broker;
-use ottla_broker::testing::{Rig, context};
+#[cfg(test)]
+use ottla_broker::testing::Rig;
+use ottla_broker::testing::context;
+#[cfg(test)]
 use ottla_wire::Message;
 use ottla_wire::api::{ApiKey, RequestBody, ResponseBody};
 
 use crate::api::{self, Piece, Reply, Started};
 
+#[cfg(test)]
 pub(crate) trait Requests {
     /// Starts a request. Its response is there at once or comes later.
     fn start<M: Message>(&self, api_key: ApiKey, version: i16, request: &M) -> Started;
@@ -23,6 +27,7 @@ pub(crate) trait Requests {
     }
 }
 
+#[cfg(test)]
 impl Requests for Rig {
     fn start<M: Message>(&self, api_key: ApiKey, version: i16, request: &M) -> Started {
         let body = BytesMut::from(&request.to_bytes(version).expect("a valid request")[..]);
@@ -31,7 +36,7 @@ impl Requests for Rig {
 }
 
 /// Sends a request at its newest version and waits for the response.
-pub(crate) async fn answer(broker: &Arc<Broker>, request: RequestBody) -> ResponseBody {
+pub async fn answer(broker: &Arc<Broker>, request: RequestBody) -> ResponseBody {
     answer_hurried(broker, request, std::future::pending()).await
 }
 
