@@ -91,3 +91,29 @@ fn missing_snapshot_is_no_disk_failure() {
     rig.log.truncate_to(Offset(6), rig.now).expect("truncates");
     assert_eq!(rig.offsets_from(0), offsets[..6]);
 }
+
+#[test]
+fn new_leader_recognises_a_batch_that_later_ones_have_overtaken() {
+    let mut rig = Rig::small_segments();
+    let batch = |sequence| TestBatch { producer: Some((1, 0, sequence)), ..TestBatch::default() };
+    let mut offsets = Vec::new();
+    for sequence in 1..=12 {
+        rig.epoch = LeaderEpoch(i32::from(sequence > 5));
+        offsets.push(rig.append(&batch(sequence)).expect("appends").first_offset);
+        rig.append_many(40);
+    }
+
+    for (sequence, offset) in (1..=5).zip(offsets) {
+        let repeated = rig.append(&batch(sequence)).expect("a duplicate");
+        assert_eq!((repeated.is_duplicate, repeated.first_offset), (true, offset));
+    }
+    assert!(rig.append(&batch(0)).is_err(), "it was never stored");
+    assert!(
+        rig.append(&TestBatch { timestamp: Timestamp(NOW.0 - 1), ..batch(1) }).is_err(),
+        "it is another batch"
+    );
+    assert!(
+        rig.append(&batch(6)).is_err(),
+        "within its own epoch, a leader remembers five batches, as Kafka does"
+    );
+}

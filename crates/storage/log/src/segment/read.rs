@@ -1,8 +1,9 @@
 //! Searches for batches by offset and by time.
 
+use std::ops::Range;
 use std::sync::Arc;
 
-use ottla_record::{Batch, Decompressor, Offset, Timestamp};
+use ottla_record::{Batch, BatchHeader, Decompressor, Offset, Timestamp};
 
 use super::scan::read_batch;
 use super::walk::{Found, HeaderWalk};
@@ -50,6 +51,24 @@ impl Segment {
         }
         self.check_end(&walk)?;
         Ok(None)
+    }
+
+    /// The headers of the first `count_max` batches that have any of these offsets.
+    pub(crate) fn headers(
+        &self,
+        offsets: Range<Offset>,
+        count_max: usize,
+    ) -> Result<Vec<BatchHeader>, SegmentError> {
+        let mut headers = Vec::new();
+        let Some(first) = self.translate_offset(offsets.start)? else { return Ok(headers) };
+
+        let mut walk = HeaderWalk::new(&self.log, first.position);
+        while headers.len() < count_max
+            && let Some(found) = walk.next()?.filter(|found| found.header.base_offset < offsets.end)
+        {
+            headers.push(found.header);
+        }
+        Ok(headers)
     }
 
     /// The batch of an index entry, if it has `offset`. If it cannot be read, a walk from the entry before finds the reason.

@@ -7,7 +7,8 @@ use super::super::roll::{Incoming, Placement};
 use super::{AppendError, AppendInfo, Checked};
 use crate::offsets::LogOffsetMetadata;
 use crate::producer_state::{
-    AppendOrigin, CompletedTransaction, ProducerAppendInfo, ProducerBatch, ProducerMarker, Verification,
+    AppendOrigin, BatchMetadata, CompletedTransaction, ProducerAppendInfo, ProducerBatch, ProducerMarker,
+    ProducerStateError, Verification,
 };
 use crate::segment::AppendedBatch;
 use crate::validate::{ValidatedBatch, ValidationOptions, ValidationScratch, validate};
@@ -91,7 +92,19 @@ impl Log {
         let last_offset = batch.last_offset();
         let incoming = Incoming { first_offset, last_offset, max_timestamp: batch.max_timestamp, size };
         let placement = self.placement(&incoming, options.now)?;
-        let (producer, completed) = self.check_producer(&batch, &placement, options)?;
+        let (producer, completed) = match self.check_producer(&batch, &placement, options) {
+            Err(error @ AppendError::Producer(ProducerStateError::OutOfOrderSequence { .. })) => {
+                let stored = self.find_overtaken(batch.header(), options.leader_epoch).ok_or(error)?;
+                let first = BatchMetadata {
+                    last_sequence: stored.last_sequence(),
+                    last_offset: stored.last_offset(),
+                    offset_delta: stored.last_offset_delta,
+                    timestamp: stored.max_timestamp,
+                };
+                return Ok(self.duplicate_of(&first, &batch, options));
+            }
+            checked => checked?,
+        };
 
         let checked = Checked {
             bytes: batch.as_bytes(),
@@ -156,7 +169,16 @@ impl Log {
                 return None;
             }
         }
-        Some(AppendInfo {
+        Some(self.duplicate_of(first, batch, options))
+    }
+
+    fn duplicate_of(
+        &self,
+        first: &BatchMetadata,
+        batch: &Batch<'_>,
+        options: &LeaderAppendOptions,
+    ) -> AppendInfo {
+        AppendInfo {
             first_offset: first.first_offset(),
             last_offset: first.last_offset,
             max_timestamp: batch.max_timestamp,
@@ -167,7 +189,7 @@ impl Log {
             is_duplicate: true,
             // The response to the first append may still wait for this flush.
             must_flush: self.reached_flush_messages() && first.last_offset >= self.durable_point(),
-        })
+        }
     }
 
     /// Checks epoch, sequence and transaction of the batch's producer. Returns the changes to its state, and the

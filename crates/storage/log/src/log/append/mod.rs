@@ -6,6 +6,7 @@
 mod assigned;
 mod error;
 mod leader;
+mod overtaken;
 
 use std::io::IoSlice;
 
