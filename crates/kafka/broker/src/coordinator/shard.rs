@@ -273,11 +273,14 @@ impl<C: Core> LoadedShard<C> {
     ) -> Option<C::Outcome> {
         let id = write.id;
         self.core.written(now, write, base_offset);
-        if self.uncommitted.is_empty() && self.partition.high_watermark() >= end_offset {
+
+        // In a later epoch, the high watermark may stand for the records of another leader.
+        let wait = Wait { leader_epoch: self.appender.leader_epoch(), offset: end_offset };
+        if self.uncommitted.is_empty() && self.partition.has_replicated(&wait) {
             return Some(self.core.committed(now, id));
         }
         let deadline = Instant::now() + self.commit_timeout;
-        let wait = Wait { leader_epoch: self.appender.leader_epoch(), offset: end_offset };
+
         self.uncommitted.push_back(Uncommitted { id, wait, deadline });
         None
     }
