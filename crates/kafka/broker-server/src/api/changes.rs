@@ -147,14 +147,10 @@ fn is_real(request: &RequestBody) -> bool {
 }
 
 fn changes(broker: &Broker, request: &RequestBody, response: Option<&ResponseBody>) -> Vec<Change> {
-    let mut first_error = 0;
-    response.inspect(|response| {
-        response
-            .visit_error_codes(&mut |code| first_error = if first_error == 0 { code } else { first_error })
-    });
+    let overall_error = response.map_or(0, overall_error);
     let errors = response.map(errors_by_name).unwrap_or_default();
     let change = |kind, resource_type, name: &str, detail: String| {
-        let error_code = errors.get(name).copied().unwrap_or(first_error);
+        let error_code = errors.get(name).copied().unwrap_or(overall_error);
         Change { kind, resource_type, name: name.to_owned(), detail, error_code }
     };
     match (request, response) {
@@ -347,6 +343,24 @@ fn changes(broker: &Broker, request: &RequestBody, response: Option<&ResponseBod
     }
 }
 
+/// The first error of a response, unless the request is one change that has succeeded for some partitions.
+fn overall_error(response: &ResponseBody) -> i16 {
+    let mut codes = Vec::new();
+    response.visit_error_codes(&mut |code| codes.push(code));
+
+    let is_one_change = matches!(
+        response,
+        ResponseBody::OffsetDelete(_)
+            | ResponseBody::AlterShareGroupOffsets(_)
+            | ResponseBody::DeleteShareGroupOffsets(_)
+            | ResponseBody::ElectLeaders(_)
+    );
+    match &codes[..] {
+        [0, parts @ ..] if is_one_change && parts.contains(&0) => 0,
+        _ => codes.into_iter().find(|code| *code != 0).unwrap_or(0),
+    }
+}
+
 fn each<T>(items: &[T], change: impl FnMut(&T) -> Change) -> Vec<Change> {
     items.iter().map(change).collect()
 }
@@ -434,7 +448,7 @@ fn acl_text(principal: &str, host: &str, [permission, operation, pattern, resour
 #[cfg(test)]
 mod tests {
     use ottla_broker::testing::Rig;
-    use ottla_wire::api::elect_leaders::ElectLeadersRequest;
+    use ottla_wire::api::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse};
     use ottla_wire::api::offset_delete::{OffsetDeleteRequest, OffsetDeleteRequestTopic};
 
     use super::*;
@@ -449,7 +463,7 @@ mod tests {
         };
 
         let topics = vec![OffsetDeleteRequestTopic { name: "orders".into(), ..Default::default() }];
-        let deletion = OffsetDeleteRequest { group_id: "billing".into(), topics, ..Default::default() };
+        let deletion = OffsetDeleteRequest { group_id: "billing".into(), topics };
         assert_eq!(describe(deletion.into()), "GROUP billing: offsets of orders");
 
         let election = ElectLeadersRequest {
@@ -458,5 +472,20 @@ mod tests {
             ..Default::default()
         };
         assert_eq!(describe(election.into()), "CLUSTER kafka-cluster: unclean election");
+    }
+
+    #[test]
+    fn election_in_one_partition_is_a_change() {
+        let error = |codes: [i16; 2]| {
+            let mut response = ElectLeadersResponse {
+                replica_election_results: vec![Default::default()],
+                ..Default::default()
+            };
+            let partitions = &mut response.replica_election_results[0].partition_result;
+            partitions.resize(2, Default::default());
+            partitions.iter_mut().zip(codes).for_each(|(partition, code)| partition.error_code = code);
+            overall_error(&response.into())
+        };
+        assert_eq!([error([84, 0]), error([84, 80])], [0, 84]);
     }
 }
