@@ -13,9 +13,10 @@ use ottla_connect_data::topics::Settings;
 use ottla_connect_data::{ByteString, Record};
 use ottla_debezium::anew::AnewSettings;
 use ottla_record::Offset;
+use ottla_wire::ErrorCode;
 use tokio::time::timeout;
 
-use super::clients::Clients;
+use super::clients::{Clients, is_denial};
 use super::pipeline::Written;
 
 /// How long a poll waits. Aborted records move the position without being returned.
@@ -25,7 +26,7 @@ const POLL: Duration = Duration::from_millis(5);
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 const WARNING: &str = "the connector has written a snapshot to topics that had records, and no header says which rows they had. \
-    Streams of SQL and other consumers that count records count these rows twice: read the topics as a TABLE or with latest()";
+    Streams of SQL and other consumers that count records may count rows twice: read the topics as a TABLE or with latest()";
 
 /// A row of a snapshot that is neither incremental nor marked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,12 +86,17 @@ impl Overlaps {
     }
 }
 
-/// Whether a topic has had a committed record. A connector need not be permitted to read its topics, so no error stops it.
-pub(super) async fn has_had_records(admin: &Admin, clients: &Clients, topic: &str) -> bool {
-    let Ok(Ok(ends)) = timeout(TIMEOUT, filled_partitions(admin, topic)).await else { return false };
-    if ends.is_empty() {
-        return false;
-    }
+/// Whether a topic may have had a committed record. A connector need not be permitted to read its topics, so no error stops it.
+/// `has_run` says whether it has stored offsets.
+pub(super) async fn has_had_records(admin: &Admin, clients: &Clients, topic: &str, has_run: bool) -> bool {
+    let ends = match timeout(TIMEOUT, filled_partitions(admin, topic)).await {
+        Ok(Ok(ends)) if ends.is_empty() => return false,
+        Ok(Ok(ends)) => ends,
+        // A producer with a login of its own may create topics that the connector's owner cannot see.
+        Ok(Err(error)) if is_denial(error.code()) => return has_run,
+        Ok(Err(error)) => return error.code() != ErrorCode::UnknownTopicOrPartition,
+        Err(_) => return true,
+    };
 
     // A task that failed in its first transaction has left only aborted records.
     let fixed = [

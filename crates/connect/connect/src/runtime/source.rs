@@ -195,7 +195,8 @@ impl Reading {
     /// Finds out whether the snapshot overlaps the records of a topic.
     async fn inspect_topic(&mut self, task: &Task, topic: &ByteString) -> Result<(), TaskError> {
         let is_new = self.writer.prepare_topic(topic, task).await?;
-        let has_records = !is_new && has_had_records(&self.writer.admin, &self.clients, topic).await;
+        let has_records = !is_new
+            && has_had_records(&self.writer.admin, &self.clients, topic, self.progress.has_run()).await;
         self.overlaps.add_topic(topic.clone(), has_records);
         Ok(())
     }

@@ -25,6 +25,10 @@ impl SourceProgress {
         Self { stored: stored.map(|offset| offset_value(Some(offset))).collect(), repeats_snapshot }
     }
 
+    pub(super) fn has_run(&self) -> bool {
+        !self.stored.is_empty()
+    }
+
     /// Whether this offset is progress, which was committed when the task had run for `age`.
     pub(super) fn has_moved(&mut self, offset: &SourceOffset, age: Duration) -> bool {
         self.repeats_snapshot &= is_within_snapshot(offset);

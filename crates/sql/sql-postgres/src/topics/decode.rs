@@ -378,7 +378,7 @@ pub(crate) fn is_overlap(record: &ConsumerRecord<'_>) -> bool {
 
 pub(super) fn overlap_notice(topic: &str) -> String {
     format!(
-        "{topic} may have rows twice, since its connector has started its snapshot again; latest('{topic}') has each key once"
+        "{topic} may have rows twice, since a connector has written a snapshot after earlier records; latest('{topic}') has each key once"
     )
 }
 

@@ -176,7 +176,7 @@ impl State {
             ));
         }
         if self.has_overlap {
-            warnings.push("may count rows twice, since a connector has started its snapshot again; a view of latest() has each key once".to_owned());
+            warnings.push("may count rows twice, since a connector has written a snapshot after earlier records; a view of latest() has each key once".to_owned());
         }
         let cause = match self.staleness {
             Staleness::None => None,
