@@ -3,6 +3,7 @@
 use ottla_bench::allocations::{self, Counting};
 use ottla_broker::testing::{Rig, TOPIC_ID, idempotent_batch};
 use ottla_broker_server::testing::answer;
+use ottla_io::{Disk, OpenMode};
 use ottla_wire::api::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use ottla_wire::api::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use ottla_wire::api::{RequestBody, ResponseBody};
@@ -58,6 +59,19 @@ fn fetch(partitions: i32, step: i32, session_id: i32) -> RequestBody {
     FetchRequest { session_id, session_epoch: step, topics: vec![topic], ..Default::default() }.into()
 }
 
+/// What the simulated disk allocates for the last of a partition's writes.
+fn allocations_of_write(rig: &Rig) -> u64 {
+    let file = rig.disk.open("/scratch".as_ref(), OpenMode::Create).expect("the disk works");
+    let batch = idempotent_batch(1, 0, 0);
+
+    let mut before = 0;
+    for step in 0..STEPS as u64 {
+        before = allocations::count();
+        file.write_all_at(&batch, step * batch.len() as u64).expect("the disk works");
+    }
+    allocations::count() - before
+}
+
 /// The costs of a produce request and of a fetch with one batch for each partition.
 async fn costs(partitions: i32) -> [Cost; 2] {
     let rig = Rig::new();
@@ -78,6 +92,8 @@ async fn costs(partitions: i32) -> [Cost; 2] {
         session_id = response.session_id;
         costs = [produced, fetched];
     }
+
+    costs[0].allocations -= costs[0].disk_operations * allocations_of_write(&rig);
     costs
 }
 
