@@ -5,6 +5,7 @@
 //! [the file's name](SEGMENT_INVENTORY).
 //!
 //! The file consists of slots in any order. Each has a base offset (8 bytes), a size (4 bytes) and their CRC-32C, or else it is free.
+//! The highest bit of a size marks a segment that is not flushed, and so may be shorter after a power loss.
 //! An entry never moves, so an interrupted write cannot harm the entries that it does not change.
 
 use std::collections::BTreeMap;
@@ -25,6 +26,14 @@ use crate::paths::{FileKind, FileName, SEGMENT_INVENTORY};
 const ENTRY_LEN: usize = 12;
 const SLOT_LEN: usize = ENTRY_LEN + 4;
 const FILE_LEN_MAX: u64 = 64 << 20;
+
+/// No segment has this many bytes.
+const UNFLUSHED: u32 = 1 << 31;
+
+/// The size of an entry's segment at its roll, if it was not flushed then.
+pub(super) const fn unflushed_size(listed: SegmentBounds) -> Option<u32> {
+    listed.size.checked_sub(UNFLUSHED)
+}
 
 /// What a log knows of its list.
 #[derive(Debug, Default)]
@@ -181,7 +190,9 @@ impl Log {
     /// Leaves only what holds both before and after `cleaned` has replaced the segments up to the one at `last`.
     pub(super) fn unlist_replaced(&mut self, cleaned: SegmentBounds, last: Offset) -> Result<(), DiskError> {
         let new_size = |listed: SegmentBounds| match listed.base_offset {
-            offset if offset == cleaned.base_offset => Some(listed.size.min(cleaned.size)),
+            offset if offset == cleaned.base_offset => {
+                Some(if listed.size < UNFLUSHED { listed.size.min(cleaned.size) } else { 0 })
+            }
             offset if (cleaned.base_offset..=last).contains(&offset) => None,
             _ => Some(listed.size),
         };
@@ -207,10 +218,10 @@ impl Log {
             return;
         }
 
-        self.list_unflushed(self.segments.first().base_offset());
+        self.list_unflushed(SegmentBounds { base_offset: self.segments.first().base_offset(), size: 0 });
     }
 
-    /// Does the same for each segment of a compacted log, whose loss recovery would take for compaction.
+    /// Also lists each segment of a compacted log with its size, since recovery would take missing batches for compaction.
     pub(super) fn list_rolling_segment(&mut self) {
         self.list_first_segment();
 
@@ -219,13 +230,16 @@ impl Log {
             && self.config.cleanup_policy.compact
             && !self.damage.suspects.contains(&base_offset)
         {
-            self.list_unflushed(base_offset);
+            self.list_unflushed(SegmentBounds {
+                base_offset,
+                size: UNFLUSHED | self.segments.active().size(),
+            });
         }
     }
 
-    fn list_unflushed(&mut self, base_offset: Offset) {
+    fn list_unflushed(&mut self, segment: SegmentBounds) {
         self.inventory.may_exist = true;
-        let segment = SegmentBounds { base_offset, size: 0 };
+
         if let Err(error) = write(&*self.disk, &self.dir, |listed| Some(listed.size), &[segment]) {
             tracing::debug!(partition = %self.partition, %error, "cannot list a segment");
         }

@@ -14,6 +14,7 @@ use super::super::cleaning::SegmentBounds;
 use super::super::damage::Damage;
 use super::super::directory::sync_dir;
 use super::super::error::StorageError;
+use super::super::inventory::unflushed_size;
 use super::Loader;
 use crate::error::{DiskError, SegmentError};
 use crate::leader_epoch::LeaderEpochCache;
@@ -69,11 +70,15 @@ impl Loader<'_> {
         if self.salvaging.done.contains(&base_offset) { Offset(0) } else { self.holes_end(base_offset) }
     }
 
+    fn entry(&self, base_offset: Offset) -> Option<SegmentBounds> {
+        let listed = &self.salvaging.listed;
+        Some(listed[listed.binary_search_by_key(&base_offset, |listed| listed.base_offset).ok()?])
+    }
+
     /// The size of a segment that is listed as flushed.
     fn listed_size(&self, base_offset: Offset) -> Option<u32> {
-        let listed = &self.salvaging.listed;
-        let index = listed.binary_search_by_key(&base_offset, |listed| listed.base_offset).ok()?;
-        Some(listed[index].size).filter(|size| *size > 0)
+        let entry = self.entry(base_offset)?;
+        (entry.size > 0 && unflushed_size(entry).is_none()).then_some(entry.size)
     }
 
     fn is_shortened(&self, segment: &Segment) -> bool {
@@ -122,7 +127,12 @@ impl Loader<'_> {
         let rolled = &self.segments[..self.segments.len().saturating_sub(1)];
         let new_size = |listed: SegmentBounds| {
             let index = rolled.binary_search_by_key(&listed.base_offset, Segment::base_offset).ok()?;
-            Some(listed.size.min(rolled[index].size()))
+            // Recovery has yet to compare the size of an unflushed segment.
+            Some(if unflushed_size(listed).is_some() {
+                listed.size
+            } else {
+                listed.size.min(rolled[index].size())
+            })
         };
         Ok(self.inventory.revise(&*self.disk, &self.dir, new_size, &[])?)
     }
@@ -150,17 +160,20 @@ impl Loader<'_> {
             return false;
         }
 
-        // The size of a segment that was rolled but not flushed is unknown. Another replica can tell whether compaction has left the gap.
-        let is_listed =
-            self.salvaging.listed.binary_search_by_key(&base_offset, |listed| listed.base_offset).is_ok();
+        let was_longer = self
+            .entry(base_offset)
+            .and_then(unflushed_size)
+            .is_some_and(|size| self.segments[index].size() < size);
+        // Another replica can tell whether compaction has left the gap.
         let may_be_torn = |salvage: Salvage| {
             salvage.is_replicated
-                && (salvage.lost_unsynced || is_listed)
+                && salvage.lost_unsynced
                 && next > salvage.clean_to
                 && self.listed_size(base_offset).is_none()
         };
-        let is_missing =
-            self.has_gap_after(index, recovered) || self.salvaging.options.is_some_and(may_be_torn);
+        let is_missing = was_longer
+            || self.has_gap_after(index, recovered)
+            || self.salvaging.options.is_some_and(may_be_torn);
         if is_missing && gap.start < self.holes_end(base_offset) {
             self.add_hole(gap.clone());
         }
