@@ -5,7 +5,7 @@
 //! a slot take it from each other, and then read from the page cache.
 //!
 //! A tail is only as long as its readers have lately been behind, so that the tails of busy partitions stay in the processor's cache.
-//! A file that nobody reads, such as a follower's, has none.
+//! A segment that no fetch reads, as is usual on a follower, has no tail.
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
