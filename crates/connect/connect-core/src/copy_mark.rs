@@ -13,9 +13,15 @@ pub const SKIP_HEADER: &str = "__ottla.skip";
 /// The header of a row that a copy has read although its topic has had it before. Whatever counts records must skip it.
 pub const REPEAT_HEADER: &str = "__ottla.repeat";
 
-/// The header of each row of a snapshot whose topic may have had some of its rows, but not all. Whatever counts records cannot skip
-/// these rows, and must warn of them.
+/// The value of [`REPEAT_HEADER`] in a snapshot that a user has requested and that is no copy. Sinks store these rows like all others.
+pub const REQUESTED_REPEAT: &str = "requested";
+
+/// The header of each row of a snapshot whose topic may have had some of its rows, but not all, and of an insert that such a snapshot
+/// may have seen. Whatever counts records cannot skip these rows, and must warn of them.
 pub const OVERLAP_HEADER: &str = "__ottla.overlap";
+
+/// The value of [`OVERLAP_HEADER`] by which a source tells the runtime that a table's snapshot starts with this row.
+pub const OVERLAP_START: &str = "start";
 
 /// Where an event stands in a copy. The marked events alone make the whole table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

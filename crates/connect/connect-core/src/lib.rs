@@ -55,7 +55,10 @@ pub use connector::{
     StartTask, TABLE_KEY, TaskContext, TopicReader, TopicRecord, TopicWriter, Topics, Work, is_table_row,
 };
 pub use connectors::{Change, ConnectorEntry, Connectors};
-pub use copy_mark::{COPY_HEADER, CopyMark, OVERLAP_HEADER, REPEAT_HEADER, SKIP_HEADER, rounded_rows};
+pub use copy_mark::{
+    COPY_HEADER, CopyMark, OVERLAP_HEADER, OVERLAP_START, REPEAT_HEADER, REQUESTED_REPEAT, SKIP_HEADER,
+    rounded_rows,
+};
 pub use dead_letters::{DeadLetter, Stage};
 pub use deliveries::{Deliveries, DeliveryNews, RefusedDelivery};
 pub use due_statuses::{Teller, due_statuses};

@@ -244,6 +244,10 @@ pub(crate) struct Copies {
     used: BTreeMap<String, i64>,
     /// For tables that were read in one statement: what that has seen, in the words of the database.
     pub(crate) seen: BTreeMap<String, String>,
+    /// The same for reads whose rows counted as new, also outside a copy.
+    pub(crate) ahead: BTreeMap<String, String>,
+    /// The tables whose first read was stopped or has failed.
+    pub(crate) incomplete: BTreeSet<String>,
     /// With [`SINKS_ONLY`]: the needed tables that a sink stores. This is not part of the offset.
     pub(crate) with_sinks: BTreeSet<String>,
 }
@@ -322,8 +326,9 @@ impl Copies {
             self.running.as_ref().map(|Running { table, need, id, stage, has_first, rows, .. }| {
                 json!([table, need.json(), id, *stage as u8, has_first, rows])
             });
-        (*self != Self::default())
-            .then(|| json!({"needed": needed, "running": running, "used": self.used, "seen": self.seen}))
+        (*self != Self::default()).then(|| {
+            json!({"needed": needed, "running": running, "used": self.used, "seen": self.seen, "ahead": self.ahead, "incomplete": self.incomplete})
+        })
     }
 
     pub(crate) fn read(json: &Json) -> Self {
@@ -345,6 +350,8 @@ impl Copies {
             running: running(&json["running"]),
             used: serde_json::from_value(json["used"].clone()).unwrap_or_default(),
             seen: serde_json::from_value(json["seen"].clone()).unwrap_or_default(),
+            ahead: serde_json::from_value(json["ahead"].clone()).unwrap_or_default(),
+            incomplete: serde_json::from_value(json["incomplete"].clone()).unwrap_or_default(),
             with_sinks: BTreeSet::new(),
         }
     }

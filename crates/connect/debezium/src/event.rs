@@ -84,18 +84,26 @@ impl RowChange<'_> {
 pub fn add_mark(event: &mut SourceRecord, mark: Option<CopyMark>) {
     let Some(mark) = mark else { return };
 
-    let headers = &mut event.record.headers;
     if mark.is_repeat {
-        headers.add(REPEAT_HEADER, SchemaAndValue::new(Schema::new(Kind::String), "true"));
+        add_header(event, REPEAT_HEADER, "true");
     } else if mark.is_overlap {
-        headers.add(OVERLAP_HEADER, SchemaAndValue::new(Schema::new(Kind::String), "true"));
+        add_overlap(event);
     }
-    headers.add(COPY_HEADER, SchemaAndValue::new(Schema::new(Kind::String), mark.to_string()));
+    add_header(event, COPY_HEADER, mark.to_string());
+}
+
+/// Tells readers that count records that the topic may have had the row of an event.
+pub fn add_overlap(event: &mut SourceRecord) {
+    add_header(event, OVERLAP_HEADER, "true");
 }
 
 /// Tells copies that they must not apply an event.
 pub fn add_skip(event: &mut SourceRecord) {
-    event.record.headers.add(SKIP_HEADER, SchemaAndValue::new(Schema::new(Kind::String), "true"));
+    add_header(event, SKIP_HEADER, "true");
+}
+
+pub(crate) fn add_header(event: &mut SourceRecord, name: &'static str, text: impl Into<Value>) {
+    event.record.headers.add(name, SchemaAndValue::new(Schema::new(Kind::String), text));
 }
 
 /// Writes records for one run of a task.

@@ -34,13 +34,13 @@ pub mod window;
 pub use modes::{BinaryMode, DecimalMode, FailureMode, TimeMode};
 pub use names::Adjustment;
 pub use pacer::CopyPacer;
-pub use requests::{Requests, SnapshotPlan, signal_problems};
+pub use requests::{Requests, RowMarker, SnapshotPlan, signal_problems};
 pub use settings::{EventSettings, SignalSettings, signal_topic};
 pub use shared_topics::shared_topics;
 pub use timestamp::Timestamp;
 pub use transaction::Counted;
 
-pub use event::{Change, EventWriter, Place, RowChange, add_mark, add_skip};
+pub use event::{Change, EventWriter, Place, RowChange, add_mark, add_overlap, add_skip};
 pub use snapshot::{SnapshotMarks, read_row, truncate};
 pub use table::{ColumnSchema, TableSchema};
 

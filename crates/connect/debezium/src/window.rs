@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytestring::ByteString;
 
 use super::anew::Stage;
-use super::requests::{Requests, TableProgress};
+use super::requests::{Requests, RowMarker, TableProgress};
 
 /// What tells a row from all others of its table: the values of its key, in one form for the chunk and the log.
 pub type RowKey = Vec<ByteString>;
@@ -105,13 +105,22 @@ impl<T, R> OpenChunk<T, R> {
         let is_wanted = requests.progress() == self.before.as_ref() && requests.copy() == self.copy;
         let rows = self.window.close().filter(|_| is_wanted)?.collect();
         let stage = self.copy.map(|(_, stage)| stage);
-        Some(ClosedChunk { rows, stage, end: self.end, has_rows: self.has_rows, is_done: false })
+        Some(ClosedChunk {
+            marker: requests.row_marker(),
+            rows,
+            stage,
+            end: self.end,
+            has_rows: self.has_rows,
+            is_done: false,
+        })
     }
 }
 
 /// The events of a chunk.
 #[derive(Debug)]
 pub struct ClosedChunk<R> {
+    /// The caller passes each event to it.
+    pub marker: RowMarker,
     rows: VecDeque<ChunkRow<R>>,
     stage: Option<Stage>,
     end: Option<Vec<ByteString>>,

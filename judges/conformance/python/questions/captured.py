@@ -1,10 +1,12 @@
 """A table of all common types, captured by `debezium-postgres` in each format, beside the table itself."""
 
+import json
 import os
 
 import psycopg
+from confluent_kafka import Producer
 
-from bed import OTTLA, Node, Postgres, check, output, until
+from bed import BOOTSTRAP, OTTLA, Node, Postgres, check, output, until
 from compare import ask, assert_equal
 
 FORMATS = {
@@ -68,33 +70,83 @@ def has_row(connection, topic, id):
         return False
 
 
+def connector(command, name, *arguments):
+    return output(OTTLA, "connector", command, name, *arguments, "--worker", os.environ["CONNECT"])
+
+
+def warns(connection, query):
+    """Whether a query warns that it may count rows twice."""
+    notices = []
+
+    def handler(notice):
+        notices.append(notice.message_primary)
+
+    connection.add_notice_handler(handler)
+    ask(connection, query)
+    connection.remove_notice_handler(handler)
+    return any("rows twice" in text for text in notices)
+
+
+def count_of(connection, source):
+    try:
+        return connection.execute(f"select count(*) from {source}").fetchone()[0]
+    except psycopg.Error:
+        return 0
+
+
+def send_snapshot_signal(connection, name, rows, kind="incremental", condition=None):
+    """Sends Debezium's signal, and waits until the topic has got that many rows."""
+    history = f"history('{name}.public.things')"
+    before = count_of(connection, history)
+    conditions = [{"data-collection": "public.things", "filter": condition}] if condition else []
+    data = {"type": kind, "data-collections": ["public.things"], "additional-conditions": conditions}
+
+    producer = Producer({"bootstrap.servers": BOOTSTRAP})
+    producer.produce(f"{name}-signal", key=name, value=json.dumps({"id": "1", "type": "execute-snapshot", "data": data}), partition=0)
+    assert producer.flush(30) == 0
+    until(lambda: count_of(connection, history) == before + rows, "the rows of the signal", 120)
+
+
+def check_filtered_signals(connection, name):
+    table = f'"{name}.public.things"'
+    before = count_of(connection, table)
+
+    for kind in ["incremental", "blocking"]:
+        send_snapshot_signal(connection, name, 2, kind, "id > 4")
+        assert count_of(connection, table) == before, f"the {kind} snapshot is counted"
+    assert not warns(connection, f"select count(*) from {table}") and "rows twice" not in connector("status", name)
+
+
+def check_backfill(connection, name, kind, settings, has_header):
+    """The first signal fills an empty topic, and the second one overlaps it."""
+    count = f'select count(*) from "{name}.public.things"'
+    connector("create", name, kind, "snapshot.mode=no_data", f"topic.prefix={name}", f"slot.name={name}", *settings)
+
+    send_snapshot_signal(connection, name, 5)
+    assert not warns(connection, count) and "rows twice" not in connector("status", name)
+
+    send_snapshot_signal(connection, name, 5)
+    assert warns(connection, count) == has_header
+    until(lambda: "rows twice" in connector("status", name), "the warning of the connector", 60)
+
+
 def check_overlap(connection, name):
     """After a reset of its offsets, a connector writes its snapshot behind the events that the topic has."""
     topic = f"{name}.public.things"
-    notices = []
-    connection.add_notice_handler(lambda notice: notices.append(notice.message_primary))
-
-    def warns(query):
-        notices.clear()
-        ask(connection, query)
-        return any("rows twice" in text for text in notices)
-
-    def connector(command):
-        return output(OTTLA, "connector", command, name, "--worker", os.environ["CONNECT"])
-
     count = f'select count(*) from "{topic}"'
+    view = "select * from counted"
     connection.execute(f"create materialized view counted as {count}")
-    assert not warns(count) and not warns("select * from counted") and "rows twice" not in connector("status")
+    assert not warns(connection, count) and not warns(connection, view) and "rows twice" not in connector("status", name)
 
-    connector("stop")
-    until(lambda: "STOPPED" in connector("status"), "the stop", 60)
-    connector("reset-offsets")
-    connector("resume")
+    connector("stop", name)
+    until(lambda: "STOPPED" in connector("status", name), "the stop", 60)
+    connector("reset-offsets", name)
+    connector("resume", name)
 
-    until(lambda: warns(count), "the warning of the query", 60)
-    until(lambda: warns("select * from counted"), "the warning of the view", 60)
-    until(lambda: "rows twice" in connector("status"), "the warning of the connector", 60)
-    assert not warns(f"select count(*) from latest('{topic}')")
+    until(lambda: warns(connection, count), "the warning of the query", 60)
+    until(lambda: warns(connection, view), "the warning of the view", 60)
+    until(lambda: "rows twice" in connector("status", name), "the warning of the connector", 60)
+    assert not warns(connection, f"select count(*) from latest('{topic}')")
 
 
 def run():
@@ -105,11 +157,11 @@ def run():
         for id, choice in enumerate([1, 2, None, 1, 2]):
             insert(database, id, choice)
         login = ["database.hostname=127.0.0.1", f"database.port={postgres.port}", "database.user=postgres", "database.password=secret"]
+        login.append("database.dbname=captured")
         for format, settings in FORMATS.items():
             with check(f"{format}: the rows are captured"):
-                create = ["connector", "create", format, "debezium-postgres", "--worker", os.environ["CONNECT"]]
                 # By default an interval is microseconds, in which a month has an average length.
-                output(OTTLA, *create, *login, "database.dbname=captured", "interval.handling.mode=string", *settings)
+                connector("create", format, "debezium-postgres", *login, "interval.handling.mode=string", *settings)
                 until(lambda: has_row(connection, f"{format}.public.things", 4), "the snapshot", 120)
 
         database.execute("update things set amount = 0.123456789, note = null, opened = opened + 1 where id = 3")
@@ -126,5 +178,11 @@ def run():
                     right = ask(database, question.replace("things", f"(select id, {columns} from things) things"))
                     assert_equal(ask(connection, question.replace("things", f"latest('{topic}')")), right)
 
+        with check("the rows of a signal with a filter count once"):
+            check_filtered_signals(connection, "enveloped")
+        with check("queries and the status warn of a backfill into a filled topic"):
+            check_backfill(connection, "backfill", "debezium-postgres", login, has_header=True)
+        with check("the status of Debezium's class warns of it"):
+            check_backfill(connection, "classic", "io.debezium.connector.postgresql.PostgresConnector", [*login, "plugin.name=pgoutput"], has_header=False)
         with check("whatever counts the rows of a snapshot into a filled topic warns"):
             check_overlap(connection, "plain")

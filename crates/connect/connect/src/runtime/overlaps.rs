@@ -1,4 +1,4 @@
-//! Snapshots of all tables into topics that have records already, as after a reset of the offsets or a lost position.
+//! Snapshots into topics that have records already, as after a signal, a reset of the offsets or a lost position.
 //!
 //! Nothing tells which rows of such a snapshot are new, so a reader that counts records can only be warned.
 
@@ -8,7 +8,7 @@ use std::time::Duration;
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::consumer::{Consumer, ConsumerError};
 use ottla_client::{Admin, ClientError, TopicPartition};
-use ottla_connect_core::{COPY_HEADER, OVERLAP_HEADER, Warnings};
+use ottla_connect_core::{COPY_HEADER, CopyMark, OVERLAP_HEADER, OVERLAP_START, REPEAT_HEADER, Warnings};
 use ottla_connect_data::topics::Settings;
 use ottla_connect_data::{ByteString, Record};
 use ottla_debezium::anew::AnewSettings;
@@ -28,22 +28,40 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const WARNING: &str = "the connector has written a snapshot to topics that had records, and no header says which rows they had. \
     Streams of SQL and other consumers that count records may count rows twice: read the topics as a TABLE or with latest()";
 
-/// A row of a snapshot that is neither incremental nor marked.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// A record whose source does not know whether the topic has had its row.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct SnapshotRow {
+    /// Whether it starts the read of a table, or is an insert that follows one. What is known of an empty topic is outdated then.
+    pub(super) is_first: bool,
     pub(super) is_last: bool,
 }
 
 impl SnapshotRow {
-    /// Recognises such a row in a Debezium event, before its transforms.
-    pub(super) fn of(record: &Record) -> Option<Self> {
+    /// Recognises such a Debezium event, before its transforms. It removes the source's [`OVERLAP_HEADER`], since [`Overlaps::mark`]
+    /// decides about that.
+    pub(super) fn take(record: &mut Record) -> Option<Self> {
         let event = record.value.value.as_struct()?;
-        if event.get("op")?.as_str()? != "r" || record.headers.last(COPY_HEADER).is_some() {
+        let text = |name| record.headers.last(name).and_then(|header| header.value.as_str());
+        let overlap = text(OVERLAP_HEADER);
+        let is_read = event.get("op")?.as_str()? == "r";
+        if overlap.is_none() && !is_read || text(REPEAT_HEADER).is_some() {
             return None;
         }
 
         let place = event.get("source")?.as_struct()?.get("snapshot")?.as_str()?;
-        (!matches!(place, "incremental" | "false")).then_some(Self { is_last: place == "last" })
+        let is_first = match (text(COPY_HEADER).filter(|_| is_read), overlap) {
+            // The source knows that this copy overlaps, and reports it.
+            (Some(_), Some(_)) => return None,
+            (Some(mark), None) => CopyMark::read(mark.as_bytes()).is_some_and(|mark| mark.is_first),
+            (None, Some(text)) => text == OVERLAP_START || !is_read,
+            // This is the rest of a first snapshot.
+            (None, None) if matches!(place, "incremental" | "false") => return None,
+            (None, None) => false,
+        };
+
+        let row = Self { is_first, is_last: place == "last" };
+        record.headers.remove(OVERLAP_HEADER);
+        Some(row)
     }
 }
 
@@ -63,6 +81,18 @@ impl Overlaps {
 
     pub(super) fn knows(&self, topic: &ByteString) -> bool {
         self.topics.contains_key(topic)
+    }
+
+    /// Forgets which topics were empty when another read starts, since an incremental snapshot has no last row.
+    pub(super) fn begin_read(&mut self) {
+        self.topics.retain(|_, has_records| *has_records);
+    }
+
+    /// Forgets that a topic was empty when it gets a change.
+    pub(super) fn note_change(&mut self, topic: &ByteString) {
+        if self.topics.get(topic) == Some(&false) {
+            self.topics.remove(topic);
+        }
     }
 
     /// Notes a topic before the snapshot's first row for it. A pipeline applies rows by key, so it needs no warning.
@@ -154,16 +184,56 @@ mod tests {
     use super::super::truncates::tests::structure;
     use super::*;
 
+    fn event(operation: &'static str, place: &'static str, header: Option<(&str, &'static str)>) -> Record {
+        let value = structure(vec![
+            ("source", structure(vec![("snapshot", place.into())])),
+            ("op", operation.into()),
+        ]);
+        let mut record = Record { value: SchemaAndValue::schemaless(value), ..Record::default() };
+        if let Some((name, text)) = header {
+            record.headers.add(name, SchemaAndValue::schemaless(text));
+        }
+        record
+    }
+
     #[test]
-    fn changes_and_incremental_reads_are_no_snapshot_rows() {
-        let is_last = |operation: &'static str, place: &'static str| {
-            let value = structure(vec![
-                ("source", structure(vec![("snapshot", place.into())])),
-                ("op", operation.into()),
-            ]);
-            let record = Record { value: SchemaAndValue { schema: None, value }, ..Record::default() };
-            SnapshotRow::of(&record).map(|row| row.is_last)
-        };
+    fn requested_rows_overlap_unless_they_are_repetitions() {
+        let mut first = event("r", "incremental", Some((OVERLAP_HEADER, OVERLAP_START)));
+        assert_eq!(SnapshotRow::take(&mut first), Some(SnapshotRow { is_first: true, is_last: false }));
+        assert!(first.headers.last(OVERLAP_HEADER).is_none(), "the topic may be empty");
+
+        assert_eq!(SnapshotRow::take(&mut event("r", "true", Some((REPEAT_HEADER, "requested")))), None);
+    }
+
+    #[test]
+    fn first_copies_and_the_inserts_that_they_have_seen_may_overlap() {
+        let first = Some(SnapshotRow { is_first: true, is_last: false });
+
+        assert_eq!(
+            SnapshotRow::take(&mut event("r", "incremental", Some((COPY_HEADER, "id=7;first")))),
+            first
+        );
+        assert_eq!(SnapshotRow::take(&mut event("c", "false", Some((OVERLAP_HEADER, "true")))), first);
+        assert_eq!(SnapshotRow::take(&mut event("c", "false", Some((COPY_HEADER, "id=7")))), None);
+    }
+
+    #[test]
+    fn empty_topic_is_inspected_again_after_a_change_or_a_signal() {
+        let topics = ["empty", "other", "filled"].map(ByteString::from);
+        let mut overlaps = Overlaps::new(&Settings::default(), Warnings::default());
+        topics.iter().for_each(|topic| overlaps.add_topic(topic.clone(), topic == "filled"));
+
+        overlaps.note_change(&topics[0]);
+        assert_eq!(topics.each_ref().map(|topic| overlaps.knows(topic)), [false, true, true]);
+
+        overlaps.begin_read();
+        assert_eq!(topics.each_ref().map(|topic| overlaps.knows(topic)), [false, false, true]);
+    }
+
+    #[test]
+    fn changes_and_first_reads_in_chunks_are_no_snapshot_rows() {
+        let is_last =
+            |operation, place| SnapshotRow::take(&mut event(operation, place, None)).map(|row| row.is_last);
 
         assert_eq!([is_last("r", "first"), is_last("r", "last")], [Some(false), Some(true)]);
         assert_eq!([is_last("r", "incremental"), is_last("c", "false")], [None, None]);

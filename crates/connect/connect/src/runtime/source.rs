@@ -151,14 +151,17 @@ impl Reading {
     }
 
     async fn write(&mut self, task: &Task, record: SourceRecord) -> Result<(), TaskError> {
-        let SourceRecord { record, source_partition, source_offset } = record;
+        let SourceRecord { mut record, source_partition, source_offset } = record;
         let topic = record.topic.clone();
         // The truncate that only says that a table is there removes no rows.
         let mark =
             record.headers.last(COPY_HEADER).and_then(|mark| CopyMark::read(mark.value.as_str()?.as_bytes()));
         let is_harmless = mark.is_some_and(|mark| mark.empty.is_some() && !mark.has_surplus);
         let truncated = truncated_table(&record);
-        let snapshot_row = SnapshotRow::of(&record);
+        let snapshot_row = SnapshotRow::take(&mut record);
+        if snapshot_row.is_some_and(|row| row.is_first) {
+            self.overlaps.begin_read();
+        }
 
         match (self.pipeline.write(record).await, truncated) {
             (Err(Refusal::Task(error)), _) => return Err(error),
@@ -175,6 +178,8 @@ impl Reading {
                         Box::pin(self.inspect_topic(task, &written.topic)).await?;
                     }
                     self.overlaps.mark(&mut written);
+                } else {
+                    self.overlaps.note_change(&written.topic);
                 }
                 self.writer.send(&written, task).await?;
             }
@@ -194,9 +199,11 @@ impl Reading {
 
     /// Finds out whether the snapshot overlaps the records of a topic.
     async fn inspect_topic(&mut self, task: &Task, topic: &ByteString) -> Result<(), TaskError> {
+        let has_used = self.writer.has_used(topic);
         let is_new = self.writer.prepare_topic(topic, task).await?;
-        let has_records = !is_new
-            && has_had_records(&self.writer.admin, &self.clients, topic, self.progress.has_run()).await;
+        let has_records = has_used
+            || !is_new
+                && has_had_records(&self.writer.admin, &self.clients, topic, self.progress.has_run()).await;
         self.overlaps.add_topic(topic.clone(), has_records);
         Ok(())
     }

@@ -299,6 +299,11 @@ impl SourceWriter {
         self.committed.take()
     }
 
+    /// Whether this run of the task has written to a topic, perhaps in its open transaction.
+    pub(super) fn has_used(&self, topic: &str) -> bool {
+        self.topics.contains(topic)
+    }
+
     /// Creates a topic unless the connector has used it before. Returns whether the topic is new.
     pub(super) async fn prepare_topic(&mut self, topic: &str, task: &Task) -> Result<bool, TaskError> {
         task.check_target(topic)?;

@@ -76,6 +76,7 @@ impl Stream {
             let info = SourceInfo { database, table: name, snapshot: "incremental", time: now };
             let mut record = self.writer.event(&table, change, &self.progress, info, now);
             add_mark(&mut record, mark);
+            chunk.marker.mark(&mut record);
             records.push(record);
         }
         self.has_moved = true;
@@ -88,7 +89,15 @@ impl Stream {
 
     /// Whether the statement that last read the whole table has seen the transaction at hand.
     pub(super) fn is_seen(&self, table: &Table) -> bool {
-        let seen = self.progress.position.requests.seen(|| table.full_name());
+        self.is_visible(self.progress.position.requests.seen(|| table.full_name()))
+    }
+
+    /// Whether a statement may have sent the row of this change as a new one.
+    pub(super) fn may_repeat_row(&self, table: &Table, operation: &str) -> bool {
+        self.is_visible(self.progress.position.requests.ahead(|| table.full_name(), operation))
+    }
+
+    fn is_visible(&self, seen: Option<&str>) -> bool {
         seen.and_then(read_seen).is_some_and(|(_, end)| !self.place.has_reached(&end))
     }
 

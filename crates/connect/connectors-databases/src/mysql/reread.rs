@@ -61,7 +61,7 @@ impl BinlogSource {
                 self.incremental = None;
                 self.queries.query("ROLLBACK").await?;
                 if let Phase::Streaming(streaming) = &mut self.phase {
-                    streaming.stream.progress.position.requests.end_table();
+                    streaming.stream.progress.position.requests.give_up_table();
                     streaming.stream.has_moved = true;
                 }
                 Ok(Some((0, Vec::new())))
@@ -207,6 +207,11 @@ impl BinlogSource {
             };
             requests.restart_copy(now());
             requests.set_seen(&request.name, seen_text(&self.facts.identity, &end));
+        }
+        if requests.sends_new_rows() {
+            // The transaction sees nothing behind the log's present end.
+            let end = catalog::position(&mut self.queries, self.settings.product).await?.place();
+            requests.set_ahead(&request.name, seen_text(&self.facts.identity, &end));
         }
         self.queries.select(&format!("SELECT {} FROM {source}", columns(&described))).await?;
         let position = streaming.stream.position().clone();

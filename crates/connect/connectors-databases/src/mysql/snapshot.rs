@@ -6,7 +6,7 @@ use bytestring::ByteString;
 use ottla_connect_core::CopyMark;
 use ottla_connect_data::SourceRecord;
 use ottla_debezium::{
-    Change, Requests, SnapshotMarks, SnapshotPlan, Timestamp, add_mark, read_row, truncate,
+    Change, Requests, RowMarker, SnapshotMarks, SnapshotPlan, Timestamp, add_mark, read_row, truncate,
 };
 
 use super::definition::Definition;
@@ -32,6 +32,7 @@ pub struct Snapshot {
     /// For a first snapshot that can go on after a crash.
     pub(super) plan: Option<SnapshotPlan>,
     is_requested: bool,
+    marker: RowMarker,
     /// Records for the history of structures.
     pub(super) history: Vec<String>,
 }
@@ -64,8 +65,10 @@ impl Snapshot {
 
     fn at(settings: Arc<Settings>, writer: EventWriter, position: Position) -> Self {
         let is_requested = !position.is_snapshot;
-        let (progress, marks) = (Progress::new(position, None), SnapshotMarks::default());
-        Self { settings, writer, progress, marks, plan: None, is_requested, history: Vec::new() }
+        let marker = if is_requested { position.requests.row_marker() } else { RowMarker::NONE };
+        let progress = Progress::new(position, None);
+        let marks = SnapshotMarks::default();
+        Self { settings, writer, progress, marks, plan: None, is_requested, marker, history: Vec::new() }
     }
 
     /// A snapshot that a user wants while the log waits at `position`. If it breaks off, streaming goes on there.
@@ -206,7 +209,10 @@ impl Snapshot {
         }
         // A copy that was running when the first snapshot became necessary goes on behind that.
         let mark = self.is_requested.then(|| position.requests.mark(|| table.full_name(), "r")).flatten();
-        Ok(self.event(&table, read_row(&table.events, &values), snapshot, mark, now))
+
+        let mut event = self.event(&table, read_row(&table.events, &values), snapshot, mark, now);
+        self.marker.mark(&mut event);
+        Ok(event)
     }
 
     fn event(

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use bytestring::ByteString;
 use ottla_connect_data::{SourceOffset, SourceRecord};
-use ottla_debezium::{Change, Counted, RowChange, Timestamp, add_mark, add_skip, truncate};
+use ottla_debezium::{Change, Counted, RowChange, Timestamp, add_mark, add_overlap, add_skip, truncate};
 
 use super::binlog::{DecodeError, Event, Header, LogGtid, RowImages, Rows, TableMap};
 use super::charset::Collations;
@@ -713,8 +713,13 @@ impl Stream {
         let is_seen = self.is_seen(table);
         let requests = &mut self.progress.position.requests;
         let mark = (!is_seen).then(|| requests.mark(|| table.full_name(), change.operation)).flatten();
+        let may_repeat = self.may_repeat_row(table, change.operation);
+
         let mut event = self.event(table, change, time, now);
         add_mark(&mut event, mark);
+        if may_repeat {
+            add_overlap(&mut event);
+        }
         if is_seen {
             add_skip(&mut event);
         }

@@ -70,6 +70,7 @@ impl Stream {
             };
             let mut record = self.writer.event(&table, change, &self.position, info, now);
             add_mark(&mut record, mark);
+            chunk.marker.mark(&mut record);
             records.push(record);
         }
         // The last rows of the chunk may have been left out.
@@ -81,7 +82,16 @@ impl Stream {
 
     /// Whether the statement that last read the whole table has seen the transaction at hand.
     pub(super) fn is_seen(&self, table: &Table) -> bool {
-        let seen = self.position.requests.seen(|| table_id(table)).and_then(|seen| seen.split_once(' '));
+        self.is_visible(self.position.requests.seen(|| table_id(table)))
+    }
+
+    /// Whether a statement may have sent the row of this change as a new one.
+    pub(super) fn may_repeat_row(&self, table: &Table, operation: &str) -> bool {
+        self.is_visible(self.position.requests.ahead(|| table_id(table), operation))
+    }
+
+    fn is_visible(&self, seen: Option<&str>) -> bool {
+        let seen = seen.and_then(|seen| seen.split_once(' '));
         let visible = seen.and_then(|(_, visible)| VisibleTransactions::read(visible));
         visible
             .zip(self.position.transaction)
@@ -108,7 +118,7 @@ impl Stream {
     /// The first of the requested tables cannot be read.
     pub(super) fn give_up_table(&mut self) {
         self.chunk = None;
-        self.position.requests.end_table();
+        self.position.requests.give_up_table();
     }
 
     /// The signal that a new row of this table is.

@@ -216,13 +216,14 @@ impl PostgresSource {
             return Ok(0);
         }
         self.queries.copy_out(&copy_statement(&relation, &source)).await?;
+
+        let seen = seen.first().map(|row| text(row, 0).to_string()).unwrap_or_default();
+        requests.set_ahead(&request.name, seen.clone());
         if requests.copy().is_some() {
             requests.restart_copy(now());
-            requests.set_seen(
-                &request.name,
-                seen.first().map(|row| text(row, 0).to_string()).unwrap_or_default(),
-            );
+            requests.set_seen(&request.name, seen);
         }
+
         let position = Position { time: Some(now()), ..streaming.stream.position().clone() };
         let snapshot = Snapshot::on_request(Arc::clone(&self.settings), &self.run_id, position);
         streaming.copying = Some((snapshot, table));

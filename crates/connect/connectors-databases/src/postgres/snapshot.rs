@@ -7,7 +7,7 @@ use bytestring::ByteString;
 use ottla_connect_core::CopyMark;
 use ottla_connect_data::SourceRecord;
 use ottla_debezium::{
-    Change, Requests, SnapshotMarks, SnapshotPlan, Timestamp, add_mark, read_row, truncate,
+    Change, Requests, RowMarker, SnapshotMarks, SnapshotPlan, Timestamp, add_mark, read_row, truncate,
 };
 
 use super::event::{EventWriter, Origin, SourceInfo, table_id};
@@ -24,6 +24,7 @@ pub struct Snapshot {
     writer: EventWriter,
     position: Position,
     marks: SnapshotMarks<(Arc<Table>, Tuple)>,
+    marker: RowMarker,
     /// For a first snapshot that can go on after a crash.
     pub(super) plan: Option<SnapshotPlan>,
 }
@@ -33,13 +34,21 @@ impl Snapshot {
     pub fn new(settings: Arc<Settings>, run_id: &str, start: Position) -> Self {
         let writer = EventWriter::new(Arc::clone(&settings), run_id);
         let position = Position { snapshot: Some(SnapshotProgress { is_last: false }), ..start };
-        Self { settings, writer, position, marks: SnapshotMarks::default(), plan: None }
+        Self {
+            settings,
+            writer,
+            position,
+            marks: SnapshotMarks::default(),
+            marker: RowMarker::NONE,
+            plan: None,
+        }
     }
 
     /// A snapshot that a user wants while the log waits at `position`. If it breaks off, streaming goes on there.
     pub(super) fn on_request(settings: Arc<Settings>, run_id: &str, position: Position) -> Self {
         let writer = EventWriter::new(Arc::clone(&settings), run_id);
-        Self { settings, writer, position, marks: SnapshotMarks::default(), plan: None }
+        let marker = position.requests.row_marker();
+        Self { settings, writer, position, marks: SnapshotMarks::default(), marker, plan: None }
     }
 
     /// What is still to be read.
@@ -116,7 +125,10 @@ impl Snapshot {
         }
         // A copy that was running when the first snapshot became necessary goes on behind that.
         let mark = self.position.snapshot.is_none().then(|| requests.mark(|| table_id(table), "r")).flatten();
-        Ok(self.event(table, read_row(&table.events, &values), snapshot, mark, now))
+
+        let mut event = self.event(table, read_row(&table.events, &values), snapshot, mark, now);
+        self.marker.mark(&mut event);
+        Ok(event)
     }
 
     fn event(

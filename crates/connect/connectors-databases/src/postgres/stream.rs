@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytestring::ByteString;
 use ottla_connect_data::{SourceOffset, SourceRecord, Value};
-use ottla_debezium::{Change, Counted, RowChange, Timestamp, add_mark, add_skip, truncate};
+use ottla_debezium::{Change, Counted, RowChange, Timestamp, add_mark, add_overlap, add_skip, truncate};
 
 use super::Lsn;
 use super::chunk::WaitingChunk;
@@ -528,8 +528,13 @@ impl Stream {
             }
             mark = self.position.requests.mark(|| table_id(table), change.operation);
         }
+        let may_repeat = self.may_repeat_row(table, change.operation);
+
         let mut event = self.event(table, change, now);
         add_mark(&mut event, mark);
+        if may_repeat {
+            add_overlap(&mut event);
+        }
         if is_skipped {
             add_skip(&mut event);
         }

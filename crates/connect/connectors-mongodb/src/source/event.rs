@@ -9,12 +9,13 @@ use ottla_connect_core::Warnings;
 use ottla_connect_data::{Field, Kind, Schema, SchemaAndValue, SourceOffset, SourceRecord, Struct, Value};
 use ottla_debezium::anew::{Need, NeedKind};
 use ottla_debezium::schemas::{self, BLOCK, fields, optional, required};
-use ottla_debezium::{EventWriter, Requests, Timestamp, VERSION, add_mark, add_skip};
+use ottla_debezium::{EventWriter, Requests, Timestamp, VERSION, add_mark, add_overlap, add_skip};
 
 use super::change::Change;
 use super::fields::FieldRules;
 use super::json::{self, JsonMode};
 use super::position::Position;
+use super::reread::time_text;
 use super::settings::{After, Namespace, Settings};
 
 const CONNECTOR: &str = "mongodb";
@@ -187,9 +188,15 @@ impl Events {
             && self.settings.events.anew.is_on();
         let mark =
             (!is_superseded).then(|| requests.mark(|| format!("{database}.{name}"), operation)).flatten();
+        requests.forget_seen(|end| change.time.is_some_and(|time| *time_text(time) > *end));
+        let may_repeat = requests.ahead(|| format!("{database}.{name}"), operation).is_some();
+
         let offset = Arc::new(position.write_with(requests));
         let mut record = self.record(&collection, collection.key(key).map_err(failed)?, value, offset);
         add_mark(&mut record, mark);
+        if may_repeat {
+            add_overlap(&mut record);
+        }
         if is_superseded {
             add_skip(&mut record);
         }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytestring::ByteString;
-use mongodb::bson::{RawDocument, RawDocumentBuf, rawdoc};
+use mongodb::bson::{RawDocument, RawDocumentBuf, Timestamp, rawdoc};
 use ottla_connect_core::TaskError;
 use ottla_connect_data::SourceRecord;
 use ottla_debezium::anew::Stage;
@@ -27,6 +27,11 @@ const DOCUMENTS_MAX: i32 = 512;
 pub(super) fn place_of(document: &RawDocument) -> Vec<ByteString> {
     let id = document.get("_id").ok().flatten().map(|id| rawdoc! {"_id": mongodb::bson::RawBson::from(id)});
     id.map(|id| STANDARD.encode(id.as_bytes()).into()).into_iter().collect()
+}
+
+/// A time of the cluster as a text that sorts like it.
+pub(super) fn time_text(time: Timestamp) -> String {
+    format!("{:010}.{:010}", time.time, time.increment)
 }
 
 /// The records of the next chunk; none if no collection is to be read.
@@ -51,13 +56,24 @@ pub(super) async fn next_chunk(
         last.iter().flatten().find_map(|text| RawDocumentBuf::from_bytes(STANDARD.decode(text).ok()?).ok());
     let limit = if is_closing { 1 } else { DOCUMENTS_MAX };
     let (documents, is_last) = server.chunk(&namespace, start, limit, position.time).await?;
+    if is_last
+        && !is_closing
+        && requests.sends_new_rows()
+        && let (_, Some(present)) = server.present().await?
+    {
+        requests.set_ahead(&name, time_text(present));
+    }
+
     let bytes = documents.iter().map(|document| document.as_bytes().len()).sum();
     let row = |row: RawDocumentBuf| ChunkRow { key: place_of(&row), place: place_of(&row), row };
     // The server begins at the last document, if that is still there.
     let rows = documents.into_iter().map(row).filter(|row| Some(&row.place) != last.as_ref()).collect();
-    let mut chunk = OpenChunk::new(Arc::new(()), requests, rows, is_last).close(requests);
+    let Some(mut chunk) = OpenChunk::new(Arc::new(()), requests, rows, is_last).close(requests) else {
+        return Ok(Some((bytes, Vec::new())));
+    };
+
     let mut records: Vec<SourceRecord> = Vec::new();
-    while let Some(event) = chunk.as_mut().and_then(|chunk| chunk.next_event(requests)) {
+    while let Some(event) = chunk.next_event(requests) {
         let mark = match event {
             ChunkEvent::Row(_) => requests.mark(|| name.to_string(), "r"),
             ChunkEvent::Empty => requests.mark_empty(Vec::new()),
@@ -71,6 +87,7 @@ pub(super) async fn next_chunk(
         };
         if let Some(mut record) = record {
             add_mark(&mut record, mark);
+            chunk.marker.mark(&mut record);
             records.push(record);
         }
     }

@@ -215,7 +215,7 @@ impl MongoSource {
             if !self.settings.events.has_own_topic(&name, names.iter().map(String::as_str)) {
                 self.warnings
                     .incident(format!("unread:{name}"), format!("{name} is not read again: {SHARED_TOPIC}"));
-                self.requests.end_table();
+                self.requests.give_up_table();
             }
         }
         if self.requests.due().is_some() {

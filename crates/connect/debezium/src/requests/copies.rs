@@ -9,7 +9,9 @@ use crate::{EventSettings, Timestamp};
 impl Requests {
     /// Notes that a table must be copied anew.
     pub fn need(&mut self, table: &str, mut need: Need) {
-        let mut has_changed = false;
+        let mut has_changed = need.kind != NeedKind::Announcement && self.copies.incomplete.remove(table);
+        need.is_first_read |= has_changed;
+
         if let Some(running) = self.copies.running.as_mut().filter(|running| running.table == table) {
             let is_announcement = running.need.kind == NeedKind::Announcement;
             // It has not read anything yet.
@@ -123,10 +125,18 @@ impl Requests {
 
     /// The mark for an event of this table, which is written next. The last one ends the copy.
     pub fn mark(&mut self, table: impl FnOnce() -> String, operation: &str) -> Option<CopyMark> {
-        if self.copies.running.is_none() && self.copies.needed.is_empty() {
+        let is_insert = operation == "c";
+        let has_copies = self.copies.running.is_some() || !self.copies.needed.is_empty();
+        if !(has_copies || is_insert && self.is_busy()) {
             return None;
         }
-        let (table, has_row) = (table(), matches!(operation, "c" | "u" | "r"));
+
+        let table = table();
+        if is_insert {
+            self.note_insert(&table);
+        }
+
+        let has_row = matches!(operation, "c" | "u" | "r");
         if has_row && self.copies.needed.get(&table).is_some_and(|need| need.kind == NeedKind::Announcement) {
             self.copies.needed.remove(&table);
             self.render();
@@ -174,7 +184,8 @@ impl Requests {
     pub fn forget_seen(&mut self, is_passed: impl Fn(&str) -> bool) -> Vec<String> {
         let passed: Vec<_> =
             self.copies.seen.extract_if(.., |_, seen| is_passed(seen)).map(|(table, _)| table).collect();
-        if !passed.is_empty() {
+        let passed_ahead = self.copies.ahead.extract_if(.., |_, seen| is_passed(seen)).count();
+        if !passed.is_empty() || passed_ahead > 0 {
             self.render();
         }
         passed

@@ -87,8 +87,7 @@ impl Requests {
                     Need { was_interrupted, ..Need::first_read(cause).with_surplus(was_interrupted) },
                 );
             } else {
-                self.tables
-                    .push_back(RequestedTable { name: name.as_str().into(), ..RequestedTable::default() });
+                self.tables.push_back(RequestedTable::first_read(name));
             }
         }
         for (name, _) in plan.tables.iter().filter(|_| announces) {
@@ -130,6 +129,7 @@ mod tests {
         );
         assert_eq!(requests.tables.iter().map(|table| &*table.name).collect::<Vec<_>>(), ["b", "d"]);
         assert_eq!(requests.progress().unwrap().last, Some(vec!["7".into()]));
+        assert!(requests.tables.iter().all(|table| *table == RequestedTable::first_read(&table.name)));
         assert_eq!(requests.copies.needed.keys().collect::<Vec<_>>(), ["c"]);
     }
 

@@ -2,6 +2,7 @@
 
 mod copies;
 mod first;
+mod novelty;
 
 use std::collections::{BTreeMap, HashSet, VecDeque};
 
@@ -11,6 +12,8 @@ use serde_json::{Value as Json, json};
 
 use self::first::FirstSnapshot;
 pub use self::first::SnapshotPlan;
+use self::novelty::Novelty;
+pub use self::novelty::RowMarker;
 use super::EventSettings;
 use super::anew::{Copies, Need, NeedKind, Stage, USER_ORDER};
 use super::filter::Patterns;
@@ -49,6 +52,10 @@ pub struct RequestedTable {
     pub(crate) filter: Option<ByteString>,
     /// Whether changes wait until the table is read.
     pub is_blocking: bool,
+    /// Whether its topic has had the rows. A copy ignores this.
+    pub(crate) novelty: Novelty,
+    /// Whether its topic lacks rows until it is read.
+    pub(crate) is_first_read: bool,
 }
 
 /// How far a table is read.
@@ -74,6 +81,8 @@ const NAME: &str = "incremental_snapshot_collections_id";
 const FILTER: &str = "incremental_snapshot_collections_additional_condition";
 const SURROGATE: &str = "incremental_snapshot_collections_surrogate_key";
 const BLOCKING: &str = "ottla.blocking";
+const NOVELTY: &str = "ottla.rows";
+const FIRST_READ: &str = "ottla.first";
 
 impl Requests {
     /// Reads what a stored offset says.
@@ -89,6 +98,8 @@ impl Requests {
                 name: table[NAME].as_str()?.into(),
                 filter: filter.map(Into::into),
                 is_blocking,
+                novelty: Novelty::read(table[NOVELTY].as_str()),
+                is_first_read: table[FIRST_READ] == "true",
             })
         };
         let place = |name: &str| {
@@ -158,10 +169,10 @@ impl Requests {
                     }
                 }
             }
-            Signal::Stop(names) if names.is_empty() => {
-                self.copies.needed.retain(|_, need| need.kind != NeedKind::Order);
-                self.remove(|table| !table.is_blocking);
-            }
+            Signal::Stop(names) if names.is_empty() => self.abandon(|requests| {
+                requests.copies.needed.retain(|_, need| need.kind != NeedKind::Order);
+                requests.remove(|table| !table.is_blocking);
+            }),
             Signal::Stop(names) => {
                 let read = self.tables.iter().map(|table| table.name.to_string());
                 let waiting: Vec<_> = read.chain(self.copies.needed.keys().cloned()).collect();
@@ -172,8 +183,12 @@ impl Requests {
                         Err(problem) => _ = self.problems.insert(name.clone(), problem),
                     }
                 }
-                self.copies.needed.retain(|table, _| !stopped.contains(&table));
-                self.remove(|table| !table.is_blocking && stopped.iter().any(|name| **name == *table.name));
+                self.abandon(|requests| {
+                    requests.copies.needed.retain(|table, _| !stopped.contains(&table));
+                    requests.remove(|table| {
+                        !table.is_blocking && stopped.iter().any(|name| **name == *table.name)
+                    });
+                });
             }
             Signal::Pause => self.is_paused = true,
             Signal::Resume => self.is_paused = false,
@@ -203,6 +218,12 @@ impl Requests {
         for table in added.extract_if(.., is_copy) {
             self.need(&table.name, Need::new(NeedKind::Order, USER_ORDER));
         }
+        for table in &mut added {
+            // Only a connector that copies its tables makes sure that their topics get all rows.
+            let is_complete =
+                events.anew.is_on() && events.has_own_topic(&table.name, captured.iter().map(String::as_str));
+            table.novelty = self.requested_novelty(table, is_complete);
+        }
         if !added.is_empty() {
             self.id = id.into();
             self.tables.extend(added);
@@ -211,7 +232,9 @@ impl Requests {
 
     /// Adds a table that the connector itself must read, unless it waits already.
     pub fn request(&mut self, name: &str, is_blocking: bool) {
-        let table = RequestedTable { name: name.into(), filter: None, is_blocking };
+        // The topic may have had inserts before the connector has noticed the table.
+        let table =
+            RequestedTable { is_blocking, novelty: Novelty::Unknown, ..RequestedTable::first_read(name) };
         if !self.tables.iter().skip(1).any(|waiting| *waiting == table) {
             self.tables.push_back(table);
             self.render();
@@ -303,6 +326,12 @@ impl Requests {
                     // Debezium reads texts only.
                     fields[BLOCKING] = "true".into();
                 }
+                if table.is_first_read {
+                    fields[FIRST_READ] = "true".into();
+                }
+                if let Some(text) = table.novelty.text() {
+                    fields[NOVELTY] = text.into();
+                }
                 fields
             };
             let tables: Vec<_> = self.tables.iter().map(table).collect();
@@ -343,16 +372,24 @@ pub fn signal_problems(offset: &Json, signal: i64) -> Option<Vec<(String, String
 }
 
 impl RequestedTable {
+    /// A table that the first snapshot has not read to its end.
+    fn first_read(name: &str) -> Self {
+        Self { name: name.into(), novelty: Novelty::New, is_first_read: true, ..Self::default() }
+    }
+
+    /// Whether the filter is a whole query.
+    fn has_query(&self) -> bool {
+        let word =
+            self.filter.as_deref().and_then(|filter| filter.split(|c: char| !c.is_ascii_alphabetic()).next());
+        word.is_some_and(|word| word.eq_ignore_ascii_case("select") || word.eq_ignore_ascii_case("with"))
+    }
+
     /// What stands behind FROM. `table` is the name as SQL has it.
     pub fn source(&self, table: &str) -> String {
-        let is_query = |filter: &str| {
-            let word = filter.split(|c: char| !c.is_ascii_alphabetic()).next().unwrap_or_default();
-            word.eq_ignore_ascii_case("select") || word.eq_ignore_ascii_case("with")
-        };
         // The line breaks end comments of the user.
         match self.filter.as_deref() {
             None | Some("") => table.to_owned(),
-            Some(query) if is_query(query) => format!("({query}\n) AS chosen"),
+            Some(query) if self.has_query() => format!("({query}\n) AS chosen"),
             Some(condition) => format!("(SELECT * FROM {table} WHERE {condition}\n) AS chosen"),
         }
     }
@@ -372,7 +409,12 @@ fn requested(
                 break;
             }
         }
-        Ok(RequestedTable { name: name.as_str().into(), filter, is_blocking: order.is_blocking })
+        Ok(RequestedTable {
+            name: name.as_str().into(),
+            filter,
+            is_blocking: order.is_blocking,
+            ..RequestedTable::default()
+        })
     };
     find(pattern, captured)?.into_iter().map(table).collect()
 }

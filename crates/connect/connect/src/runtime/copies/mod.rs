@@ -14,8 +14,8 @@ use std::time::Duration;
 use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerRecord};
 use ottla_connect_core::{
-    COPY_HEADER, CopyMark, CopyRoute, CopyStep, Destination, REPEAT_HEADER, SKIP_HEADER, Sealing, TaskError,
-    Trouble, TroubleKind, copy_step, rounded_rows,
+    COPY_HEADER, CopyMark, CopyRoute, CopyStep, Destination, REPEAT_HEADER, REQUESTED_REPEAT, SKIP_HEADER,
+    Sealing, TaskError, Trouble, TroubleKind, copy_step, rounded_rows,
 };
 use ottla_connect_data::topics::{CopyState, Filling, Settings, StatusRecord};
 use ottla_connect_data::{ByteString, SinkRecord};
@@ -103,6 +103,12 @@ pub(super) fn mark_of(raw: &ConsumerRecord<'_>) -> Option<CopyMark> {
     CopyMark::read(raw.headers().find(|(key, _)| *key == COPY_HEADER.as_bytes())?.1?)
 }
 
+/// A user may have requested a snapshot for the very purpose of appending its rows. A converter may have put the value in quotes.
+fn is_unrequested_repeat(key: &[u8], value: Option<&[u8]>) -> bool {
+    key == REPEAT_HEADER.as_bytes()
+        && !String::from_utf8_lossy(value.unwrap_or_default()).contains(REQUESTED_REPEAT)
+}
+
 fn place((topic, index): &Partition) -> TopicPartition {
     TopicPartition::new(&**topic, *index)
 }
@@ -183,7 +189,7 @@ impl Writing {
         let (mark, offset) = (mark_of(raw), raw.offset().0);
         let is_skipped = raw.headers().any(|(key, _)| key == SKIP_HEADER.as_bytes());
         // A query of SQL passes a repeated row on without its mark. It is of use only where it replaces a row by its key.
-        let is_repeat = || raw.headers().any(|(key, _)| key == REPEAT_HEADER.as_bytes());
+        let is_repeat = || raw.headers().any(|(key, value)| is_unrequested_repeat(key, value));
         let replaces_row = !self.copies.appends && (raw.key().is_some() || self.copies.takes_key_from_value);
         if mark.is_none() && !replaces_row && is_repeat() {
             return Ok(Some(false));
@@ -511,4 +517,19 @@ impl Writing {
 
 fn topic_count(consumer: &Consumer) -> usize {
     consumer.assignment().iter().map(|partition| &partition.topic).collect::<BTreeSet<_>>().len()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requested_rows_reach_every_sink() {
+        let is_dropped =
+            |key: &str, value: &str| is_unrequested_repeat(key.as_bytes(), Some(value.as_bytes()));
+
+        assert!(is_dropped(REPEAT_HEADER, "true"));
+        assert!(!is_dropped(REPEAT_HEADER, "requested") && !is_dropped(REPEAT_HEADER, "\"requested\""));
+        assert!(!is_dropped(SKIP_HEADER, "true"));
+    }
 }
