@@ -12,7 +12,7 @@ use ottla_log::log::{FetchIsolation, LeaderAppendOptions, Log, OpenOptions, Read
 use ottla_log::manager::{LogKind, LogManager, ManagerOptions, Replicas};
 use ottla_log::paths::TopicPartition;
 use ottla_log::producer_state::AppendOrigin;
-use ottla_log::repair::{Repair, RepairOptions};
+use ottla_log::repair::{GivenUp, Repair, RepairOptions};
 use ottla_log::validate::ValidationScratch;
 use ottla_record::{
     Batch, BatchBuilder, BatchSettings, Batches, Compressor, EndTxnMarker, LeaderEpoch, MarkerSettings,
@@ -170,8 +170,9 @@ fn salvage(choices: u8, files: &[(&str, Vec<u8>)]) {
     let repaired = repair
         .remove_corrupt_batches()
         .and_then(|_| repair.give_up_holes())
-        .and_then(|_| repair.rebuild_derived_state());
-    if repaired.is_ok() {
+        .and_then(|given_up| repair.rebuild_derived_state().map(|()| given_up));
+    // Only a broker can append the markers that a repair may wait for.
+    if repaired.is_ok_and(|given_up| matches!(given_up, GivenUp::Closed(_))) {
         check_batches(&mut handle.lock().expect("no repair has panicked"));
     }
 }

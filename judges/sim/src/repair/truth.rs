@@ -103,8 +103,13 @@ impl Truth {
             self.batches.iter().filter(|(offset, bytes)| stored[0].get(offset) != Some(&bytes.as_slice()));
         let lost: Vec<Offset> = lost.map(|(offset, _)| *offset).collect();
         for offset in &lost {
+            // The lost range may have had no room for the marker of a transaction whose outcome is unknown.
+            let result = |bytes: &[u8]| result_of(&parse(bytes));
+            let is_overridden = result(&self.batches[offset]) == Some(TransactionResult::Commit)
+                && stored[0].get(offset).and_then(|bytes| result(bytes)) == Some(TransactionResult::Abort)
+                && lost.iter().any(|earlier| earlier < offset && !self.survivors.contains(earlier));
             assert!(
-                !self.survivors.contains(offset),
+                is_overridden || !self.survivors.contains(offset),
                 "batch {offset} had an intact copy; reported: {reported:?}"
             );
             assert!(

@@ -46,6 +46,8 @@ pub type DirectoryLosses = watch::Receiver<Losses>;
 const TICK: Duration = Duration::from_secs(1);
 /// Limit of new logs that are anchored in one directory before other tasks run. Each takes two syncs.
 const ANCHORED_MAX: usize = 200;
+/// The same for logs whose new leader epoch is stored.
+const STORED_EPOCHS_MAX: usize = 50;
 
 /// A periodic task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -377,6 +379,9 @@ impl Partitions {
         let (inventories, active) = swept.unwrap_or_default();
         // After an upgrade, all logs get their first list. The kernel writes the others within a minute.
         inventories.into_iter().take(ANCHORED_MAX).for_each(InventorySync::run);
+
+        let changed = active.iter().map(lock).filter(|log| log.has_unstored_epoch());
+        changed.take(STORED_EPOCHS_MAX).for_each(|mut log| log.store_leader_epochs());
 
         for handle in active {
             let name =

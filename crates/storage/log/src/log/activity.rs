@@ -101,6 +101,7 @@ impl Log {
         let has_work = self.is_flush_due(now)
             || self.config.flush_ms < i64::MAX && self.recovery_point < self.log_end_offset
             || self.deletions.next_due().is_some()
+            || self.has_unstored_epoch()
             || self.has_backlog();
         let Some(activity) = &mut self.activity else { return false };
         activity.sweeps_left = activity.sweeps_left.saturating_sub(1).max(has_work.into());

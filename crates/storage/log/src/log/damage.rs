@@ -1,7 +1,7 @@
 //! What a log knows about records that it once had and now lacks.
 //!
 //! Loading a log and removing corrupt batches destroy the evidence of a loss, so the file `missing-records` keeps it until the replica is
-//! [repaired](crate::repair). Its lines are `hole START END`, `stale START END`, `epochs START` and `tail`. The file `lost-records` has a line
+//! [repaired](crate::repair). Its lines are `hole START END`, `stale START END`, `epochs START`, `abort OFFSET:PRODUCER` and `tail`. The file `lost-records` has a line
 //! `START END MILLISECONDS` for each range that no replica could restore.
 
 use std::collections::BTreeSet;
@@ -10,11 +10,12 @@ use std::ops::Range;
 use std::path::Path;
 
 use ottla_io::{DirEntry, Disk};
-use ottla_record::{LeaderEpoch, Offset, Timestamp};
+use ottla_record::{LeaderEpoch, Offset, ProducerId, Timestamp};
 
 use super::Log;
 use crate::error::DiskError;
 use crate::paths::{FileName, LOST_RECORDS, MISSING_RECORDS, QUARANTINE};
+use crate::repair::overrides::{Overrides, parse_override};
 
 const FILE_LEN_MAX: u64 = 64 << 20;
 
@@ -28,6 +29,8 @@ pub struct Damage {
     holes: Vec<Range<Offset>>,
     /// Offsets whose transaction indexes and producer snapshots must be rebuilt. They include all holes.
     pub(crate) stale: Option<Range<Offset>>,
+    /// Commit markers that must still become abort markers. No reader can pass them, and they are stale.
+    pub(crate) overrides: Overrides,
     /// Whether the log ends earlier than it did.
     pub(crate) lacks_tail: bool,
     /// Base offsets of segments in which a check has failed. This is not stored, since the check would fail again.
@@ -36,7 +39,7 @@ pub struct Damage {
     pub(crate) unsure_epochs_from: Option<Offset>,
     /// Whether the leader epochs contradict several batches in a row, and so cannot verify a batch.
     pub(crate) has_wrong_epochs: bool,
-    /// Whether a transaction index was unreadable or built from a log with holes, and is not rebuilt yet.
+    /// Whether a transaction index was unreadable, or it or the producers' state was built from a damaged log, and is not rebuilt yet.
     pub(crate) lacks_aborts: bool,
     /// The offsets within holes at which followers have fetched. They cannot append a batch that spans their end.
     pub(crate) follower_ends: BTreeSet<Offset>,
@@ -86,6 +89,24 @@ impl Damage {
     /// The first hole that ends above `offset`.
     pub(crate) fn hole_from(&self, offset: Offset) -> Option<Range<Offset>> {
         self.holes.get(self.holes.partition_point(|hole| hole.end <= offset)).cloned()
+    }
+
+    /// The first hole or overridden commit marker that ends above `offset`.
+    pub(super) fn unreadable_from(&self, offset: Offset) -> Option<Range<Offset>> {
+        let marker = self.overrides.range(offset..).next().map(|(marker, _)| *marker..*marker + 1);
+        self.hole_from(offset).into_iter().chain(marker).min_by_key(|offsets| offsets.start)
+    }
+
+    pub(crate) fn add_override(&mut self, offset: Offset, producer: ProducerId) {
+        self.add_stale(offset..offset + 1);
+        self.overrides.insert(offset, producer);
+    }
+
+    /// The overrides outside the holes.
+    pub(crate) fn applicable_overrides(&self) -> Overrides {
+        let mut overrides = self.overrides.clone();
+        overrides.retain(|offset, _| self.hole_from(*offset).is_none_or(|hole| hole.start > *offset));
+        overrides
     }
 
     pub(crate) fn add_hole(&mut self, mut hole: Range<Offset>) {
@@ -148,6 +169,12 @@ impl Damage {
                 continue;
             }
 
+            let listed = line.strip_prefix("abort ").and_then(parse_override);
+            if let Some((offset, producer)) = listed.filter(|(offset, _)| (0..i64::MAX).contains(&offset.0)) {
+                damage.add_override(offset, producer);
+                continue;
+            }
+
             match line.split_once(' ').and_then(|(kind, offsets)| Some((kind, parse_range(offsets)?))) {
                 Some(("hole", offsets)) => damage.add_hole(offsets),
                 Some(("stale", offsets)) => damage.add_stale(offsets),
@@ -162,7 +189,9 @@ impl Damage {
         let ranges = holes.chain(self.stale.iter().map(|stale| ("stale", stale)));
         let lines = ranges.map(|(kind, offsets)| format!("{kind} {} {}\n", offsets.start, offsets.end));
         let epochs = self.unsure_epochs_from.map(|offset| format!("epochs {offset}\n"));
-        lines.chain(epochs).chain(self.lacks_tail.then(|| "tail\n".to_owned())).collect()
+        let overrides =
+            self.overrides.iter().map(|(offset, producer)| format!("abort {offset}:{}\n", producer.0));
+        lines.chain(epochs).chain(overrides).chain(self.lacks_tail.then(|| "tail\n".to_owned())).collect()
     }
 
     /// Applies a change even if it cannot be stored: segments are often removed by hand because the volume is full.
@@ -271,6 +300,7 @@ impl Log {
         suspects.retain(|base_offset| *base_offset < local.end && self.segment_index(*base_offset).is_some());
         self.note_damage(|damage| {
             damage.suspects = suspects;
+            damage.overrides.retain(|offset, _| local.contains(offset));
             damage.close(&(Offset(0)..local.start));
             damage.close(&(local.end..Offset(i64::MAX)));
         });
@@ -281,7 +311,7 @@ impl Log {
         let mut losses = self.damage.losses.clone();
         losses.retain(|known| {
             new.iter()
-                .all(|loss| loss.offsets.end != known.offsets.end || loss.offsets.start > known.offsets.start)
+                .all(|loss| loss.offsets.end < known.offsets.end || loss.offsets.start > known.offsets.start)
         });
         losses.extend_from_slice(new);
         losses.drain(..losses.len().saturating_sub(LOSSES_MAX));
@@ -313,6 +343,16 @@ mod tests {
         damage.close(&(Offset(24)..Offset(40)));
         assert_eq!(damage.text(), "hole 10 12\nhole 14 24\nstale 10 40\n");
         assert_eq!(Damage::parse(&damage.text()), damage);
+    }
+
+    #[test]
+    fn overridden_marker_stops_readers_and_waits_for_its_hole() {
+        let damage = Damage::parse("hole 10 20\nabort 5:1\nabort 12:2\n");
+        assert_eq!(Damage::parse(&damage.text()), damage);
+
+        assert_eq!(damage.unreadable_from(Offset(0)), Some(Offset(5)..Offset(6)));
+        assert_eq!(damage.unreadable_from(Offset(6)), Some(Offset(10)..Offset(20)));
+        assert_eq!(damage.applicable_overrides(), [(Offset(5), ProducerId(1))].into());
     }
 
     #[test]

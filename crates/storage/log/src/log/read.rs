@@ -61,7 +61,7 @@ impl Log {
         if start_offset < self.local_start_offset() {
             return Err(ReadError::Remote(start_offset));
         }
-        match self.damage.hole_from(start_offset) {
+        match self.damage.unreadable_from(start_offset) {
             Some(hole) if hole.start <= start_offset => {
                 if isolation == FetchIsolation::LogEnd {
                     self.damage.follower_ends.insert(start_offset);

@@ -63,6 +63,23 @@ impl Log {
         }
     }
 
+    /// Whether records follow a change of the leader epoch that is not stored. If a batch before them were damaged, a repair could not
+    /// tell its epoch, and so could not trust another replica's copy.
+    pub fn has_unstored_epoch(&self) -> bool {
+        let [_, .., latest] = self.leader_epochs.entries() else { return false };
+        self.leader_epochs.is_dirty()
+            && latest.start_offset < self.log_end_offset
+            && self.inventory.is_used
+            && self.poison.is_none()
+    }
+
+    /// Stores the leader epochs. After a failure, the next flush or roll does that.
+    pub fn store_leader_epochs(&mut self) {
+        if let Err(error) = self.leader_epochs.flush() {
+            tracing::debug!(partition = %self.partition, %error, "cannot store the leader epochs");
+        }
+    }
+
     /// Called after a repair has replaced a segment.
     pub(crate) fn count_repair(&mut self) {
         self.repairs += 1;

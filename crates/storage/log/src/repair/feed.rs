@@ -5,6 +5,7 @@ use std::ops::Range;
 use ottla_forget::Offsets;
 use ottla_record::{Batch, BatchHeader, Batches, LeaderEpoch, Magic, Offset, write_empty_batch};
 
+use super::overrides::{Overrides, overrides_in};
 use super::{RangeReply, RangeRequest, Source};
 use crate::cleaner::BatchEraser;
 use crate::leader_epoch::EpochEntry;
@@ -33,6 +34,8 @@ pub(super) struct Feed<'a> {
     pub(super) epochs: Vec<EpochEntry>,
     /// The offsets of the leader's empty batches and markers. Their epochs replace those that the log knows.
     pub(super) placeholders: Vec<Range<Offset>>,
+    /// The commit markers that the returned batches list.
+    pub(super) overrides: Overrides,
     pub(super) records: i64,
     pub(super) stop: Option<Stop>,
 }
@@ -62,6 +65,7 @@ impl<'a> Feed<'a> {
             covered: offsets.start..offsets.start,
             epochs: Vec::new(),
             placeholders: Vec::new(),
+            overrides: Overrides::new(),
             records: 0,
             stop: None,
         }
@@ -132,6 +136,7 @@ impl<'a> Feed<'a> {
         if epoch.is_some() && self.epochs.last().is_none_or(|last| last.epoch < epoch) {
             self.epochs.push(EpochEntry { epoch, start_offset: offsets.start });
         }
+        self.overrides.extend(overrides_in(batch));
         self.records += i64::from(batch.records_count);
         if may_be_placeholder && self.source.is_leader() {
             self.placeholders.push(offsets.clone());

@@ -1,4 +1,4 @@
-//! Decides which transactions have ended within a lost range, and how.
+//! Writes the markers for lost ranges. It collects the evidence from the log, and [`decide`] draws the conclusions.
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
@@ -8,6 +8,8 @@ use ottla_record::{
     Timestamp, TransactionResult,
 };
 
+use super::outcomes::{Indexed, NextBatch, NextMarker, OpenTransaction, decide};
+use super::overrides::{Overrides, listing_marker};
 use super::{IO_BUFFER_BYTES, Repair};
 use crate::cleaner::{CleanError, check_end};
 use crate::producer_state::{ProducerMarker, ProducerStateEntry, ProducerStateManager};
@@ -16,168 +18,223 @@ use crate::segment::MARKER_BYTES_MAX;
 /// The batches that replace lost markers, by offset.
 pub(super) type Markers = BTreeMap<Offset, Vec<u8>>;
 
-type Marker = (ProducerStateEntry, TransactionResult);
-
-/// A producer's first batch behind a hole. The earlier variants make it more likely that its transaction has ended in the hole.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum NextBatch {
-    InLaterEpoch,
-    None,
-    InSameEpoch,
-    Marker,
-}
-
-/// A transaction that was open at the start of a hole, and may have ended in it.
-struct Candidate {
-    producer: ProducerStateEntry,
-    next_batch: NextBatch,
-    next_marker: Option<(Offset, ProducerMarker)>,
+/// How the transactions at all holes end.
+#[derive(Debug, Default)]
+pub(super) struct LostMarkers {
+    pub(super) in_holes: Markers,
+    /// Abort markers for the end of the log: their transactions have neither room in a hole nor a later marker.
+    pub(super) at_end: BTreeMap<ProducerId, Vec<u8>>,
+    /// The last marker behind a hole that is to abort a transaction without room in that hole.
+    pub(super) last_late_abort: Option<Offset>,
+    /// The offsets that are lost with each hole.
+    pub(super) lost: Vec<Range<Offset>>,
 }
 
 impl Repair<'_> {
-    /// The markers for these holes, and the offsets that are lost with each hole.
-    pub(super) fn lost_markers(
-        &mut self,
-        holes: &[Range<Offset>],
-    ) -> Result<(Markers, Vec<Range<Offset>>), CleanError> {
-        let mut batches = Markers::new();
-        let mut lost = Vec::new();
+    /// The markers for these holes.
+    pub(super) fn lost_markers(&mut self, holes: &[Range<Offset>]) -> Result<LostMarkers, CleanError> {
+        let mut markers = LostMarkers::default();
         // Later snapshots may have been taken from a log with holes.
         let mut start = self.rewrite.unchanged(|log| {
             Ok(log.damaged_offsets().map_or_else(|| log.log_end_offset(), |damaged| damaged.start))
         })?;
         let mut producers = self.rewrite.unchanged(|log| Ok(log.producers_at(start)?))?;
 
-        for hole in holes {
+        for (index, hole) in holes.iter().enumerate() {
             self.visit(start..hole.start, &mut |header, batch| {
                 apply(&mut producers, header, batch);
                 ControlFlow::Continue(())
             })?;
 
-            let (markers, first_lost) = self.markers_in(hole, &producers)?;
-            for (offset, marker) in (hole.start.0..hole.end.0).map(Offset).zip(&markers) {
-                let bytes = self.marker_batch(offset, marker)?;
-                Batch::parse(&bytes)
-                    .iter()
-                    .for_each(|batch| apply(&mut producers, batch.header(), Some(batch)));
-                batches.insert(offset, bytes);
+            let next_hole = holes.get(index + 1).map(|next| next.start);
+            self.add_markers(&mut markers, hole, next_hole, &producers)?;
+            for batch in
+                markers.in_holes.range(hole.clone()).filter_map(|(_, bytes)| Batch::parse(bytes).ok())
+            {
+                apply(&mut producers, batch.header(), Some(&batch));
             }
-            lost.push(first_lost..hole.end);
             start = hole.end;
         }
-        Ok((batches, lost))
+        Ok(markers)
     }
 
-    fn marker_batch(&self, offset: Offset, (producer, result): &Marker) -> Result<Vec<u8>, CleanError> {
-        let epoch = self.rewrite.unchanged(|log| Ok(log.leader_epochs().epoch_for_offset(offset)))?;
-        let marker = EndTxnMarker { result: *result, coordinator_epoch: producer.coordinator_epoch().max(0) };
+    /// Adds the markers for one hole. `producers` is the state at its start.
+    fn add_markers(
+        &mut self,
+        markers: &mut LostMarkers,
+        hole: &Range<Offset>,
+        next_hole: Option<Offset>,
+        producers: &ProducerStateManager,
+    ) -> Result<(), CleanError> {
+        let transactions = self.open_transactions(hole, producers)?;
+        let log_end = self.rewrite.unchanged(|log| Ok(log.log_end_offset()))?;
+        let outcomes = decide(&transactions, hole, next_hole, log_end);
+        let producer = |id| producers.entry(id).expect("an open transaction has a producer");
+
+        let mut overrides = Overrides::new();
+        for OpenTransaction { producer_id, next_marker, .. } in outcomes.late_aborts {
+            let Some(NextMarker { offset, result }) = next_marker else {
+                markers.at_end.insert(producer_id, self.abort_at_end(producer(producer_id))?);
+                continue;
+            };
+
+            markers.last_late_abort = markers.last_late_abort.max(Some(offset));
+            if result == TransactionResult::Commit {
+                overrides.insert(offset, producer_id);
+            }
+        }
+
+        for (offset, (id, result)) in (hole.start.0..).map(Offset).zip(outcomes.markers) {
+            let batch = self.marker_batch(offset, producer(id), result, &std::mem::take(&mut overrides))?;
+            markers.in_holes.insert(offset, batch);
+            markers.at_end.remove(&id);
+        }
+        markers.lost.push(outcomes.lost);
+        Ok(())
+    }
+
+    /// The append checks the epochs against the log's own state, which may have seen the lost batches.
+    fn abort_at_end(&self, replayed: &ProducerStateEntry) -> Result<Vec<u8>, CleanError> {
+        let producer_id = replayed.producer_id();
+        let (producer_epoch, coordinator_epoch) = self.rewrite.unchanged(|log| {
+            let current = log.producer(producer_id).unwrap_or(replayed);
+            Ok((current.producer_epoch().max(replayed.producer_epoch()), current.coordinator_epoch()))
+        })?;
+
+        let marker =
+            EndTxnMarker { result: TransactionResult::Abort, coordinator_epoch: coordinator_epoch.max(0) };
         Ok(marker.to_batch(&MarkerSettings {
+            offset: Offset(0),
+            timestamp: self.options.now,
+            partition_leader_epoch: LeaderEpoch::NONE,
+            producer_id,
+            producer_epoch: producer_epoch.max(0),
+        }))
+    }
+
+    fn marker_batch(
+        &self,
+        offset: Offset,
+        producer: &ProducerStateEntry,
+        result: TransactionResult,
+        overrides: &Overrides,
+    ) -> Result<Vec<u8>, CleanError> {
+        let epoch = self.rewrite.unchanged(|log| Ok(log.leader_epochs().epoch_for_offset(offset)))?;
+        let settings = MarkerSettings {
             offset,
             // A later time would keep the segment beyond its retention.
             timestamp: producer.last_timestamp().clamp(Timestamp(0), self.options.now),
             partition_leader_epoch: epoch.unwrap_or(LeaderEpoch::NONE),
             producer_id: producer.producer_id(),
             producer_epoch: producer.producer_epoch().max(0),
-        }))
+        };
+
+        let marker = EndTxnMarker { result, coordinator_epoch: producer.coordinator_epoch().max(0) };
+        Ok(if overrides.is_empty() {
+            marker.to_batch(&settings)
+        } else {
+            listing_marker(marker, &settings, overrides)
+        })
     }
 
-    /// The markers for a hole, the most needed first, since it may have fewer offsets. Also returns the first lost offset, which is
-    /// before the hole if the outcome of a transaction is unknown.
-    fn markers_in(
+    /// The transactions that are open at the start of a hole, without those that are known to continue behind it.
+    fn open_transactions(
         &mut self,
         hole: &Range<Offset>,
         producers: &ProducerStateManager,
-    ) -> Result<(Vec<Marker>, Offset), CleanError> {
-        let mut markers = Vec::new();
-        let mut candidates = BTreeMap::new();
+    ) -> Result<Vec<OpenTransaction>, CleanError> {
+        let first_offset = |producer: &ProducerStateEntry| {
+            producer.current_transaction_first_offset().filter(|first| *first < hole.start)
+        };
+
+        let mut open = BTreeMap::new();
         let knows_aborts = self.rewrite.unchanged(|log| {
             let knows_aborts = !log.damage().lacks_aborts;
             let aborted =
                 if knows_aborts { log.aborted_transactions(hole.start, hole.start + 1)? } else { Vec::new() };
-            let spans_start = |producer: &ProducerStateEntry| {
-                producer.current_transaction_first_offset().is_some_and(|first| first < hole.start)
-            };
 
-            for producer in producers.active_producers().filter(|producer| spans_start(producer)) {
-                let id = producer.producer_id();
-                match aborted.iter().find(|abort| abort.producer_id == id && abort.first_offset < hole.start)
-                {
-                    Some(abort) if abort.last_offset < hole.end => {
-                        markers.push((producer.clone(), TransactionResult::Abort))
-                    }
-                    Some(_) => {}
-                    None if knows_aborts && log.producer(id).is_some_and(spans_start) => {}
-                    None => {
-                        candidates.insert(
-                            id,
-                            Candidate {
-                                producer: producer.clone(),
-                                next_batch: NextBatch::None,
-                                next_marker: None,
-                            },
-                        );
-                    }
-                }
+            for producer in producers.active_producers() {
+                let producer_id = producer.producer_id();
+                let is_still_open = knows_aborts
+                    && log.producer(producer_id).and_then(first_offset).is_some()
+                    && aborted.iter().all(|abort| abort.producer_id != producer_id);
+                let Some(first_offset) = first_offset(producer).filter(|_| !is_still_open) else { continue };
+
+                let transaction = OpenTransaction {
+                    producer_id,
+                    first_offset,
+                    next_batch: NextBatch::None,
+                    next_marker: None,
+                    indexed: Indexed::Unknown,
+                };
+                open.insert(producer_id, (transaction, producer.producer_epoch()));
             }
             Ok(knows_aborts)
         })?;
 
-        self.follow(&mut candidates, hole.end)?;
-        let mut candidates: Vec<_> = candidates.into_values().collect();
-        candidates.sort_by_key(|candidate| candidate.next_batch);
-
-        let mut first_lost = hole.start;
-        for Candidate { producer, next_batch, next_marker } in candidates {
-            // A single offset cannot have held a marker and the start of the next transaction.
-            let has_own_marker = next_batch == NextBatch::Marker && hole.end - hole.start == 1;
-            let knows_aborts = match next_marker {
-                Some((offset, marker)) if knows_aborts && marker.aborts => self.is_abort_indexed(offset)?,
-                _ => knows_aborts,
-            };
-
-            if knows_aborts && next_marker.is_none_or(|(_, marker)| marker.aborts) {
-                markers.push((producer, TransactionResult::Commit));
-            } else if !knows_aborts && !has_own_marker {
-                first_lost =
-                    first_lost.min(producer.current_transaction_first_offset().unwrap_or(first_lost));
-                markers.push((producer, TransactionResult::Abort));
-            }
+        self.follow(&mut open, hole.end)?;
+        let mut transactions: Vec<_> = open.into_values().map(|(transaction, _)| transaction).collect();
+        if knows_aborts {
+            self.consult_indexes(&mut transactions, hole)?;
         }
-        Ok((markers, first_lost))
+        Ok(transactions)
     }
 
-    /// Only its entry proves that an abort belongs to a later transaction. Its index may have been lost without notice.
-    fn is_abort_indexed(&self, marker: Offset) -> Result<bool, CleanError> {
-        self.rewrite.unchanged(|log| {
-            Ok(log.aborted_transactions(marker, marker + 1)?.iter().any(|abort| abort.last_offset == marker))
-        })
+    fn consult_indexes(
+        &self,
+        transactions: &mut [OpenTransaction],
+        hole: &Range<Offset>,
+    ) -> Result<(), CleanError> {
+        let end_of = |transaction: &OpenTransaction| {
+            transaction.next_marker.map_or(Offset(i64::MAX), |marker| marker.offset + 1)
+        };
+        let Some(end) = transactions.iter().map(end_of).max() else { return Ok(()) };
+        let aborted = self
+            .rewrite
+            .unchanged(|log| Ok(log.aborted_transactions(hole.start, end.min(log.log_end_offset()))?))?;
+
+        for transaction in transactions {
+            let end = end_of(transaction);
+            let abort = aborted
+                .iter()
+                .find(|abort| abort.producer_id == transaction.producer_id && abort.last_offset < end);
+            transaction.indexed = match (abort, transaction.next_marker) {
+                (Some(abort), _) => Indexed::Abort(*abort),
+                // Only its entry proves that an abort belongs to a later transaction. Its index may have been lost without notice.
+                (None, Some(NextMarker { result: TransactionResult::Abort, .. })) => Indexed::Unknown,
+                (None, _) => Indexed::NoAbort,
+            };
+        }
+        Ok(())
     }
 
-    /// Reads from `start` on until each producer has a marker.
+    /// Reads from `start` on until each transaction has a marker. Each comes with its producer epoch.
     fn follow(
         &mut self,
-        candidates: &mut BTreeMap<ProducerId, Candidate>,
+        transactions: &mut BTreeMap<ProducerId, (OpenTransaction, i16)>,
         start: Offset,
     ) -> Result<(), CleanError> {
-        let mut open = candidates.len();
+        let mut open = transactions.len();
         let end = if open == 0 { start } else { self.rewrite.unchanged(|log| Ok(log.log_end_offset()))? };
         let mut decompressor = Decompressor::with_limit(MARKER_BYTES_MAX);
 
         self.visit(start..end, &mut |header, batch| {
-            if let Some(candidate) =
-                candidates.get_mut(&header.producer_id).filter(|candidate| candidate.next_marker.is_none())
+            let followed = transactions.get_mut(&header.producer_id);
+            if let Some((transaction, epoch)) =
+                followed.filter(|(transaction, _)| transaction.next_marker.is_none())
             {
                 let control = batch.filter(|_| header.attributes.is_control());
-                candidate.next_marker = control
-                    .and_then(|batch| ProducerMarker::of(batch, None, &mut decompressor))
-                    .map(|marker| (header.base_offset, marker));
-                open -= usize::from(candidate.next_marker.is_some());
-                if candidate.next_batch == NextBatch::None {
-                    candidate.next_batch = match candidate.next_marker {
+                let marker = control.and_then(|batch| ProducerMarker::of(batch, None, &mut decompressor));
+                transaction.next_marker = marker.map(|marker| NextMarker {
+                    offset: header.base_offset,
+                    result: if marker.aborts { TransactionResult::Abort } else { TransactionResult::Commit },
+                });
+                open -= usize::from(marker.is_some());
+
+                if transaction.next_batch == NextBatch::None {
+                    transaction.next_batch = match marker {
                         Some(_) => NextBatch::Marker,
-                        None if header.producer_epoch > candidate.producer.producer_epoch() => {
-                            NextBatch::InLaterEpoch
-                        }
+                        None if header.producer_epoch > *epoch => NextBatch::InLaterEpoch,
                         None => NextBatch::InSameEpoch,
                     };
                 }
@@ -187,7 +244,7 @@ impl Repair<'_> {
     }
 
     /// Passes the batches at these offsets to `visit` until that stops.
-    fn visit(
+    pub(super) fn visit(
         &mut self,
         mut offsets: Range<Offset>,
         visit: &mut impl FnMut(&BatchHeader, Option<&Batch<'_>>) -> ControlFlow<()>,

@@ -13,6 +13,8 @@
 mod feed;
 mod loss;
 mod markers;
+mod outcomes;
+pub(crate) mod overrides;
 pub mod quarantine;
 mod rebuild;
 mod source;
@@ -23,6 +25,7 @@ use std::ops::Range;
 use ottla_forget::Offsets;
 use ottla_record::{Batch, Offset, Timestamp};
 
+pub use loss::GivenUp;
 pub use source::{REPLY_BYTES_MAX, RangeReply, RangeRequest, Source, read_range};
 
 use crate::cleaner::{CleanError, CleanStats, Pace, Rewrite};
@@ -30,6 +33,7 @@ use crate::log::{LogHandle, lock};
 use crate::manager::flush_log;
 use crate::segment::{EPOCH_AT, Findings, Segment, SegmentReader};
 use feed::{Feed, Stop};
+use overrides::Overrides;
 
 const IO_BUFFER_BYTES: usize = 256 << 10;
 
@@ -65,6 +69,8 @@ struct Copied {
     offsets: Range<Offset>,
     /// Whether the source had a record at each of these offsets.
     is_dense: bool,
+    /// The commit markers that the copied batches list.
+    overrides: Overrides,
     stop: Option<Stop>,
 }
 
@@ -89,7 +95,12 @@ impl<'a> Repair<'a> {
     pub fn room_bytes(&self) -> u64 {
         let log = lock(self.rewrite.handle);
         let damage = log.damage();
-        let offsets = damage.suspects.iter().copied().chain(damage.holes().iter().map(|hole| hole.start));
+        let offsets = damage
+            .suspects
+            .iter()
+            .chain(damage.overrides.keys())
+            .copied()
+            .chain(damage.holes().iter().map(|hole| hole.start));
         offsets.map(|offset| log.segment_at(offset).size()).max().unwrap_or(0).into()
     }
 
@@ -120,6 +131,10 @@ impl<'a> Repair<'a> {
             let rewritten = self.keep_valid_batches(base_offset, findings);
             self.rewrite.conclude(rewritten)?;
         }
+
+        // An earlier attempt may have been interrupted.
+        let applied = self.apply_overrides();
+        self.rewrite.conclude(applied)?;
         Ok(findings.iter().filter(|findings| !findings.is_intact()).count() as u64)
     }
 
@@ -241,7 +256,7 @@ impl<'a> Repair<'a> {
             }
 
             if !is_compacted || unavailable.is_none() {
-                parts.iter().try_for_each(|part| self.close_hole(&part.offsets))?;
+                parts.iter().try_for_each(|part| self.close_hole(&part.offsets, &part.overrides))?;
             }
             if unavailable.is_some() {
                 return Ok(unavailable);
@@ -329,11 +344,19 @@ impl<'a> Repair<'a> {
         }
 
         let is_dense = feed.records == feed.covered.end - feed.covered.start;
-        Ok(Copied { offsets: feed.covered, is_dense, stop: feed.stop })
+        Ok(Copied { offsets: feed.covered, is_dense, overrides: feed.overrides, stop: feed.stop })
     }
 
-    fn close_hole(&self, offsets: &Range<Offset>) -> Result<(), CleanError> {
-        self.rewrite.unchanged(|log| Ok(log.store_damage(|damage| damage.close(offsets))?))
+    /// `overrides` are those that the batches at these offsets list. One write stores both changes, so that no crash separates them.
+    fn close_hole(&mut self, offsets: &Range<Offset>, overrides: &Overrides) -> Result<(), CleanError> {
+        self.rewrite.unchanged(|log| {
+            let end = log.log_end_offset();
+            Ok(log.store_damage(|damage| {
+                damage.close(offsets);
+                overrides.range(..end).for_each(|(offset, producer)| damage.add_override(*offset, *producer));
+            })?)
+        })?;
+        self.apply_overrides()
     }
 
     /// Rolls and flushes the segment that has `offset`, so that it can be replaced. Returns its offsets.

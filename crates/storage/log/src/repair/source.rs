@@ -75,7 +75,9 @@ pub fn read_range(handle: &LogHandle, request: &RangeRequest) -> Result<RangeRep
         isolation: FetchIsolation::LogEnd,
     };
     let read = match (log.read(&options), log.damage().hole_from(start_offset)) {
-        (Err(ReadError::Damaged(_)), Some(hole)) => return Ok(RangeReply::Lacks(hole.end)),
+        (Err(ReadError::Damaged(offset)), Some(hole)) if hole.contains(&offset) => {
+            return Ok(RangeReply::Lacks(hole.end));
+        }
         (read, _) => read?,
     };
     let check = log.check_of(start_offset, &read)?;

@@ -18,7 +18,10 @@ use std::time::Duration;
 
 use ottla_log::cleaner::{CleanError, Pace};
 use ottla_log::log::Log;
-use ottla_log::repair::{Repair, RepairOptions, Source};
+use ottla_log::producer_state::AppendOrigin;
+use ottla_log::repair::{GivenUp, Repair, RepairOptions, Source};
+use ottla_log::validate::ValidationScratch;
+use ottla_record::LeaderEpoch;
 use ottla_replica::TopicIdPartition;
 use ottla_wire::api::{RequestBody, ResponseBody};
 use parking_lot::Mutex;
@@ -27,7 +30,7 @@ use tokio::sync::{Notify, watch};
 pub use messages::RepairRequest;
 
 use super::metrics::Counter;
-use super::{Partition, Partitions};
+use super::{Append, Partition, Partitions};
 use crate::internode::{AskError, Peer, Peers, REPAIRS_CHANNEL};
 use scrub::Scrubber;
 use sources::{ReplicaSource, StoreSource};
@@ -215,7 +218,12 @@ impl Partitions {
             if epoch.is_none() || partition.leader_epoch() != epoch {
                 return Ok(Some(NO_COPY.to_owned()));
             }
-            for lost in repair.give_up_holes()? {
+
+            let losses = match repair.give_up_holes()? {
+                GivenUp::Closed(losses) => losses,
+                GivenUp::Waits(aborts) => return Ok(Some(self.append_aborts(partition, epoch, aborts))),
+            };
+            for lost in losses {
                 let name = partition.name();
                 tracing::error!(
                     "{name} has lost offsets {} to {}: no replica has an intact copy",
@@ -225,6 +233,37 @@ impl Partitions {
             }
         }
         repair.rebuild_derived_state().map(|()| None)
+    }
+
+    /// Ends transactions that may have ended in a lost range, before their producers can commit them. Returns what the repair waits for.
+    fn append_aborts(
+        &self,
+        partition: &Partition,
+        epoch: Option<LeaderEpoch>,
+        aborts: Vec<Vec<u8>>,
+    ) -> String {
+        let append = Append {
+            origin: AppendOrigin::Coordinator,
+            needs_all_replicas: false,
+            leader_epoch: epoch,
+            verification: None,
+            // The marker has the producer's current epoch, which the first version of transactions allows.
+            transaction_version: Some(0),
+            now: self.now(),
+        };
+
+        let appended = aborts.into_iter().try_for_each(|mut abort| {
+            partition.append(&mut abort, &append, &mut ValidationScratch::new()).map(drop)
+        });
+        match appended {
+            Ok(()) => {
+                "the followers must first fetch the markers of the transactions that it aborts".to_owned()
+            }
+            Err(failure) => format!(
+                "it cannot abort a transaction that may have ended in the lost range: {}",
+                failure.code().name()
+            ),
+        }
     }
 
     /// Tries all sources. Returns why one that may have the records could not answer.

@@ -294,8 +294,12 @@ fn idle_logs_are_not_visited() {
 
 /// An only replica in which each of these batches has its own segment: a producer's record, or its marker.
 fn with_transactions(batches: &[(i64, Option<TransactionResult>)]) -> Rig {
-    let rig = Rig::new();
-    assign_to(&rig, NODE);
+    with_transactions_on(NODE, batches)
+}
+
+fn with_transactions_on(node: i32, batches: &[(i64, Option<TransactionResult>)]) -> Rig {
+    let rig = Rig::with_config(&format!("node.id={node}"));
+    assign_to(&rig, node);
     let epoch = LeaderEpoch(0);
     for (offset, (producer, result)) in (0..).map(Offset).zip(batches) {
         let producer_id = ProducerId(*producer);
@@ -350,14 +354,51 @@ fn lost_marker_is_replaced_for_its_own_producer() {
 fn transaction_without_marker_and_index_is_aborted() {
     let rig = with_transactions(&[(1, None), (1, Some(TransactionResult::Abort)), (2, None)]);
     let before = rig.partition(0).all_batches();
-    for kind in [FileKind::Log, FileKind::TransactionIndex] {
-        // An open file would outlast its removal.
-        rig.disk.open(&file(1, kind), OpenMode::Write).unwrap().set_len(0).unwrap();
-    }
-    rig.partitions().scrub_all();
+    lose_abort_marker(&rig, 1);
 
     assert!(!repair(&rig, None));
     assert_eq!((rig.partition(0).all_batches(), lost(&rig)), (before, vec![(0, 1)]));
+}
+
+fn lose_abort_marker(rig: &Rig, offset: i64) {
+    for kind in [FileKind::Log, FileKind::TransactionIndex] {
+        // An open file would outlast its removal.
+        rig.disk.open(&file(offset, kind), OpenMode::Write).unwrap().set_len(0).unwrap();
+    }
+    rig.partitions().scrub_all();
+}
+
+/// The producer and the first offset of each aborted transaction.
+fn aborted(rig: &Rig) -> Vec<(i64, i64)> {
+    let aborted = rig.partition(0).with_log(|log| log.aborted_transactions(Offset(0), log.log_end_offset()));
+    aborted.unwrap().iter().map(|abort| (abort.producer_id.0, abort.first_offset.0)).collect()
+}
+
+#[test]
+fn aborted_records_stay_hidden_on_all_replicas_if_the_hole_has_no_room_for_their_marker() {
+    let abort = Some(TransactionResult::Abort);
+    let commit = Some(TransactionResult::Commit);
+    let batches = [(1, None), (2, None), (2, abort), (1, None), (2, None), (1, commit), (2, commit)];
+    let [leader, follower] = [NODE, OTHER].map(|node| {
+        let rig = with_transactions_on(node, &batches);
+        lead(&rig, NODE);
+        lose_abort_marker(&rig, 2);
+        rig
+    });
+
+    assert!((0..3).any(|_| !(repair(&follower, Some(&leader)) | repair(&leader, Some(&follower)))));
+    assert_eq!(follower.partition(0).all_batches(), leader.partition(0).all_batches());
+    assert_eq!([aborted(&leader), aborted(&follower)], [[(1, 0), (2, 1)]; 2]);
+    assert_eq!(lost(&leader), [(0, 6)]);
+}
+
+#[test]
+fn open_transaction_is_aborted_at_the_end_if_the_hole_has_no_room_for_its_marker() {
+    let rig = with_transactions(&[(1, None), (2, None), (2, Some(TransactionResult::Abort)), (3, None)]);
+    lose_abort_marker(&rig, 2);
+
+    assert!((0..2).any(|_| !repair(&rig, None)));
+    assert_eq!((aborted(&rig), lost(&rig)), (vec![(1, 0), (2, 1)], vec![(0, 4)]));
 }
 
 #[test]

@@ -8,7 +8,7 @@ use super::super::error::StorageError;
 use crate::error::SegmentError;
 
 use crate::producer_state::ProducerStateManager;
-use crate::segment::{MARKER_BYTES_MAX, Segment};
+use crate::segment::{MARKER_BYTES_MAX, ScanEnd, Segment};
 
 /// Brings the producers' state to an offset.
 #[derive(Debug, Clone, Copy)]
@@ -30,16 +30,17 @@ impl Replay {
         producers: &mut ProducerStateManager,
         segments: &[Segment],
     ) -> Result<(), StorageError> {
-        self.run_from(None, producers, segments)
+        self.run_from(None, producers, segments).map(drop)
     }
 
-    /// Begins at the checkpoint if that is in the last segment and newer than the snapshots.
+    /// Begins at the checkpoint if that is in the last segment and newer than the snapshots. Returns the base offsets of the
+    /// segments in which it has met corrupt batches.
     fn run_from(
         &self,
         checkpoint: Option<Checkpoint>,
         producers: &mut ProducerStateManager,
         segments: &[Segment],
-    ) -> Result<(), StorageError> {
+    ) -> Result<Vec<Offset>, StorageError> {
         // If there are no producers up to the end offset, a truncation after it cannot restore any.
         let has_none = producers.is_empty() && producers.map_end_offset() >= self.end_offset;
         producers.truncate_and_reload(self.first_offset, self.end_offset, self.now)?;
@@ -51,18 +52,22 @@ impl Replay {
         {
             producers.restore(image, prefix.end_offset);
         }
+
+        let mut corrupt = Vec::new();
         if !has_none && producers.map_end_offset() < self.end_offset {
-            self.replay_records(producers, segments)?;
+            corrupt = self.replay_records(producers, segments)?;
         }
         producers.update_map_end_offset(self.end_offset);
-        self.take_snapshot(producers)
+        self.take_snapshot(producers)?;
+        Ok(corrupt)
     }
 
     fn replay_records(
         &self,
         producers: &mut ProducerStateManager,
         segments: &[Segment],
-    ) -> Result<(), StorageError> {
+    ) -> Result<Vec<Offset>, StorageError> {
+        let mut corrupt = Vec::new();
         let mut decompressor = Decompressor::with_limit(MARKER_BYTES_MAX);
         let loaded_to = producers.map_end_offset();
         let holding =
@@ -77,29 +82,36 @@ impl Replay {
                 self.take_snapshot(producers)?;
             }
             let reopened = (index + 1 < segments.len()).then(|| segment.reopened());
-            self.replay_segment(producers, reopened.as_ref().unwrap_or(segment), &mut decompressor)?;
+            if !self.replay_segment(producers, reopened.as_ref().unwrap_or(segment), &mut decompressor)? {
+                corrupt.push(segment.base_offset());
+            }
         }
-        Ok(())
+        Ok(corrupt)
     }
 
+    /// Returns whether the batches were intact.
     fn replay_segment(
         &self,
         producers: &mut ProducerStateManager,
         segment: &Segment,
         decompressor: &mut Decompressor,
-    ) -> Result<(), StorageError> {
-        let Some(first) = segment.translate_offset(producers.map_end_offset())? else { return Ok(()) };
+    ) -> Result<bool, StorageError> {
+        let Some(first) = segment.translate_offset(producers.map_end_offset())? else { return Ok(true) };
+
+        let mut is_intact = true;
         let mut scanner = segment.scan(first.position);
         while let Some(scanned) = scanner.next()? {
             if scanned.header.base_offset >= self.end_offset {
                 break;
             }
+            is_intact &= scanned.batch.as_ref().is_none_or(|batch| batch.verify().is_ok());
+
             let completed = producers.replay(&scanned.header, scanned.batch.as_ref(), decompressor);
             if let Some(completed) = completed {
                 producers.complete_transaction(&completed);
             }
         }
-        Ok(())
+        Ok(is_intact && matches!(scanner.into_end(), ScanEnd::Clean))
     }
 
     fn take_snapshot(&self, producers: &mut ProducerStateManager) -> Result<(), StorageError> {
@@ -124,9 +136,12 @@ impl Log {
             Err(StorageError::Segment(SegmentError::Batch(error))) => {
                 self.suspect_file(&error.path);
                 self.producers.update_map_end_offset(end_offset);
-                Ok(())
             }
-            replayed => replayed,
+            replayed => replayed?.into_iter().for_each(|base_offset| self.suspect(base_offset)),
         }
+
+        // A transaction whose marker is damaged now seems to be open.
+        self.damage.lacks_aborts |= self.damage.needs_repair();
+        Ok(())
     }
 }
