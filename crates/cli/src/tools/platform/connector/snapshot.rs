@@ -69,10 +69,7 @@ pub(super) async fn snapshot(
     let sent = delivery.done().await.map_err(|error| Stop::Failed(error.into()))?;
     producer.close(CLOSE_TIMEOUT).await;
 
-    let settings = connector["config"].as_object().into_iter().flatten();
-    let settings =
-        settings.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect();
-    if !(is_built_in && AnewSettings::read(&settings).is_on()) {
+    if !(is_built_in && copy_settings(&connector["config"]).is_on()) {
         tracing::warn!(
             "{name}: its rows get no header __ottla.repeat, so streams of SQL count those twice that their topic has had. The header \
              needs the built-in connector with ottla.snapshot.anew=ask or auto, and no transform that routes or filters"
@@ -148,12 +145,26 @@ fn address(name: &str, config: &Value, is_built_in: bool) -> Result<(String, Str
     let topic = topic.ok_or_else(|| {
         format!("{name} takes no signals from Kafka: set signal.enabled.channels=source,kafka in its configuration")
     })?;
+    let copies = copy_settings(config);
+    if is_built_in && value("connector.class").contains(".mongodb.") && !copies.is_on() {
+        let remedy = copies
+            .obstacle
+            .map_or_else(|| "set ottla.snapshot.anew=ask".to_owned(), |key| format!("remove {key}"));
+        return Err(format!("{name} takes no signals: {remedy} in its configuration"));
+    }
     if topic.contains("${") || value("topic.prefix").contains("${") {
         return Err(format!(
             "the topic for signals of {name} has a variable, whose value only the worker knows: {topic}"
         ));
     }
     Ok((topic, value("topic.prefix").to_owned()))
+}
+
+fn copy_settings(config: &Value) -> AnewSettings {
+    let settings = config.as_object().into_iter().flatten();
+    AnewSettings::read(
+        &settings.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect(),
+    )
 }
 
 #[cfg(test)]
@@ -169,6 +180,21 @@ mod tests {
                 && !runs(json!([{ "state": "PAUSED" }]))
                 && !runs(json!([]))
         );
+    }
+
+    #[test]
+    fn source_for_mongodb_takes_signals_only_if_it_copies_collections() {
+        let problem = |mode: &str, snapshot_mode: &str| {
+            let config = json!({
+                "connector.class": "io.debezium.connector.mongodb.MongoDbConnector", "topic.prefix": "shop",
+                "ottla.snapshot.anew": mode, "snapshot.mode": snapshot_mode,
+            });
+            address("a", &config, true).err()
+        };
+
+        assert_eq!(problem("auto", "initial"), None);
+        assert!(problem("off", "initial").unwrap().contains("set ottla.snapshot.anew=ask"));
+        assert!(problem("auto", "no_data").unwrap().contains("remove snapshot.mode"));
     }
 
     #[test]
