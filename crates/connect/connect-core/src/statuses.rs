@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ottla_connect_data::topics::{
-    CopyState, Incident, LetterState, SinkPosition, State, Status, StatusRecord,
+    CopyState, Incident, LetterState, SinkPosition, State, Status, StatusRecord, TopicStatus,
 };
 
 use crate::TaskId;
@@ -22,8 +22,8 @@ pub struct ConnectorStatuses {
     pub connector: Option<Status>,
     /// Those of its tasks, by number.
     pub tasks: BTreeMap<u32, Status>,
-    /// The topics that it has used, with the task.
-    pub topics: BTreeMap<String, u32>,
+    /// The topics that it has used.
+    pub topics: BTreeMap<String, TopicStatus>,
     /// The warnings that last until the user clears them, by their keys.
     pub incidents: BTreeMap<String, Incident>,
     /// For sinks: the start offset that each partition had when the user last reset its offset. Records before it are no loss.
@@ -63,7 +63,7 @@ impl Statuses {
             StatusRecord::Topic { topic, connector, status } => {
                 let topics = &mut self.connectors.entry(connector).or_default().topics;
                 match status {
-                    Some(status) => topics.insert(topic, status.task),
+                    Some(status) => topics.insert(topic, status),
                     None => topics.remove(&topic),
                 };
             }
@@ -178,6 +178,11 @@ impl Statuses {
     /// All that is known, also of connectors that are gone.
     pub fn all(&self) -> impl Iterator<Item = (&str, &ConnectorStatuses)> {
         self.connectors.iter().map(|(name, entry)| (name.as_str(), entry))
+    }
+
+    /// How a connector uses a topic.
+    pub fn topic(&self, connector: &str, topic: &str) -> Option<TopicStatus> {
+        self.connectors.get(connector)?.topics.get(topic).copied()
     }
 
     /// The topics that a connector has used.

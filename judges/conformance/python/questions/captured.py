@@ -130,6 +130,17 @@ def check_backfill(connection, name, kind, settings, has_header):
     until(lambda: "rows twice" in connector("status", name), "the warning of the connector", 60)
 
 
+def check_recreated_topic(connection, name):
+    """The rows of a snapshot are new to a topic that has replaced a deleted one, but only the first time."""
+    topic = f"{name}.public.things"
+    output(OTTLA, "topics", "--delete", "--topic", topic, "--bootstrap-server", BOOTSTRAP)
+    output(OTTLA, "topics", "--create", "--topic", topic, "--bootstrap-server", BOOTSTRAP)
+
+    for _ in range(2):
+        send_snapshot_signal(connection, name, 5)
+        assert count_of(connection, f'"{topic}"') == 5
+
+
 def check_overlap(connection, name):
     """After a reset of its offsets, a connector writes its snapshot behind the events that the topic has."""
     topic = f"{name}.public.things"
@@ -184,5 +195,7 @@ def run():
             check_backfill(connection, "backfill", "debezium-postgres", login, has_header=True)
         with check("the status of Debezium's class warns of it"):
             check_backfill(connection, "classic", "io.debezium.connector.postgresql.PostgresConnector", [*login, "plugin.name=pgoutput"], has_header=False)
+        with check("a snapshot fills a recreated topic"):
+            check_recreated_topic(connection, "enveloped")
         with check("whatever counts the rows of a snapshot into a filled topic warns"):
             check_overlap(connection, "plain")

@@ -11,6 +11,7 @@ use crate::Value;
 const CONNECTOR: &str = "status-connector-";
 const TASK: &str = "status-task-";
 const TOPIC: &str = "status-topic-";
+const COMPLETE_ID: &str = "ottla.complete.id";
 const TOPIC_CONNECTOR: &str = ":connector-";
 const COPY: &str = "ottla-copy-";
 const INCIDENT: &str = "ottla-incident-";
@@ -156,6 +157,8 @@ pub struct TopicStatus {
     pub task: u32,
     /// Milliseconds since 1970.
     pub discover_timestamp: i64,
+    /// For a source: the first half of the id of the topic that has had all rows. Apache's worker ignores it.
+    pub complete_id: Option<i64>,
 }
 
 impl State {
@@ -282,13 +285,15 @@ impl StatusRecord {
             Self::Connector { status, .. } | Self::Task { status, .. } => status.as_ref()?.value(),
             Self::Topic { topic, connector, status } => {
                 let status = status.as_ref()?;
-                let fields = object([
+                let complete_id = status.complete_id.map(|id| (COMPLETE_ID, id.into()));
+                let fields = [
                     ("name", topic.as_str().into()),
                     ("connector", connector.as_str().into()),
                     ("task", i64::from(status.task).into()),
                     ("discoverTimestamp", status.discover_timestamp.into()),
-                ]);
-                object([("topic", fields)])
+                ];
+                let fields = fields.into_iter().chain(complete_id).map(|(name, value)| (name.into(), value));
+                object([("topic", Value::Map(fields.collect()))])
             }
             Self::Copy { state, .. } => state.as_ref()?.value(),
             Self::Letters { state, .. } => state.as_ref()?.value(),
@@ -356,7 +361,8 @@ impl StatusRecord {
         let topic_status = |value: &Value| {
             let fields = member(value, "topic")?;
             let discover_timestamp = number_member(fields, "discoverTimestamp")?;
-            Some(TopicStatus { task: number_member(fields, "task")?, discover_timestamp })
+            let complete_id = number_member(fields, COMPLETE_ID);
+            Some(TopicStatus { task: number_member(fields, "task")?, discover_timestamp, complete_id })
         };
         let status =
             value.as_ref().map(|value| topic_status(value).ok_or_else(|| lacks("topic"))).transpose()?;
@@ -427,10 +433,27 @@ mod tests {
                 StatusRecord::Topic {
                     topic: "shop.public.orders".to_owned(),
                     connector: connector(),
-                    status: Some(TopicStatus { task: 0, discover_timestamp: 1_700_000_000_000 }),
+                    status: Some(TopicStatus {
+                        task: 0,
+                        discover_timestamp: 1_700_000_000_000,
+                        complete_id: None,
+                    }),
                 },
                 "status-topic-shop.public.orders:connector-my-shop",
                 r#"{"topic":{"name":"shop.public.orders","connector":"my-shop","task":0,"discoverTimestamp":1700000000000}}"#,
+            ),
+            (
+                StatusRecord::Topic {
+                    topic: "t".to_owned(),
+                    connector: connector(),
+                    status: Some(TopicStatus {
+                        task: 0,
+                        discover_timestamp: 1,
+                        complete_id: Some(i64::MIN + 1),
+                    }),
+                },
+                "status-topic-t:connector-my-shop",
+                r#"{"topic":{"name":"t","connector":"my-shop","task":0,"discoverTimestamp":1,"ottla.complete.id":-9223372036854775807}}"#,
             ),
         ] {
             let bytes = record.value().unwrap();

@@ -32,6 +32,7 @@ mod offsets;
 mod overlaps;
 mod pipeline;
 mod protected_files;
+mod recreated;
 mod retained_logs;
 mod rights;
 mod sink;

@@ -79,6 +79,11 @@ impl Overlaps {
         Self { settings: AnewSettings::read(settings), warnings, topics: BTreeMap::new() }
     }
 
+    /// Whether the source marks rows as repetitions.
+    pub(super) fn has_repeats(&self) -> bool {
+        self.settings.is_on()
+    }
+
     pub(super) fn knows(&self, topic: &ByteString) -> bool {
         self.topics.contains_key(topic)
     }

@@ -10,6 +10,7 @@ use super::clients::Clients;
 use super::offsets::read_offsets;
 use super::overlaps::{Overlaps, SnapshotRow, has_had_records};
 use super::pipeline::{Pipeline, Refusal, Written};
+use super::recreated::{RecreatedTopics, is_repeat, mark_as_overlap};
 use super::source_progress::SourceProgress;
 use super::source_topics::ClusterTopics;
 use super::source_writer::SourceWriter;
@@ -41,7 +42,16 @@ pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start)
     };
     task.show().await;
     let partition = source.idle_partition().map(Arc::new);
-    let reading = Reading { writer, clients, pipeline, partition, progress, overlaps, warnings };
+    let reading = Reading {
+        writer,
+        clients,
+        pipeline,
+        partition,
+        progress,
+        overlaps,
+        recreated: RecreatedTopics::default(),
+        warnings,
+    };
     reading.run(task, source).await
 }
 
@@ -53,6 +63,7 @@ struct Reading {
     partition: Option<Arc<SourceOffset>>,
     progress: SourceProgress,
     overlaps: Overlaps,
+    recreated: RecreatedTopics,
     warnings: Warnings,
 }
 
@@ -156,12 +167,15 @@ impl Reading {
         // The truncate that only says that a table is there removes no rows.
         let mark =
             record.headers.last(COPY_HEADER).and_then(|mark| CopyMark::read(mark.value.as_str()?.as_bytes()));
+        let ends_copy = mark.as_ref().is_some_and(|mark| mark.is_last);
         let is_harmless = mark.is_some_and(|mark| mark.empty.is_some() && !mark.has_surplus);
         let truncated = truncated_table(&record);
         let snapshot_row = SnapshotRow::take(&mut record);
         if snapshot_row.is_some_and(|row| row.is_first) {
             self.overlaps.begin_read();
         }
+
+        let notes_topic = self.overlaps.has_repeats() && (ends_copy || !self.writer.has_used(&topic));
 
         match (self.pipeline.write(record).await, truncated) {
             (Err(Refusal::Task(error)), _) => return Err(error),
@@ -181,6 +195,11 @@ impl Reading {
                 } else {
                     self.overlaps.note_change(&written.topic);
                 }
+                if is_repeat(&written)
+                    && Box::pin(self.recreated.contains(&self.writer.admin, task, &written.topic)).await
+                {
+                    mark_as_overlap(&mut written);
+                }
                 self.writer.send(&written, task).await?;
             }
             (Ok(None), None) => {}
@@ -189,6 +208,9 @@ impl Reading {
             }
         }
 
+        if notes_topic && self.writer.has_used(&topic) {
+            Box::pin(self.recreated.note(&self.writer.admin, task, &topic, ends_copy)).await;
+        }
         if snapshot_row.is_some_and(|row| row.is_last) {
             self.overlaps.end_snapshot();
         }

@@ -80,11 +80,18 @@ impl Worker {
     /// Notes that a task uses a topic.
     pub(super) async fn report_topic(&self, id: &TaskId, topic: &str) {
         if !self.uses_topic(&id.connector, topic) {
-            let status = Some(TopicStatus { task: id.task, discover_timestamp: ottla_io::now_ms() });
-            let (topic, connector) = (topic.to_owned(), id.connector.clone());
-            let record = StatusRecord::Topic { topic, connector, status };
-            self.statuses.send_only(&statuses(&[record])).await;
+            self.store_topic(id, topic, None).await;
         }
+    }
+
+    /// Notes that, with the [id](TopicStatus::complete_id) under which the topic has had all rows.
+    pub(super) async fn store_topic(&self, id: &TaskId, topic: &str, complete_id: Option<i64>) {
+        let known = self.state.read().statuses.topic(&id.connector, topic);
+        let discover_timestamp = known.map_or_else(ottla_io::now_ms, |known| known.discover_timestamp);
+        let status = Some(TopicStatus { task: id.task, discover_timestamp, complete_id });
+
+        let record = StatusRecord::Topic { topic: topic.to_owned(), connector: id.connector.clone(), status };
+        self.statuses.send_only(&statuses(&[record])).await;
     }
 
     /// The transactional id of a source's task, as Apache's workers form it.
