@@ -14,9 +14,7 @@ use ottla_log::producer_state::{AppendOrigin, ProducerStateEntry};
 use ottla_log::validate::ValidationScratch;
 use ottla_mirror::messages::{PartitionStatus, Transaction};
 use ottla_mirror::{CopiedLog, Cut, Phase};
-use ottla_record::{
-    Batches, EndTxnMarker, LeaderEpoch, MarkerSettings, Offset, Timestamp, TransactionResult,
-};
+use ottla_record::{Batches, LeaderEpoch, Offset, Timestamp, TransactionResult};
 
 use super::Partition;
 use super::assignment::Assignment;
@@ -196,17 +194,7 @@ impl Partition {
             let marker = |producer: &ProducerStateEntry| {
                 let is_committed = commits(&open_transaction(producer)?);
                 let result = if is_committed { TransactionResult::Commit } else { TransactionResult::Abort };
-                Some(
-                    EndTxnMarker { result, coordinator_epoch: producer.coordinator_epoch().max(0) }.to_batch(
-                        &MarkerSettings {
-                            offset: Offset(0),
-                            timestamp: now,
-                            partition_leader_epoch: LeaderEpoch::NONE,
-                            producer_id: producer.producer_id(),
-                            producer_epoch: producer.producer_epoch(),
-                        },
-                    ),
-                )
+                Some(producer.closing_marker(result, now))
             };
             let markers: Vec<Vec<u8>> = log.active_producers().filter_map(marker).collect();
             let append = |mut marker: Vec<u8>| {

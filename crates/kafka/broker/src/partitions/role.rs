@@ -69,6 +69,7 @@ impl Partition {
         self.is_mirrored.store(self.mirror_phase().is_some(), Ordering::Release);
         // It has caught up, or an election has accepted the loss.
         if assignment.leader >= 0 && assignment.isr.contains(&self.replication.node_id) {
+            self.end_doubtful_transactions(assignment, log);
             log.forget_missing_tail();
         }
         if assignment.leader == self.replication.node_id {
@@ -81,6 +82,18 @@ impl Partition {
             self.leader_epoch.store(epoch, Ordering::Release);
         }
         former != state()
+    }
+
+    /// Only a promotion can end the transactions of a mirror.
+    fn end_doubtful_transactions(&self, assignment: &Assignment, log: &mut Log) {
+        let leads = assignment.leader == self.replication.node_id && self.mirror_phase().is_none();
+        if leads
+            && log.damage().lacks_tail()
+            && let Err(error) =
+                log.abort_open_transactions(assignment.leader_epoch, self.replication.wall_time())
+        {
+            tracing::error!(partition = %self.name(), %error, "cannot abort the open transactions; end them with ottla transactions abort");
+        }
     }
 
     fn lead(&self, role: &mut Role, assignment: &Assignment, log: &mut Log) {

@@ -41,6 +41,8 @@ pub struct Damage {
     pub(crate) has_wrong_epochs: bool,
     /// Whether a transaction index was unreadable, or it or the producers' state was built from a damaged log, and is not rebuilt yet.
     pub(crate) lacks_aborts: bool,
+    /// The end offset with which the log was loaded.
+    pub(super) loaded_end: Offset,
     /// The offsets within holes at which followers have fetched. They cannot append a batch that spans their end.
     pub(crate) follower_ends: BTreeSet<Offset>,
     /// Whether the log was loaded with records, and has not been found recent enough to have all tombstones.

@@ -3,15 +3,16 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use ottla_record::{Batches, LeaderEpoch, Offset, Timestamp};
+use ottla_record::{Batches, LeaderEpoch, Offset, Timestamp, TransactionResult};
 
 use super::directory::sync_dir;
-use super::{Log, LostRange, StorageError};
+use super::{AppendError, LeaderAppendOptions, Log, LostRange, StorageError};
 use crate::index::AbortedTransaction;
 use crate::leader_epoch::EpochEntry;
 use crate::paths::{FileKind, FileName};
-use crate::producer_state::{ProducerStateEntry, ProducerStateManager, read_snapshot};
+use crate::producer_state::{AppendOrigin, ProducerStateEntry, ProducerStateManager, read_snapshot};
 use crate::segment::Segment;
+use crate::validate::ValidationScratch;
 
 impl Log {
     /// The offsets of the segment that has `offset`, or of the first one if that is later.
@@ -61,6 +62,41 @@ impl Log {
             self.damage.aligned_in = Some(epoch);
             self.note_damage(|damage| damage.add_hole(offsets));
         }
+    }
+
+    /// Aborts the open transactions of a new leader that has lost the end of its log, and stores them as a loss. Their markers may have
+    /// been there, and the next commit of their producers would then show aborted records.
+    ///
+    /// # Errors
+    ///
+    /// If the disk fails.
+    pub fn abort_open_transactions(
+        &mut self,
+        leader_epoch: LeaderEpoch,
+        now: Timestamp,
+    ) -> Result<(), AppendError> {
+        let open = || {
+            self.active_producers()
+                .filter_map(|producer| Some((producer.current_transaction_first_offset()?, producer)))
+        };
+        let Some(first) = open().map(|(first, _)| first).min() else { return Ok(()) };
+        let aborts: Vec<_> =
+            open().map(|(_, producer)| producer.closing_marker(TransactionResult::Abort, now)).collect();
+
+        let offsets = first..self.log_end_offset;
+        tracing::error!(partition = %self.partition, %first, end = %offsets.end, "the open transactions between these offsets are aborted, since their markers may be lost");
+        self.add_losses(&[LostRange { offsets, time: now }]).map_err(StorageError::refused)?;
+
+        let options = LeaderAppendOptions {
+            leader_epoch,
+            origin: AppendOrigin::Coordinator,
+            transaction_version: Some(0),
+            now,
+        };
+        for mut abort in aborts {
+            self.append_as_leader(&mut abort, &options, &mut ValidationScratch::new())?;
+        }
+        Ok(self.flush(now)?)
     }
 
     /// Whether records follow a change of the leader epoch that is not stored. If a batch before them were damaged, a repair could not

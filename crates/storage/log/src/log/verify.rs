@@ -11,6 +11,8 @@ use crate::cleaner::Pace;
 use crate::error::DiskError;
 use crate::index::{AbortedTransaction, TimeIndex, TransactionIndex};
 use crate::offsets::SegmentPosition;
+use crate::paths::{FileKind, FileName};
+use crate::producer_state::read_snapshot;
 use crate::segment::{Findings, Segment, SegmentReader, Survey};
 
 /// The check of a read's result.
@@ -95,6 +97,48 @@ impl Log {
         SegmentPosition { segment_base_offset: segment.base_offset(), position: segment.size() }
     }
 
+    /// Whether the transaction index of a whole segment has all its aborts, also those of transactions from earlier segments.
+    fn has_indexed_aborts(
+        &self,
+        segment: &Segment,
+        findings: &Findings,
+        index: &[AbortedTransaction],
+    ) -> bool {
+        let lacks_entry =
+            |marker: &Offset| index.binary_search_by_key(marker, |entry| entry.last_offset).is_err();
+        let unindexed: Vec<_> =
+            findings.leading_aborts.iter().filter(|(marker, _)| lacks_entry(marker)).collect();
+        // The cleaner removes an entry together with the aborted records.
+        if unindexed.is_empty() || self.config.cleanup_policy.compact {
+            return is_indexed(findings, index);
+        }
+
+        let snapshot = FileName::live(segment.base_offset(), FileKind::ProducerSnapshot).in_dir(&self.dir);
+        let has_open_transaction =
+            read_snapshot(&*self.disk, &snapshot).unwrap_or_default().iter().any(|producer| {
+                producer
+                    .current_transaction_first_offset()
+                    .is_some_and(|first| first >= self.log_start_offset)
+                    && unindexed.iter().any(|(_, id)| **id == producer.producer_id())
+            });
+        !has_open_transaction && is_indexed(findings, index)
+    }
+
+    /// Whether the transaction index of a damaged segment may lack an abort. A segment without aborts has no index, so only one that
+    /// this process has written is known never to have had any.
+    pub(crate) fn may_lack_aborts(
+        &self,
+        base_offset: Offset,
+        findings: &Findings,
+        may_hide_marker: bool,
+    ) -> bool {
+        let segment = self.segment_at(base_offset);
+        aborted_in(segment).is_none_or(|index| {
+            let may_be_removed = index.is_empty() && base_offset < self.damage.loaded_end;
+            may_be_removed && may_hide_marker || !self.has_indexed_aborts(segment, findings, &index)
+        })
+    }
+
     /// A survey of these bytes of one of the log's segments.
     pub(crate) fn survey(&self, reader: SegmentReader, bytes: Range<u32>) -> Survey {
         let offsets = self.segment_offsets(reader.place().name().offset);
@@ -137,7 +181,8 @@ pub fn scrub_segment(
         Ok(None) => return Ok(None),
         Ok(Some(findings)) => {
             findings.is_intact()
-                && aborted_in(&segment).is_some_and(|index| is_indexed(&findings, &index))
+                && aborted_in(&segment)
+                    .is_some_and(|index| lock(handle).has_indexed_aborts(&segment, &findings, &index))
                 && (!is_sealed || has_right_time(&segment, &findings))
         }
         Err(error) if error.is_missing_data() => false,

@@ -1,7 +1,11 @@
 //! Converting record batches to the data that producer state needs.
 
-use ottla_record::{Batch, BatchHeader, Decompressor, EndTxnMarker, TransactionResult};
+use ottla_record::{
+    Batch, BatchHeader, Decompressor, EndTxnMarker, LeaderEpoch, MarkerSettings, Offset, Timestamp,
+    TransactionResult,
+};
 
+use super::ProducerStateEntry;
 use super::append_info::{ProducerBatch, ProducerMarker};
 use crate::offsets::LogOffsetMetadata;
 
@@ -17,6 +21,22 @@ impl ProducerBatch {
             last_offset: header.last_offset(),
             transactional: header.attributes.is_transactional(),
         }
+    }
+}
+
+impl ProducerStateEntry {
+    /// A marker with which a leader ends the open transaction by itself. It has the producer's current epoch, which only the first
+    /// version of transactions allows.
+    pub fn closing_marker(&self, result: TransactionResult, now: Timestamp) -> Vec<u8> {
+        EndTxnMarker { result, coordinator_epoch: self.coordinator_epoch().max(0) }.to_batch(
+            &MarkerSettings {
+                offset: Offset(0),
+                timestamp: now,
+                partition_leader_epoch: LeaderEpoch::NONE,
+                producer_id: self.producer_id(),
+                producer_epoch: self.producer_epoch().max(0),
+            },
+        )
     }
 }
 

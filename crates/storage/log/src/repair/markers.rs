@@ -95,21 +95,11 @@ impl Repair<'_> {
 
     /// The append checks the epochs against the log's own state, which may have seen the lost batches.
     fn abort_at_end(&self, replayed: &ProducerStateEntry) -> Result<Vec<u8>, CleanError> {
-        let producer_id = replayed.producer_id();
-        let (producer_epoch, coordinator_epoch) = self.rewrite.unchanged(|log| {
-            let current = log.producer(producer_id).unwrap_or(replayed);
-            Ok((current.producer_epoch().max(replayed.producer_epoch()), current.coordinator_epoch()))
-        })?;
-
-        let marker =
-            EndTxnMarker { result: TransactionResult::Abort, coordinator_epoch: coordinator_epoch.max(0) };
-        Ok(marker.to_batch(&MarkerSettings {
-            offset: Offset(0),
-            timestamp: self.options.now,
-            partition_leader_epoch: LeaderEpoch::NONE,
-            producer_id,
-            producer_epoch: producer_epoch.max(0),
-        }))
+        self.rewrite.unchanged(|log| {
+            let current = log.producer(replayed.producer_id());
+            let newest = current.filter(|current| current.producer_epoch() >= replayed.producer_epoch());
+            Ok(newest.unwrap_or(replayed).closing_marker(TransactionResult::Abort, self.options.now))
+        })
     }
 
     fn marker_batch(

@@ -148,8 +148,13 @@ impl<'a> Repair<'a> {
             Ok(log.survey(segment.lenient_reader()?, 0..segment.size()))
         })?;
         let findings = survey.run(self.rewrite.pace)?.ok_or(CleanError::Stopped)?;
+        let mut may_hide_marker = false;
+        for flaw in &findings.flaws {
+            may_hide_marker |= survey.may_hide_marker(flaw)?;
+        }
 
         self.rewrite.unchanged(|log| {
+            log.damage_mut().lacks_aborts |= log.may_lack_aborts(base_offset, &findings, may_hide_marker);
             for flaw in &findings.flaws {
                 tracing::error!(
                     file = %survey.reader.place().path().display(), position = flaw.bytes.start, bytes = flaw.bytes.len(),

@@ -3,7 +3,7 @@
 //! A batch's checksum covers neither its offset nor its leader epoch. The offset is checked against the neighbouring batches, and the epoch
 //! against the log's leader epochs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use crc_fast::{CrcAlgorithm, Digest};
@@ -25,6 +25,9 @@ pub(crate) const EPOCH_AT: u32 = 12;
 
 /// The position of the format's version in a batch.
 const MAGIC_AT: usize = 16;
+
+/// The size of a batch with a commit or abort marker.
+const MARKER_LEN: usize = 78;
 
 /// A check of a log file, which needs no lock on the log.
 #[derive(Debug)]
@@ -62,6 +65,8 @@ pub(crate) struct Findings {
     pub(crate) max_timestamps: [Option<Timestamp>; 2],
     /// By the offset of each abort marker: its producer, and the first offset of the transaction's batches in these bytes.
     pub(crate) aborts: BTreeMap<Offset, (ProducerId, Option<Offset>)>,
+    /// Those that are the first batch of their producer in these bytes, and so may end a transaction of an earlier segment.
+    pub(crate) leading_aborts: BTreeMap<Offset, ProducerId>,
 }
 
 impl Findings {
@@ -78,6 +83,14 @@ impl Findings {
 }
 
 impl Survey {
+    /// Whether corrupt bytes may have been a marker. They were not if they are still a single batch of another size.
+    pub(crate) fn may_hide_marker(&self, flaw: &Flaw) -> Result<bool, DiskError> {
+        let len = flaw.bytes.len();
+        let header = if len == 0 { None } else { header_at(&self.reader.log, flaw.bytes.start)? };
+        let is_data = header.is_some_and(|header| header.size_in_bytes() == len && len != MARKER_LEN);
+        Ok(!flaw.offsets.is_empty() && !is_data)
+    }
+
     /// Reads the batches. Returns `None` if `pace` has stopped it.
     pub(crate) fn run(&self, pace: &mut Pace<'_>) -> Result<Option<Findings>, DiskError> {
         let log = &self.reader.log;
@@ -124,12 +137,21 @@ struct Walk<'a> {
     recent: [Option<(u32, LeaderEpoch)>; 2],
     /// The first offset of each open transaction.
     open: BTreeMap<ProducerId, Offset>,
+    /// The producers that have had a marker.
+    ended: BTreeSet<ProducerId>,
 }
 
 impl<'a> Walk<'a> {
     fn new(survey: &'a Survey) -> Self {
         let findings = Findings { end: (survey.bytes.start, survey.offsets.start), ..Findings::default() };
-        Self { survey, findings, pending: None, recent: [None; 2], open: BTreeMap::new() }
+        Self {
+            survey,
+            findings,
+            pending: None,
+            recent: [None; 2],
+            open: BTreeMap::new(),
+            ended: BTreeSet::new(),
+        }
     }
 
     fn take(&mut self, scanned: &ScannedBatch<'_>) {
@@ -171,6 +193,9 @@ impl<'a> Walk<'a> {
         self.check_epoch(batch);
         if header.attributes.is_control() {
             let first = self.open.remove(&header.producer_id);
+            if self.ended.insert(header.producer_id) && first.is_none() && batch.aborts {
+                self.findings.leading_aborts.insert(header.base_offset, header.producer_id);
+            }
             self.findings
                 .aborts
                 .extend(batch.aborts.then_some((header.base_offset, (header.producer_id, first))));

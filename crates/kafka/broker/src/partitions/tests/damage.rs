@@ -401,6 +401,62 @@ fn open_transaction_is_aborted_at_the_end_if_the_hole_has_no_room_for_its_marker
     assert_eq!((aborted(&rig), lost(&rig)), (vec![(1, 0), (2, 1)], vec![(0, 4)]));
 }
 
+/// Stops the node, changes its files, and starts it as the only replica.
+fn reopen(rig: Rig, change: impl FnOnce(&Rig)) -> Rig {
+    rig.partitions().close();
+    change(&rig);
+
+    let rig = Rig::on(rig.disk.kill(), rig.clock, "");
+    rig.partitions().stop_background();
+    assign(&rig, &Assignment { replicas: vec![NODE], isr: vec![NODE], leader: NODE, ..assignment(1) });
+    rig
+}
+
+#[test]
+fn removed_transaction_index_shows_no_aborted_records_after_a_scrub() {
+    let batches =
+        [(1, None), (1, Some(TransactionResult::Abort)), (1, None), (1, Some(TransactionResult::Commit))];
+    for (damages_marker, losses) in [(false, vec![]), (true, vec![(0, 1)])] {
+        let rig = reopen(with_transactions(&batches), |rig| {
+            rig.disk.remove_file(&file(1, FileKind::TransactionIndex)).unwrap();
+            if damages_marker {
+                rig.disk.corrupt(&file(1, FileKind::Log), 70..72, Corruption::FlipBit).unwrap();
+            }
+        });
+        rig.partitions().scrub_all();
+
+        assert!(!repair(&rig, None));
+        assert_eq!((aborted(&rig), lost(&rig)), (vec![(1, 0)], losses));
+    }
+}
+
+#[test]
+fn corrupt_records_abort_no_transaction() {
+    let commit = Some(TransactionResult::Commit);
+    let rig = reopen(with_transactions(&[(1, None), (2, None), (1, commit), (2, commit)]), |rig| {
+        rig.disk.corrupt(&file(1, FileKind::Log), 63..65, Corruption::FlipBit).unwrap();
+    });
+    rig.partitions().scrub_all();
+
+    assert!(!repair(&rig, None));
+    assert_eq!((aborted(&rig), lost(&rig)), (vec![], vec![(1, 1)]));
+}
+
+#[test]
+fn transaction_is_aborted_if_its_marker_is_lost_with_the_end_of_the_log() {
+    let rig = reopen(with_transactions(&[(1, None), (1, Some(TransactionResult::Abort))]), |rig| {
+        for base_offset in [1, 2] {
+            ALL_FILES.iter().for_each(|kind| drop(rig.disk.remove_file(&file(base_offset, *kind))));
+        }
+    });
+
+    assert_eq!(aborted(&rig), [(1, 0)]);
+    assert_eq!(
+        rig.partition(0).with_log(|log| log.damage().losses()[0].offsets.clone()),
+        Offset(0)..Offset(1)
+    );
+}
+
 #[test]
 fn segment_with_many_holes_is_rewritten_once_for_them() {
     for has_peer in [true, false] {

@@ -119,6 +119,7 @@ impl Log {
         } = loader;
         damage.may_be_outdated = salvage.is_some() && segments.iter().any(|segment| segment.size() > 0);
         damage.lacks_aborts = damage.needs_repair();
+        damage.loaded_end = log_end_offset;
         let segments = Segments::new(segments);
         // If the log is empty, the process that created it may have crashed before [`Log::anchor`].
         let unanchored = Unanchored { name: segments.size() == 0, topic_id: false };
