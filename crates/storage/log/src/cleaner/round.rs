@@ -110,7 +110,11 @@ impl Round<'_> {
                     self.check_marker(&batch, transactions, |what| reader.corrupt(scanned.position, what))?;
                 }
             }
+
             self.rewrite.pace((scanner.position() - position).into())?;
+            if transactions.awaits_commit() {
+                check_end(scanner.into_end())?;
+            }
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ottla_io::Disk;
-use ottla_io::sim::{Fault, FaultRule, Operation, SimClock, SimDisk};
+use ottla_io::sim::{Corruption, Fault, FaultRule, Operation, SimClock, SimDisk};
 use ottla_log::cleaner::{CleanError, Cleaner};
 use ottla_log::config::{CleanupPolicy, LogConfig};
 use ottla_log::log::{FollowerAppendOptions, Log, OpenOptions};
@@ -122,6 +122,27 @@ fn aborted_record_replaces_no_value_if_its_transaction_index_is_lost() {
         assert!(error.is_damage(), "{error}");
         assert_eq!(rig.records(), before);
     }
+}
+
+#[test]
+fn aborted_record_replaces_no_value_if_its_marker_is_corrupt_and_not_indexed() {
+    let mut rig = Rig::new(compacted());
+    rig.put("a", "1");
+    let aborted = rig.of_producer(1, 0, true);
+    rig.append_batch(aborted, &[("a", Some("never"))]);
+    rig.roll();
+    rig.end(1, TransactionResult::Abort);
+
+    let index = Path::new(DIR).join("00000000000000000002.txnindex");
+    rig.sim.open(&index, ottla_io::OpenMode::Write).unwrap().set_len(0).unwrap();
+    let mut rig =
+        Rig::on(rig.sim.kill(), compacted(), &|options| OpenOptions { clean_shutdown: true, ..options });
+    rig.put("b", "raises the high watermark");
+    lock(&rig.log).flush(NOW).unwrap();
+    rig.sim.corrupt(&index.with_extension("log"), 70..72, Corruption::FlipBit).unwrap();
+
+    let error = rig.try_clean().unwrap_err();
+    assert!(error.is_damage(), "{error}");
 }
 
 #[test]
