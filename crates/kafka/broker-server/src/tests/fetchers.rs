@@ -394,6 +394,12 @@ async fn wait_ends_when_epoch_is_lost() {
 
 /// A consumer's fetch from an offset on. Returns the response for the partition.
 async fn consume(rig: &Rig, offset: i64, version: i16, rack: &str) -> PartitionData {
+    let request = consumer_request(offset, rack);
+    let ResponseBody::Fetch(mut response) = rig.ask(ApiKey::Fetch, version, &request).await else { panic!() };
+    response.responses.remove(0).partitions.remove(0)
+}
+
+fn consumer_request(offset: i64, rack: &str) -> FetchRequest<'_> {
     let partition = FetchPartition {
         current_leader_epoch: 0,
         fetch_offset: offset,
@@ -401,15 +407,13 @@ async fn consume(rig: &Rig, offset: i64, version: i16, rack: &str) -> PartitionD
         ..FetchPartition::default()
     };
     let (topic, partitions) = (TOPIC.into(), vec![partition]);
-    let request = FetchRequest {
+    FetchRequest {
         max_wait_ms: 100,
         min_bytes: 1,
         topics: vec![FetchTopic { topic, topic_id: TOPIC_ID, partitions, ..FetchTopic::default() }],
         rack_id: rack.into(),
         ..FetchRequest::default()
-    };
-    let ResponseBody::Fetch(mut response) = rig.ask(ApiKey::Fetch, version, &request).await else { panic!() };
-    response.responses.remove(0).partitions.remove(0)
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -460,6 +464,15 @@ async fn leader_names_replica_in_consumers_rack() {
         assert_eq!(stays.preferred_read_replica, -1);
         assert_eq!(stays.records.unwrap(), scene.contents()[0]);
     }
+
+    // A session gets the replica even if the partition's offsets have not changed.
+    let first = FetchRequest { session_epoch: 0, ..consumer_request(1, "") };
+    let ResponseBody::Fetch(opened) = scene.leader.ask(ApiKey::Fetch, 13, &first).await else { panic!() };
+    let next =
+        FetchRequest { session_id: opened.session_id, session_epoch: 1, ..consumer_request(2, "there") };
+    let ResponseBody::Fetch(response) = scene.leader.ask(ApiKey::Fetch, 13, &next).await else { panic!() };
+    assert_eq!(response.responses[0].partitions[0].preferred_read_replica, OTHER);
+
     // The leader serves records that the follower does not have yet.
     scene.leader.append(0, 1);
     assert_eq!(consume(&scene.leader, 4, 13, "there").await.preferred_read_replica, -1);

@@ -54,8 +54,8 @@ pub struct PartitionSummary {
     pub has_records: bool,
     /// Whether reading failed.
     pub has_error: bool,
-    /// Whether the logs of follower and leader diverge.
-    pub is_diverging: bool,
+    /// Whether the client must continue elsewhere: where its log diverges from the leader's, or at a preferred replica.
+    pub redirects: bool,
     /// The high watermark.
     pub high_watermark: i64,
     /// The log start offset.
@@ -111,7 +111,7 @@ impl CachedPartition {
     fn update(&mut self, summary: &PartitionSummary) -> bool {
         self.has_delivered = summary.has_records;
 
-        let mut must_send = summary.has_records || summary.is_diverging;
+        let mut must_send = summary.has_records || summary.redirects;
         if self.high_watermark != summary.high_watermark {
             self.high_watermark = summary.high_watermark;
             must_send = true;

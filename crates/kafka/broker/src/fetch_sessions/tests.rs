@@ -45,7 +45,7 @@ fn header(session_id: i32, session_epoch: i32, seconds: u64) -> FetchHeader {
 const UNCHANGED: PartitionSummary = PartitionSummary {
     has_records: false,
     has_error: false,
-    is_diverging: false,
+    redirects: false,
     high_watermark: 5,
     log_start_offset: 0,
     is_at_end: true,

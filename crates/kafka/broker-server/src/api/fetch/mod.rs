@@ -519,7 +519,7 @@ impl PartitionResponse {
         PartitionSummary {
             has_records: self.slice.is_some(),
             has_error: self.error != ErrorCode::None,
-            is_diverging: self.diverging.is_some(),
+            redirects: self.diverging.is_some() || self.preferred_replica.is_some(),
             high_watermark: self.high_watermark,
             log_start_offset: self.log_start_offset,
             is_at_end: self.is_at_end,
