@@ -231,8 +231,11 @@ func (s *fetchSession) receive() {
 	}
 }
 
+const samplesPerSecond = 20_000
+
 // Returns the offset behind the last whole batch, or 0 if there is none.
 func (g *group) countBatches(batches []byte, now time.Time) (end int64) {
+	recordsPerSample := int64(max(1, *rate/samplesPerSecond))
 	for len(batches) >= headerBytes {
 		size := lengthAt + 4 + int(binary.BigEndian.Uint32(batches[lengthAt:]))
 		if size > len(batches) {
@@ -240,8 +243,13 @@ func (g *group) countBatches(batches []byte, now time.Time) (end int64) {
 		}
 		count := int64(binary.BigEndian.Uint32(batches[countAt:]))
 		end = int64(binary.BigEndian.Uint64(batches)) + count
-		g.read.Add(count)
-		g.latencies = append(g.latencies, now.Sub(time.UnixMilli(int64(binary.BigEndian.Uint64(batches[firstTimestampAt:])))))
+		read := g.read.Add(count)
+
+		// Batches grow during a stall, so one sample for each batch would hide it.
+		latency := now.Sub(time.UnixMilli(int64(binary.BigEndian.Uint64(batches[firstTimestampAt:]))))
+		for range read/recordsPerSample - (read-count)/recordsPerSample {
+			g.latencies = append(g.latencies, latency)
+		}
 		batches = batches[size:]
 	}
 	return end

@@ -27,7 +27,7 @@ use ottla_rival::{Cluster, Node, Pair, Product, allow_open_files, ports};
 use self::cores::Cores;
 use self::loads::{BARE_LOOP, LOADS, Load, Paced};
 use self::results::{Outcome, Results};
-use self::warm_up::WarmUp;
+use self::warm_up::{WarmUp, compiler_time};
 use crate::clients::{Client, Clients, QUICK_DELETION, Report, until_stored};
 use crate::turns::Turns;
 
@@ -91,6 +91,7 @@ struct Run<'a> {
     certificates: PathBuf,
     /// The command through which the nodes run, if any.
     launcher: Vec<String>,
+    cores: Option<Cores>,
 }
 
 impl<'a> Run<'a> {
@@ -103,7 +104,7 @@ impl<'a> Run<'a> {
         tls.arg("tls").arg(&certificates).arg(HOST);
         execute_ok(tls, "")?;
 
-        Ok(Self { options, pair, clients, certificates, launcher: Vec::new() })
+        Ok(Self { options, pair, clients, certificates, launcher: Vec::new(), cores: None })
     }
 
     fn print_title(&self, name: &str) {
@@ -111,9 +112,10 @@ impl<'a> Run<'a> {
     }
 
     /// Keeps the clients from the cores of the nodes.
-    fn pin(&mut self, cores: &Cores) {
+    fn pin(&mut self, cores: Cores) {
         self.launcher = cores.node_launcher();
         self.clients.launcher = cores.client_launcher();
+        self.cores = Some(cores);
     }
 
     fn measure(&self, loads: &[&Load], has_bare_loop: bool, results: &mut Results) -> anyhow::Result<()> {
@@ -198,36 +200,62 @@ impl<'a> Run<'a> {
         results: &mut Results,
     ) -> anyhow::Result<()> {
         let clients = self.clients_of(product, nodes)?;
+        let mut all = Ok(());
         for (index, load) in loads.iter().enumerate() {
             eprintln!("{product}, {load}");
-            let orders = Orders { load: **load, nodes, clients: &clients, topics: 0, running: None };
-            self.measure_load(product, orders, are_nodes_new && index == 0, results.of(load))
-                .with_context(|| format!("{product}, {load}"))?;
+            let mut orders = Orders { load: **load, nodes, clients: &clients, topics: 0, running: None };
+            let measured =
+                self.measure_load(product, &mut orders, are_nodes_new && index == 0, results.of(load));
+            let stopped = orders.stop();
+            keep_first_error(&mut all, measured.and(stopped).with_context(|| format!("{product}, {load}")));
         }
-        Ok(())
+        all
     }
 
     fn warm(&self, product: Product, orders: &mut Orders<'_>, are_nodes_new: bool) -> anyhow::Result<WarmUp> {
         let share = if are_nodes_new { 1 } else { 3 };
         let [least, most] = [self.options.warm_up_min, self.options.warm_up_max]
             .map(|seconds| Duration::from_secs(seconds) / share);
-        let (mut warm_up, begin) = (WarmUp::new(product, least, most), Instant::now());
+        let pids: Vec<u32> =
+            orders.nodes.iter().map(|node| Ok(node.server()?.pid())).collect::<anyhow::Result<_>>()?;
+        let compiled = || pids.iter().map(|pid| compiler_time(*pid)).sum::<anyhow::Result<Duration>>();
+
+        // Java's compilers would hardly get a turn on a full core.
+        let cores = self.cores.as_ref().filter(|_| product == Product::Kafka && are_nodes_new);
+        let share_cores = |is_shared| {
+            cores
+                .iter()
+                .try_for_each(|cores| pids.iter().try_for_each(|pid| cores.set_shared(*pid, is_shared)))
+        };
+        share_cores(true)?;
+        // The time in which the clients connect warms nothing.
+        orders.window(1)?;
+
+        let mut warm_up = WarmUp::new(product, least, most);
+        let begin = Instant::now();
         while !warm_up.is_over() {
+            let before = compiled()?;
             let cost = micros_per_record(&orders.window(self.options.seconds)?)?;
-            eprintln!("  warm-up, {:.0} s: {cost:.2} µs a record", begin.elapsed().as_secs_f64());
-            warm_up.add(begin.elapsed(), cost);
+            let compiling = compiled()?.saturating_sub(before).as_secs_f64() / self.options.seconds as f64;
+            eprintln!(
+                "  warm-up, {:.0} s: {cost:.2} µs a record, {compiling:.2} cores for Java's compilers",
+                begin.elapsed().as_secs_f64()
+            );
+            warm_up.add(begin.elapsed(), cost, compiling);
         }
+
+        share_cores(false)?;
         Ok(warm_up)
     }
 
     fn measure_load(
         &self,
         product: Product,
-        mut orders: Orders<'_>,
+        orders: &mut Orders<'_>,
         are_nodes_new: bool,
         outcome: &mut Outcome,
     ) -> anyhow::Result<()> {
-        outcome.note_warm_up(product, &self.warm(product, &mut orders, are_nodes_new)?);
+        outcome.note_warm_up(product, &self.warm(product, orders, are_nodes_new)?);
         for round in 1..=self.options.turns.rounds {
             let report = orders.window(self.options.seconds)?;
             eprintln!("  round {round}: {}", round_summary(&report)?);
@@ -235,7 +263,7 @@ impl<'a> Run<'a> {
                 orders.nodes.iter().map(|node| node.server()?.memory_kib("VmRSS")).sum();
             outcome.note_round(product, &orders.load, &report, memory_kib?)?;
         }
-        orders.stop()
+        Ok(())
     }
 
     fn certificate(&self, name: &str) -> String {
@@ -295,6 +323,16 @@ impl Orders<'_> {
 
     fn dirs(&self) -> Vec<PathBuf> {
         self.nodes.iter().map(Node::data).collect()
+    }
+}
+
+/// An overloaded product may fail one measurement, which must not cost the later ones.
+fn keep_first_error(all: &mut anyhow::Result<()>, result: anyhow::Result<()>) {
+    if let Err(error) = result {
+        eprintln!("{error:#}");
+        if all.is_ok() {
+            *all = Err(error);
+        }
     }
 }
 

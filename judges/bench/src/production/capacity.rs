@@ -11,7 +11,7 @@ use super::chart::{self, Curve};
 use super::cores::Cores;
 use super::loads::{BUSINESS_LOADS, Load};
 use super::results::Results;
-use super::{Orders, Run, RunOptions, round_summary};
+use super::{Orders, Run, RunOptions, keep_first_error, round_summary};
 use crate::clients::Report;
 use crate::figures::{Better, Figures};
 use crate::spread::Spread;
@@ -65,24 +65,26 @@ pub fn run(options: &CapacityOptions) -> anyhow::Result<()> {
     let mut run = Run::prepare(&options.run, options.run.turns.products.pair()?)?;
     run.print_title("capacity");
     if !options.shared_cores {
-        run.pin(&Cores::of_this_process()?);
+        run.pin(Cores::of_this_process()?);
     }
 
     let mut capacities = Figures::default();
     let mut results = Results::default();
     let mut curves = Vec::new();
-    let measured = options.nodes.iter().try_for_each(|count| {
-        options.run.turns.measured_products().try_for_each(|product| {
-            run.with_nodes(product, count.parse()?, |nodes| {
+    let mut all = Ok(());
+    for count in &options.nodes {
+        for product in options.run.turns.measured_products() {
+            let measured = run.with_nodes(product, count.parse()?, |nodes| {
                 if !options.no_sweep {
                     curves.push(search(&run, product, nodes, options.chart.is_some(), &mut capacities)?);
                 }
                 let loads: Vec<&Load> =
                     loads.iter().copied().filter(|load| load.nodes == nodes.len()).collect();
                 run.measure_loads(product, nodes, &loads, options.no_sweep, &mut results)
-            })
-        })
-    });
+            });
+            keep_first_error(&mut all, measured);
+        }
+    }
 
     if !options.no_sweep {
         println!("\n## The highest rate with a p99 under {P99_MS_MAX} ms");
@@ -92,7 +94,7 @@ pub fn run(options: &CapacityOptions) -> anyhow::Result<()> {
     if let Some(file) = &options.chart {
         std::fs::write(file, chart::svg(&curves, P99_MS_MAX))?;
     }
-    measured
+    all
 }
 
 fn search(

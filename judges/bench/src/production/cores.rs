@@ -1,6 +1,9 @@
 //! Divides the machine's cores between the clients and the nodes.
 
+use std::process::Command;
+
 use anyhow::{Context, ensure};
+use ottla_rival::process::execute_ok;
 
 #[derive(Debug)]
 pub(super) struct Cores {
@@ -31,13 +34,34 @@ impl Cores {
     }
 
     pub(super) fn node_launcher(&self) -> Vec<String> {
-        taskset(&self.allowed[self.allowed.len() / 2..])
+        taskset(self.of_nodes())
+    }
+
+    /// Lets a running node use all cores, or only those of the nodes again.
+    pub(super) fn set_shared(&self, pid: u32, is_shared: bool) -> anyhow::Result<()> {
+        let cores = if is_shared { &self.allowed } else { self.of_nodes() };
+        let set = || {
+            let mut taskset = Command::new("taskset");
+            taskset.args(["--all-tasks", "--pid", "--cpu-list", &list(cores), &pid.to_string()]);
+            execute_ok(taskset, "")
+        };
+
+        // A thread may begin or end during the first attempt.
+        let _ = set();
+        set().map(drop)
+    }
+
+    fn of_nodes(&self) -> &[u32] {
+        &self.allowed[self.allowed.len() / 2..]
     }
 }
 
 fn taskset(cores: &[u32]) -> Vec<String> {
-    let list: Vec<String> = cores.iter().map(u32::to_string).collect();
-    vec!["taskset".to_owned(), "-c".to_owned(), list.join(",")]
+    vec!["taskset".to_owned(), "-c".to_owned(), list(cores)]
+}
+
+fn list(cores: &[u32]) -> String {
+    cores.iter().map(u32::to_string).collect::<Vec<_>>().join(",")
 }
 
 #[cfg(test)]
