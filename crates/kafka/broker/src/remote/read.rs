@@ -66,8 +66,7 @@ impl RemoteTier {
     ) -> Result<RemoteRecords, RemoteFailure> {
         let local_aborts = |from, upper_bound| {
             partition.with_log(|log| {
-                (from >= log.local_start_offset())
-                    .then(|| log.aborted_transactions(from, upper_bound).ok())?
+                (from >= log.local_start_offset()).then(|| log.trusted_aborts(from, upper_bound).ok()?)?
             })
         };
         self.ask_cache(partition, |segments| {

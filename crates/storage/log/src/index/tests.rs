@@ -210,6 +210,50 @@ fn sanity_checks() {
 }
 
 #[test]
+fn search_fails_if_the_transaction_index_was_emptied() {
+    for is_released in [true, false] {
+        let disk = disk();
+        let mut index = TransactionIndex::new(place(&disk, FileKind::TransactionIndex), false);
+        index.append(&aborted(1000, 1010, 1011)).expect("append");
+        index.collect(Offset(1000), Offset(1100)).expect("read");
+        if is_released {
+            index.release();
+        }
+
+        index.place().open(ottla_io::OpenMode::Truncate).expect("empty");
+        index.append(&aborted(1012, 1020, 1021)).expect("append");
+        let error = index.collect(Offset(1000), Offset(1100)).expect_err("an entry is missing");
+        assert!(error.to_string().contains("the file has been removed or changed"), "{error}");
+    }
+}
+
+#[test]
+fn transaction_index_stays_verifiable_after_any_truncation() {
+    for kept in [0, 1, 63, 64, 65, 128, 130] {
+        let disk = disk();
+        let mut index = TransactionIndex::new(place(&disk, FileKind::TransactionIndex), false);
+        let all: Vec<_> = (1000..1130).map(|offset| aborted(offset, offset, offset)).collect();
+        all.iter().for_each(|transaction| index.append(transaction).expect("append"));
+
+        index.truncate_to(Offset(1000 + kept as i64)).expect("truncate");
+        assert_eq!(index.all().expect("read"), all[..kept]);
+        all[kept..].iter().for_each(|transaction| index.append(transaction).expect("append"));
+        assert_eq!(index.all().expect("read"), all);
+    }
+}
+
+#[test]
+fn truncation_of_a_changed_transaction_index_leaves_it_corrupt() {
+    let disk = disk();
+    let mut index = TransactionIndex::new(place(&disk, FileKind::TransactionIndex), false);
+    index.append(&aborted(1000, 1010, 1011)).expect("append");
+    index.place().open(ottla_io::OpenMode::Truncate).expect("empty");
+
+    index.truncate_to(Offset(1020)).expect("truncate");
+    assert!(index.all().is_err() && index.checksum() != Some(0));
+}
+
+#[test]
 fn aborted_transactions_are_found_by_overlap() {
     let disk = disk();
     let mut index = TransactionIndex::new(place(&disk, FileKind::TransactionIndex), false);

@@ -1,19 +1,22 @@
 //! Transaction index: the aborted transactions of a segment.
 
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use ottla_io::{DiskFile, OpenMode};
 use ottla_record::{Offset, ProducerId};
 
+use super::block_checksums::BlockChecksums;
 use crate::error::{CorruptIndexError, DiskError, IndexError};
 use crate::paths::FileState;
 use crate::place::Place;
 
 const ENTRY_LEN: usize = 34;
 const VERSION: i16 = 0;
-/// Entries that are read at once.
+/// Entries that are read and verified at once.
 const BLOCK_ENTRIES: usize = 64;
+const BLOCK_LEN: usize = BLOCK_ENTRIES * ENTRY_LEN;
 
 /// An aborted transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,40 +50,77 @@ pub struct AbortedTransactions {
 /// | 8 | offset of the abort marker; grows from entry to entry |
 /// | 8 | last stable offset after the marker was written |
 ///
-/// The file is created with its first entry.
+/// The file is created with its first entry, and has no checksum. A removed or changed file would show aborted records to consumers, so
+/// the index verifies what it reads against checksums in memory. The log's inventory and checkpoints keep their total across restarts.
 #[derive(Debug)]
 pub struct TransactionIndex {
     place: Place,
     exists: bool,
-    opened: OnceLock<Opened>,
+    file: OnceLock<Arc<dyn DiskFile>>,
+    /// Read from the file at first use.
+    content: OnceLock<Content>,
+    /// The checksum that the file must have at its first use.
+    expected: Option<u32>,
     /// Whether the file has changed since it was last synced, even if it is closed now.
     dirty: bool,
 }
 
-#[derive(Debug)]
-struct Opened {
-    file: Arc<dyn DiskFile>,
+/// What the file should contain.
+#[derive(Debug, Default)]
+struct Content {
     entries: u64,
+    last_marker: Option<Offset>,
+    checksums: BlockChecksums,
+    /// Whether a truncation has found the file corrupt, and has dropped all entries.
+    is_lost: bool,
+}
+
+impl Content {
+    /// Adds entries that fit into the current block.
+    fn append(&mut self, entries: &[[u8; ENTRY_LEN]]) {
+        self.checksums.append(block_of(self.entries), entries.as_flattened());
+        self.entries += entries.len() as u64;
+        self.last_marker = entries.last().map(|entry| AbortedTransaction::decode(entry).0.last_offset);
+    }
+
+    /// The file never matches the checksum of a lost index, so a restart rebuilds it, too.
+    fn checksum(&self) -> u32 {
+        self.checksums.total() ^ u32::from(self.is_lost)
+    }
+}
+
+const fn block_of(slot: u64) -> usize {
+    slot as usize / BLOCK_ENTRIES
 }
 
 impl TransactionIndex {
     /// The index at `place`, opened at first use. `exists` says whether the directory has the file.
     pub fn new(place: Place, exists: bool) -> Self {
-        Self { place, exists, opened: OnceLock::new(), dirty: false }
+        let content = if exists { OnceLock::new() } else { OnceLock::from(Content::default()) };
+        Self { place, exists, file: OnceLock::new(), content, expected: None, dirty: false }
+    }
+
+    /// The CRC-32C that the file should have, if it is known.
+    pub(crate) fn checksum(&self) -> Option<u32> {
+        self.content.get().map(Content::checksum).or(self.expected)
+    }
+
+    /// Makes the index count as corrupt unless its file has this checksum.
+    pub(crate) fn expect_checksum(&mut self, checksum: u32) {
+        self.content.take();
+        self.expected = Some(checksum);
     }
 
     /// Whether no transaction was aborted here.
     pub fn is_empty(&self) -> Result<bool, IndexError> {
-        Ok(self.opened()?.is_none_or(|opened| opened.entries == 0))
+        let content = self.content()?;
+        Ok(content.entries == 0 && !content.is_lost)
     }
 
     /// Opens or creates the file, so that the next append can only fail in its write.
     pub fn open_to_append(&mut self) -> Result<(), DiskError> {
-        if self.opened()?.is_none() {
-            let file = self.place.open(OpenMode::Create)?;
-            self.exists = true;
-            self.opened = OnceLock::from(Opened { file, entries: 0 });
-        }
+        self.file()?;
+        self.exists = true;
         Ok(())
     }
 
@@ -91,17 +131,15 @@ impl TransactionIndex {
     /// If its marker is not after that of the last entry.
     pub fn append(&mut self, transaction: &AbortedTransaction) -> Result<(), IndexError> {
         self.open_to_append()?;
-        let last = self.last()?;
-        let in_order = last.is_none_or(|last| last.last_offset < transaction.last_offset);
-        assert!(in_order, "aborted transaction {transaction:?} behind {last:?}");
-        let place = &self.place;
-        let opened = self.opened.get_mut().expect("opened above");
+        let last = self.last_marker()?;
+        assert!(last < Some(transaction.last_offset), "aborted transaction {transaction:?} behind {last:?}");
+
+        let entry = transaction.encode();
         self.dirty = true;
-        opened
-            .file
-            .write_all_at(&transaction.encode(), opened.entries * ENTRY_LEN as u64)
-            .map_err(|source| place.failed("append to", source))?;
-        opened.entries += 1;
+        self.file()?
+            .write_all_at(&entry, self.bytes()?)
+            .map_err(|source| self.place.failed("append to", source))?;
+        self.content.get_mut().expect("read above").append(&[entry]);
         Ok(())
     }
 
@@ -132,14 +170,38 @@ impl TransactionIndex {
         Ok(all)
     }
 
-    /// Drops the transactions whose markers are at or above `offset`.
+    /// Drops the transactions whose markers are at or above `offset`. If the file is corrupt, searches fail until it is rebuilt.
     pub fn truncate_to(&mut self, offset: Offset) -> Result<(), IndexError> {
-        let mut keep = 0;
-        self.for_each(|_, transaction| {
-            keep += u64::from(transaction.last_offset < offset);
-            Ok(transaction.last_offset < offset)
+        match self.try_truncate_to(offset) {
+            Err(IndexError::Corrupt(_)) => {
+                self.cut_to(0)?;
+                self.content = OnceLock::from(Content { is_lost: true, ..Content::default() });
+                Ok(())
+            }
+            truncated => truncated,
+        }
+    }
+
+    fn try_truncate_to(&mut self, offset: Offset) -> Result<(), IndexError> {
+        let mut entries = 0;
+        let mut last_marker = None;
+        self.for_each(|slot, transaction| {
+            let is_kept = transaction.last_offset < offset;
+            if is_kept {
+                (entries, last_marker) = (slot + 1, Some(transaction.last_offset));
+            }
+            Ok(is_kept)
         })?;
-        self.cut_to(keep)
+
+        let mut buffer = [0; BLOCK_LEN];
+        let last_block = self.read_block(block_of(entries), entries, &mut buffer)?;
+        self.cut_to(entries * ENTRY_LEN as u64)?;
+
+        let content = self.content.get_mut().expect("read above");
+        content.checksums.truncate(block_of(entries), last_block.as_flattened());
+        content.entries = entries;
+        content.last_marker = last_marker;
+        Ok(())
     }
 
     /// Drops all entries.
@@ -147,18 +209,20 @@ impl TransactionIndex {
         self.keep_bytes(0)
     }
 
-    /// Keeps the first bytes of the file.
+    /// Keeps the first bytes of the file, which the caller has verified.
     pub(crate) fn keep_bytes(&mut self, len: u64) -> Result<(), IndexError> {
-        self.opened()?;
-        self.cut_to(len / ENTRY_LEN as u64)
+        self.cut_to(len - len % ENTRY_LEN as u64)?;
+        self.content.take();
+        self.expected = None;
+        self.content().map(drop)
     }
 
     /// Bytes of all entries.
-    pub(crate) fn bytes(&self) -> Result<u64, DiskError> {
-        Ok(self.opened()?.map_or(0, |opened| opened.entries * ENTRY_LEN as u64))
+    pub(crate) fn bytes(&self) -> Result<u64, IndexError> {
+        Ok(self.content()?.entries * ENTRY_LEN as u64)
     }
 
-    /// Checks that all entries have a known version, and that their markers are above the base offset and in order.
+    /// Checks that all entries have the right checksum and a known version, and that their markers are above the base offset and in order.
     pub fn sanity_check(&self) -> Result<(), IndexError> {
         let mut floor = self.place.name().offset;
         self.for_each(|slot, transaction| {
@@ -176,8 +240,8 @@ impl TransactionIndex {
         if !self.dirty {
             return Ok(None);
         }
-        let file = match self.opened.get() {
-            Some(opened) => Arc::clone(&opened.file),
+        let file = match self.file.get() {
+            Some(file) => Arc::clone(file),
             // If the file was removed, a repair rebuilds it.
             None => self.place.open(OpenMode::Create)?,
         };
@@ -187,7 +251,7 @@ impl TransactionIndex {
 
     /// Closes the file until it is used again.
     pub fn release(&mut self) {
-        self.opened.take();
+        self.file.take();
     }
 
     /// Renames the file to the suffix of `state`.
@@ -210,21 +274,15 @@ impl TransactionIndex {
         &self.place
     }
 
-    pub(crate) fn last(&self) -> Result<Option<AbortedTransaction>, IndexError> {
-        let Some(opened) = self.opened()? else { return Ok(None) };
-        let Some(slot) = opened.entries.checked_sub(1) else { return Ok(None) };
-        let mut entry = [0; ENTRY_LEN];
-        self.read(opened, &mut entry, slot)?;
-        Ok(Some(self.parse(slot, &entry)?))
+    pub(crate) fn last_marker(&self) -> Result<Option<Offset>, IndexError> {
+        Ok(self.content()?.last_marker)
     }
 
-    fn cut_to(&mut self, entries: u64) -> Result<(), IndexError> {
-        let place = &self.place;
-        let Some(opened) = self.opened.get_mut() else { return Ok(()) };
-        let len = entries * ENTRY_LEN as u64;
-        self.dirty = true;
-        opened.file.set_len(len).map_err(|source| place.failed("cut", source))?;
-        opened.entries = entries;
+    fn cut_to(&mut self, len: u64) -> Result<(), DiskError> {
+        if self.exists {
+            self.dirty = true;
+            self.file()?.set_len(len).map_err(|source| self.place.failed("cut", source))?;
+        }
         Ok(())
     }
 
@@ -232,42 +290,78 @@ impl TransactionIndex {
         &self,
         mut visit: impl FnMut(u64, AbortedTransaction) -> Result<bool, IndexError>,
     ) -> Result<(), IndexError> {
-        let Some(opened) = self.opened()? else { return Ok(()) };
-        let mut block = [0; BLOCK_ENTRIES * ENTRY_LEN];
-        let mut slot = 0;
-        while slot < opened.entries {
-            let count = (opened.entries - slot).min(BLOCK_ENTRIES as u64);
-            let block = &mut block[..count as usize * ENTRY_LEN];
-            self.read(opened, block, slot)?;
-            let (entries, _) = block.as_chunks::<ENTRY_LEN>();
-            for entry in entries {
+        let content = self.content()?;
+        if content.is_lost {
+            return Err(self.changed(0));
+        }
+
+        let mut buffer = [0; BLOCK_LEN];
+        for first in (0..content.entries).step_by(BLOCK_ENTRIES) {
+            let entries = self.read_block(block_of(first), content.entries, &mut buffer)?;
+            if !content.checksums.matches(block_of(first), entries.as_flattened()) {
+                return Err(self.changed(first));
+            }
+
+            for (slot, entry) in (first..).zip(entries) {
                 if !visit(slot, self.parse(slot, entry)?)? {
                     return Ok(());
                 }
-                slot += 1;
             }
         }
         Ok(())
     }
 
-    fn opened(&self) -> Result<Option<&Opened>, DiskError> {
-        if let Some(opened) = self.opened.get() {
-            return Ok(Some(opened));
+    fn content(&self) -> Result<&Content, IndexError> {
+        if let Some(content) = self.content.get() {
+            return Ok(content);
         }
-        if !self.exists {
-            return Ok(None);
+
+        let mut content = Content::default();
+        if self.exists {
+            let len = self.file()?.len().map_err(|source| self.place.failed("take the length of", source))?;
+            let entries = len / ENTRY_LEN as u64;
+            let mut buffer = [0; BLOCK_LEN];
+            while content.entries < entries {
+                content.append(self.read_block(block_of(content.entries), entries, &mut buffer)?);
+            }
         }
-        let file = self.place.open(OpenMode::Create)?;
-        let len = file.len().map_err(|source| self.place.failed("take the length of", source))?;
-        let opened = Opened { file, entries: len / ENTRY_LEN as u64 };
-        Ok(Some(self.opened.get_or_init(|| opened)))
+
+        if self.expected.is_some_and(|expected| expected != content.checksum()) {
+            return Err(self.changed(0));
+        }
+        Ok(self.content.get_or_init(|| content))
     }
 
-    fn read(&self, opened: &Opened, bytes: &mut [u8], slot: u64) -> Result<(), DiskError> {
-        opened
-            .file
-            .read_exact_at(bytes, slot * ENTRY_LEN as u64)
-            .map_err(|source| self.place.failed("read", source))
+    fn file(&self) -> Result<&Arc<dyn DiskFile>, DiskError> {
+        if let Some(file) = self.file.get() {
+            return Ok(file);
+        }
+        let file = self.place.open(OpenMode::Create)?;
+        Ok(self.file.get_or_init(|| file))
+    }
+
+    /// Reads the entries of a block that are below the slot `end`.
+    fn read_block<'a>(
+        &self,
+        block: usize,
+        end: u64,
+        buffer: &'a mut [u8; BLOCK_LEN],
+    ) -> Result<&'a [[u8; ENTRY_LEN]], IndexError> {
+        let first = (block * BLOCK_ENTRIES) as u64;
+        let bytes = &mut buffer[..((end - first) as usize).min(BLOCK_ENTRIES) * ENTRY_LEN];
+        if bytes.is_empty() {
+            return Ok(&[]);
+        }
+
+        match self.file()?.read_exact_at(bytes, first * ENTRY_LEN as u64) {
+            Ok(()) => Ok(bytes.as_chunks().0),
+            Err(error) if error.kind() == ErrorKind::UnexpectedEof => Err(self.changed(first)),
+            Err(error) => Err(self.place.failed("read", error).into()),
+        }
+    }
+
+    fn changed(&self, slot: u64) -> IndexError {
+        self.corrupt(slot, "the file has been removed or changed".to_owned()).into()
     }
 
     fn parse(&self, slot: u64, entry: &[u8; ENTRY_LEN]) -> Result<AbortedTransaction, IndexError> {

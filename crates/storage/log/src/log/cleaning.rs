@@ -10,6 +10,7 @@ use super::Log;
 use super::deletions::DeletionJob;
 use super::directory::sync_dir;
 use super::error::StorageError;
+use super::inventory::ListedSegment;
 use super::truncate::{deleted_name, segment_file_names};
 use crate::cleaner::LastRecord;
 use crate::error::{DiskError, SegmentError};
@@ -174,16 +175,16 @@ impl Log {
         self.touched = true;
         self.segments_version += 1;
         let base_offset = cleaned.base_offset();
-        let bounds = SegmentBounds { base_offset, size: cleaned.size() };
+        let listed = ListedSegment::of(&cleaned);
         let first = self.segment_index(base_offset).expect("the first segment to replace is there");
         let last = self.segment_index(last).expect("the last segment to replace is there");
 
         self.prepare_rewrite()?;
-        self.unlist_replaced(bounds, self.segments.as_slice()[last].base_offset())?;
+        self.unlist_replaced(listed, self.segments.as_slice()[last].base_offset())?;
         cleaned.change_state(FileState::Swap)?;
         // All files must have the new suffix before the first old one is removed.
         sync_dir(&*self.disk, &self.dir)?;
-        self.list_segment(bounds)?;
+        self.list_segment(listed)?;
 
         let mut names = Vec::new();
         for segment in &mut self.segments.as_mut_slice()[first..=last] {

@@ -4,7 +4,8 @@
 //! The log takes a segment off the list before it changes or deletes it. Other software removes the whole list, because of
 //! [the file's name](SEGMENT_INVENTORY).
 //!
-//! The file consists of slots in any order. Each has a base offset (8 bytes), a size (4 bytes) and their CRC-32C, or else it is free.
+//! The file consists of slots of 32 bytes in any order. Each has a base offset (8 bytes), a size (4 bytes), the checksum of the transaction
+//! index or -1 (8 bytes), padding, and the CRC-32C of all that, or else it is free.
 //! The highest bit of a size marks a segment that is not flushed, and so may be shorter after a power loss.
 //! An entry never moves, so an interrupted write cannot harm the entries that it does not change.
 
@@ -18,20 +19,37 @@ use ottla_io::{DirEntry, Disk, OpenMode};
 use ottla_record::{Offset, crc32c};
 
 use super::Log;
-use super::cleaning::SegmentBounds;
 use super::directory::sync_dir;
 use crate::error::DiskError;
 use crate::paths::{FileKind, FileName, SEGMENT_INVENTORY};
+use crate::segment::Segment;
 
-const ENTRY_LEN: usize = 12;
+/// With its CRC, a slot never crosses a sector.
+const ENTRY_LEN: usize = 28;
 const SLOT_LEN: usize = ENTRY_LEN + 4;
 const FILE_LEN_MAX: u64 = 64 << 20;
 
 /// No segment has this many bytes.
 const UNFLUSHED: u32 = 1 << 31;
 
+/// An entry of the list.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ListedSegment {
+    pub(crate) base_offset: Offset,
+    pub(crate) size: u32,
+    /// The checksum of the transaction index that belongs to this size, if it is known.
+    pub(crate) aborts: Option<u32>,
+}
+
+impl ListedSegment {
+    pub(super) fn of(segment: &Segment) -> Self {
+        let aborts = segment.transaction_index().checksum();
+        Self { base_offset: segment.base_offset(), size: segment.size(), aborts }
+    }
+}
+
 /// The size of an entry's segment at its roll, if it was not flushed then.
-pub(super) const fn unflushed_size(listed: SegmentBounds) -> Option<u32> {
+pub(super) const fn unflushed_size(listed: ListedSegment) -> Option<u32> {
     listed.size.checked_sub(UNFLUSHED)
 }
 
@@ -48,7 +66,7 @@ pub(super) struct Inventory {
 
 impl Inventory {
     /// The listed segments, ascending.
-    pub(super) fn read(disk: &dyn Disk, dir: &Path) -> Vec<SegmentBounds> {
+    pub(super) fn read(disk: &dyn Disk, dir: &Path) -> Vec<ListedSegment> {
         let bytes = disk.read(&dir.join(SEGMENT_INVENTORY), FILE_LEN_MAX).unwrap_or_default();
         let mut listed: Vec<_> = bytes.as_chunks().0.iter().filter_map(decode).collect();
         listed.sort_unstable_by_key(|segment| segment.base_offset);
@@ -60,8 +78,8 @@ impl Inventory {
         &mut self,
         disk: &dyn Disk,
         dir: &Path,
-        new_size: impl Fn(SegmentBounds) -> Option<u32>,
-        added: &[SegmentBounds],
+        new_size: impl Fn(ListedSegment) -> Option<u32>,
+        added: &[ListedSegment],
     ) -> Result<(), DiskError> {
         self.listed = 0;
         if !self.is_used || !self.may_exist && added.is_empty() {
@@ -73,18 +91,18 @@ impl Inventory {
     }
 
     /// The segments that the log had at a clean shutdown; none if its directory has others, and so was replaced by another replica's.
-    pub(super) fn of_shutdown(closed: &[(Offset, u32)], listing: &[DirEntry]) -> Vec<SegmentBounds> {
+    pub(super) fn of_shutdown(closed: &[ListedSegment], listing: &[DirEntry]) -> Vec<ListedSegment> {
         let names = listing.iter().filter_map(|entry| FileName::parse(&entry.name));
         let mut logs = names.filter(|name| *name == FileName::live(name.offset, FileKind::Log));
         let is_foreign = |name: FileName| {
             closed
-                .binary_search_by_key(&name.offset, |(base_offset, _)| *base_offset)
+                .binary_search_by_key(&name.offset, |segment| segment.base_offset)
                 .is_err_and(|index| index < closed.len())
         };
         if logs.any(is_foreign) {
             return Vec::new();
         }
-        closed.iter().map(|&(base_offset, size)| SegmentBounds { base_offset, size }).collect()
+        closed.to_vec()
     }
 
     /// Removes the file. The next sync of the directory makes that durable.
@@ -114,20 +132,23 @@ impl Inventory {
     }
 }
 
-fn encode(segment: SegmentBounds) -> [u8; SLOT_LEN] {
+fn encode(segment: ListedSegment) -> [u8; SLOT_LEN] {
     let mut slot = [0; SLOT_LEN];
     let (entry, crc) = slot.split_at_mut(ENTRY_LEN);
     entry[..8].copy_from_slice(&segment.base_offset.0.to_be_bytes());
-    entry[8..].copy_from_slice(&segment.size.to_be_bytes());
+    entry[8..12].copy_from_slice(&segment.size.to_be_bytes());
+    entry[12..20].copy_from_slice(&segment.aborts.map_or(-1, i64::from).to_be_bytes());
     crc.copy_from_slice(&crc32c(entry).to_be_bytes());
     slot
 }
 
-fn decode(slot: &[u8; SLOT_LEN]) -> Option<SegmentBounds> {
+fn decode(slot: &[u8; SLOT_LEN]) -> Option<ListedSegment> {
     let (base_offset, rest) = slot.split_first_chunk()?;
-    let segment = SegmentBounds {
+    let (size, rest) = rest.split_first_chunk()?;
+    let segment = ListedSegment {
         base_offset: Offset(i64::from_be_bytes(*base_offset)),
-        size: u32::from_be_bytes(*rest.first_chunk()?),
+        size: u32::from_be_bytes(*size),
+        aborts: i64::from_be_bytes(*rest.first_chunk()?).try_into().ok(),
     };
     (segment.base_offset.is_some() && encode(segment) == *slot).then_some(segment)
 }
@@ -135,15 +156,16 @@ fn decode(slot: &[u8; SLOT_LEN]) -> Option<SegmentBounds> {
 /// The content of the file after the changes of [`Inventory::revise`].
 fn revised(
     bytes: &[u8],
-    new_size: impl Fn(SegmentBounds) -> Option<u32>,
-    added: &[SegmentBounds],
+    new_size: impl Fn(ListedSegment) -> Option<u32>,
+    added: &[ListedSegment],
 ) -> Vec<u8> {
     let mut added: BTreeMap<_, _> = added.iter().map(|segment| (segment.base_offset, *segment)).collect();
     let revise = |slot| {
         let listed = decode(slot)?;
-        added
-            .remove(&listed.base_offset)
-            .or_else(|| Some(SegmentBounds { size: new_size(listed)?, ..listed }))
+        added.remove(&listed.base_offset).or_else(|| {
+            let size = new_size(listed)?;
+            Some(ListedSegment { size, aborts: listed.aborts.filter(|_| size == listed.size), ..listed })
+        })
     };
     let mut slots: Vec<_> = bytes.as_chunks().0.iter().map(revise).collect();
 
@@ -156,8 +178,8 @@ fn revised(
 fn write(
     disk: &dyn Disk,
     dir: &Path,
-    new_size: impl Fn(SegmentBounds) -> Option<u32>,
-    added: &[SegmentBounds],
+    new_size: impl Fn(ListedSegment) -> Option<u32>,
+    added: &[ListedSegment],
 ) -> io::Result<()> {
     let path = dir.join(SEGMENT_INVENTORY);
     let bytes = match disk.read(&path, FILE_LEN_MAX) {
@@ -183,13 +205,13 @@ impl Log {
         base_offsets: impl RangeBounds<Offset>,
     ) -> Result<(), DiskError> {
         let new_size =
-            |listed: SegmentBounds| (!base_offsets.contains(&listed.base_offset)).then_some(listed.size);
+            |listed: ListedSegment| (!base_offsets.contains(&listed.base_offset)).then_some(listed.size);
         self.inventory.revise(&*self.disk, &self.dir, new_size, &[])
     }
 
     /// Leaves only what holds both before and after `cleaned` has replaced the segments up to the one at `last`.
-    pub(super) fn unlist_replaced(&mut self, cleaned: SegmentBounds, last: Offset) -> Result<(), DiskError> {
-        let new_size = |listed: SegmentBounds| match listed.base_offset {
+    pub(super) fn unlist_replaced(&mut self, cleaned: ListedSegment, last: Offset) -> Result<(), DiskError> {
+        let new_size = |listed: ListedSegment| match listed.base_offset {
             offset if offset == cleaned.base_offset => {
                 Some(if listed.size < UNFLUSHED { listed.size.min(cleaned.size) } else { 0 })
             }
@@ -200,14 +222,14 @@ impl Log {
     }
 
     /// Lists a segment whose file is durable. The caller syncs the directory.
-    pub(super) fn list_segment(&mut self, segment: SegmentBounds) -> Result<(), DiskError> {
+    pub(super) fn list_segment(&mut self, segment: ListedSegment) -> Result<(), DiskError> {
         self.inventory.revise(&*self.disk, &self.dir, |listed| Some(listed.size), &[segment])
     }
 
     /// Durably lists the size that a damaged segment should have. Its repair flushes it, after which recovery no longer checks it.
     pub(crate) fn list_suspect(&mut self, offset: Offset) -> Result<(), DiskError> {
         let segment = self.segment_at(offset);
-        self.list_segment(SegmentBounds { base_offset: segment.base_offset(), size: segment.size() })?;
+        self.list_segment(ListedSegment::of(segment))?;
         sync_dir(&*self.disk, &self.dir)
     }
 
@@ -218,7 +240,11 @@ impl Log {
             return;
         }
 
-        self.list_unflushed(SegmentBounds { base_offset: self.segments.first().base_offset(), size: 0 });
+        self.list_unflushed(ListedSegment {
+            size: 0,
+            aborts: None,
+            ..ListedSegment::of(self.segments.first())
+        });
     }
 
     /// Also lists each segment of a compacted log with its size, since recovery would take missing batches for compaction.
@@ -230,14 +256,12 @@ impl Log {
             && self.config.cleanup_policy.compact
             && !self.damage.suspects.contains(&base_offset)
         {
-            self.list_unflushed(SegmentBounds {
-                base_offset,
-                size: UNFLUSHED | self.segments.active().size(),
-            });
+            let active = ListedSegment::of(self.segments.active());
+            self.list_unflushed(ListedSegment { size: UNFLUSHED | active.size, ..active });
         }
     }
 
-    fn list_unflushed(&mut self, segment: SegmentBounds) {
+    fn list_unflushed(&mut self, segment: ListedSegment) {
         self.inventory.may_exist = true;
 
         if let Err(error) = write(&*self.disk, &self.dir, |listed| Some(listed.size), &[segment]) {
@@ -245,15 +269,16 @@ impl Log {
         }
     }
 
-    /// Removes the list of a closed log, and returns the base offsets and sizes of its segments, without an empty last one.
-    pub(crate) fn take_inventory(&mut self) -> Vec<(Offset, u32)> {
+    /// Removes the list of a closed log, and returns its segments, without an empty last one.
+    pub(crate) fn take_inventory(&mut self) -> Vec<ListedSegment> {
         // A list that stays is still right.
         let _ = self.inventory.remove(&*self.disk, &self.dir);
         let count = self.segment_count() - usize::from(self.segments.active().size() == 0);
-        self.segments.as_slice()[..count]
-            .iter()
-            .map(|segment| (segment.base_offset(), segment.size()))
-            .collect()
+        self.oldest_segments(count)
+    }
+
+    fn oldest_segments(&self, count: usize) -> Vec<ListedSegment> {
+        self.segments.as_slice()[..count].iter().map(ListedSegment::of).collect()
     }
 
     /// Lists the segments if the file lacks some. A failure only leaves the next start with less evidence.
@@ -268,7 +293,7 @@ impl Log {
         }
 
         self.inventory.may_exist = true;
-        write(&*self.disk, &self.dir, |listed| Some(listed.size), &self.segment_bounds()[..flushed])
+        write(&*self.disk, &self.dir, |listed| Some(listed.size), &self.oldest_segments(flushed))
             .inspect_err(
                 |error| tracing::debug!(partition = %self.partition, %error, "cannot list the segments"),
             )
@@ -299,11 +324,11 @@ impl InventorySync {
 mod tests {
     use super::*;
 
-    fn segment(base_offset: i64, size: u32) -> SegmentBounds {
-        SegmentBounds { base_offset: Offset(base_offset), size }
+    fn segment(base_offset: i64, size: u32) -> ListedSegment {
+        ListedSegment { base_offset: Offset(base_offset), size, aborts: None }
     }
 
-    fn slots(bytes: &[u8]) -> Vec<Option<SegmentBounds>> {
+    fn slots(bytes: &[u8]) -> Vec<Option<ListedSegment>> {
         bytes.as_chunks().0.iter().map(decode).collect()
     }
 
@@ -316,6 +341,15 @@ mod tests {
         let bytes =
             revised(&bytes, |listed| Some(listed.size), &[segment(9, 30), segment(12, 1), segment(14, 2)]);
         assert_eq!(slots(&bytes), [segment(12, 1), segment(5, 9), segment(9, 30), segment(14, 2)].map(Some));
+    }
+
+    #[test]
+    fn checksum_is_dropped_if_the_size_changes() {
+        let listed =
+            [segment(0, 7), segment(5, 10)].map(|listed| ListedSegment { aborts: Some(u32::MAX), ..listed });
+        let bytes = revised(&revised(&[], |_| None, &listed), |listed| Some(listed.size.min(8)), &[]);
+
+        assert_eq!(slots(&bytes), [listed[0], segment(5, 8)].map(Some));
     }
 
     #[test]

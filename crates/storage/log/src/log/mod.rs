@@ -64,6 +64,7 @@ pub use error::{
 pub use flush::{FlushJob, FlushOutcome};
 pub use handle::{LogHandle, lock};
 pub use inventory::InventorySync;
+pub(crate) use inventory::ListedSegment;
 pub(crate) use journal::Tail;
 pub(crate) use load::Salvage;
 pub use load::{LoadSummary, LostFlushedRecords, OpenError, TopicIdMismatchError, TruncatedTail};

@@ -137,6 +137,21 @@ impl Log {
         self.aborted_between(first, start_offset, upper_bound)
     }
 
+    /// The same, but `None` while the indexes may lack aborts that a repair has yet to restore.
+    pub fn trusted_aborts(
+        &mut self,
+        start_offset: Offset,
+        upper_bound: Offset,
+    ) -> Result<Option<Vec<AbortedTransaction>>, ReadError> {
+        if self.damage.lacks_aborts {
+            return Ok(None);
+        }
+
+        // The search may find that an index was lost.
+        let aborted = self.aborted_transactions(start_offset, upper_bound)?;
+        Ok((!self.damage.lacks_aborts).then_some(aborted))
+    }
+
     fn aborted_between(
         &mut self,
         first: usize,

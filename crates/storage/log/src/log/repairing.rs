@@ -211,6 +211,8 @@ impl Log {
         self.prepare_rewrite()?;
         let index = self.segments.floor(base_offset).unwrap_or(0);
         self.segments.as_mut_slice()[index].replace_aborted(aborted)?;
+        // The list has the checksum of the old index.
+        self.inventory.listed = 0;
 
         if !self.has_snapshot_of(replayed) {
             self.producers.replace_snapshots(base_offset, replayed)?;

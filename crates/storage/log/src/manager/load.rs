@@ -168,6 +168,7 @@ impl LogManager {
             done: Mutex::default(),
         }
         .run()?;
+        Inventory::remove(&*disk, dir);
 
         let mut summary = ManagerSummary {
             shutdown,

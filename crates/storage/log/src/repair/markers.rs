@@ -139,15 +139,14 @@ impl Repair<'_> {
 
         let mut open = BTreeMap::new();
         let knows_aborts = self.rewrite.unchanged(|log| {
-            let knows_aborts = !log.damage().lacks_aborts;
-            let aborted =
-                if knows_aborts { log.aborted_transactions(hole.start, hole.start + 1)? } else { Vec::new() };
+            let aborted = log.trusted_aborts(hole.start, hole.start + 1)?;
 
             for producer in producers.active_producers() {
                 let producer_id = producer.producer_id();
-                let is_still_open = knows_aborts
-                    && log.producer(producer_id).and_then(first_offset).is_some()
-                    && aborted.iter().all(|abort| abort.producer_id != producer_id);
+                let is_still_open = log.producer(producer_id).and_then(first_offset).is_some()
+                    && aborted
+                        .as_ref()
+                        .is_some_and(|aborted| aborted.iter().all(|abort| abort.producer_id != producer_id));
                 let Some(first_offset) = first_offset(producer).filter(|_| !is_still_open) else { continue };
 
                 let transaction = OpenTransaction {
@@ -159,7 +158,7 @@ impl Repair<'_> {
                 };
                 open.insert(producer_id, (transaction, producer.producer_epoch()));
             }
-            Ok(knows_aborts)
+            Ok(aborted.is_some())
         })?;
 
         self.follow(&mut open, hole.end)?;
@@ -181,7 +180,8 @@ impl Repair<'_> {
         let Some(end) = transactions.iter().map(end_of).max() else { return Ok(()) };
         let aborted = self
             .rewrite
-            .unchanged(|log| Ok(log.aborted_transactions(hole.start, end.min(log.log_end_offset()))?))?;
+            .unchanged(|log| Ok(log.trusted_aborts(hole.start, end.min(log.log_end_offset()))?))?
+            .ok_or(CleanError::Changed)?;
 
         for transaction in transactions {
             let end = end_of(transaction);

@@ -113,7 +113,7 @@ impl Segment {
     ///
     /// If its marker is not after the last entry's, because the other index is corrupt.
     pub(crate) fn append_aborted(&mut self, transaction: &AbortedTransaction) -> Result<(), SegmentError> {
-        let last = self.transaction_index.last()?.map_or(Offset::NONE, |last| last.last_offset);
+        let last = self.transaction_index.last_marker()?.unwrap_or(Offset::NONE);
         if last >= transaction.last_offset {
             let what = format!("the marker of {transaction:?} would stand behind that at {last}");
             let path = self.transaction_index.place().path();

@@ -123,6 +123,11 @@ impl Segment {
         &self.transaction_index
     }
 
+    /// See [`TransactionIndex::expect_checksum`].
+    pub(crate) fn expect_aborts(&mut self, checksum: u32) {
+        self.transaction_index.expect_checksum(checksum);
+    }
+
     /// The log file, opened if necessary.
     pub fn file(&self) -> Result<&Arc<dyn DiskFile>, DiskError> {
         self.log.file()

@@ -3,20 +3,22 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use crc_fast::{CrcAlgorithm, Digest};
 use ottla_io::{DiskFile, OpenMode};
 use ottla_record::{LeaderEpoch, Offset};
 
 use super::walk::HeaderWalk;
 use super::{Segment, SegmentFlush};
 use crate::error::{DiskError, SegmentError};
-use crate::index::TimestampOffset;
+use crate::index::{TimestampOffset, extend_crc};
 use crate::place::Place;
 
 /// Bytes at the end of a prefix's batches that have a checksum.
 const TAIL_BYTES: u64 = 4096;
 /// Bytes that are read at once.
 const BUFFER_BYTES: u64 = 64 << 10;
+
+/// The position of the transaction index among a prefix's indexes.
+const TRANSACTIONS: usize = 2;
 
 /// A segment as it was after one of its appends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,7 +55,7 @@ struct OpenFile {
 }
 
 impl Segment {
-    /// The whole segment as a prefix, without [checksums](PrefixFiles::with_checksums). Writes index entries from memory.
+    /// The whole segment as a prefix, without [the checksums of files](PrefixFiles::with_checksums). Writes index entries from memory.
     pub(crate) fn prefix(&mut self, end_offset: Offset) -> Result<SegmentPrefix, SegmentError> {
         let was_open = self.offset_index.is_open();
         let max = self.max_timestamp_and_offset()?;
@@ -62,7 +64,10 @@ impl Segment {
         if !was_open {
             self.release_indexes()?;
         }
-        let indexes = lens.map(|len| FilePrefix { len, crc: 0 });
+
+        let mut indexes = lens.map(|len| FilePrefix { len, crc: 0 });
+        // This checksum comes from memory, so that a checkpoint does not vouch for a changed file.
+        indexes[TRANSACTIONS].crc = self.transaction_index.checksum().unwrap_or(0);
         Ok(SegmentPrefix {
             base_offset: self.base_offset,
             end_offset,
@@ -86,15 +91,21 @@ impl Segment {
         let indexes = [
             index(0, self.offset_index.place())?,
             index(1, self.time_index.place())?,
-            index(2, self.transaction_index.place())?,
+            index(TRANSACTIONS, self.transaction_index.place())?,
         ];
         Ok(PrefixFiles { log, indexes })
     }
 
     /// Whether the files begin with this prefix. Files that are missing, too short or unreadable do not.
     pub(crate) fn begins_with(&self, prefix: &SegmentPrefix) -> bool {
-        let found = self.prefix_files(prefix).and_then(|files| files.with_checksums(*prefix, None));
-        found.is_ok_and(|found| found == *prefix)
+        let Ok(files) = self.prefix_files(prefix) else { return false };
+        let transactions = prefix.indexes[TRANSACTIONS];
+        let crc = files.indexes[TRANSACTIONS]
+            .as_ref()
+            .map_or(Ok(0), |file| file.extend_crc(0, 0..transactions.len));
+
+        crc.is_ok_and(|crc| crc == transactions.crc)
+            && files.with_checksums(*prefix, None).is_ok_and(|found| found == *prefix)
     }
 
     /// The leader epoch of the first batch, if it can be read.
@@ -104,7 +115,7 @@ impl Segment {
 }
 
 impl PrefixFiles {
-    /// Computes the checksums. Of the indexes, it reads only what they have gained since an `earlier` prefix.
+    /// Computes the checksums, except that of the transaction index. Of the indexes, it reads only what they have gained since an `earlier` prefix.
     pub(crate) fn with_checksums(
         &self,
         mut prefix: SegmentPrefix,
@@ -113,7 +124,8 @@ impl PrefixFiles {
         let size = u64::from(prefix.size);
         prefix.tail_crc = self.log.extend_crc(0, size.saturating_sub(TAIL_BYTES)..size)?;
         let known = earlier.map(|earlier| earlier.indexes).unwrap_or_default();
-        for ((index, file), known) in prefix.indexes.iter_mut().zip(&self.indexes).zip(known) {
+        for ((index, file), known) in prefix.indexes[..TRANSACTIONS].iter_mut().zip(&self.indexes).zip(known)
+        {
             if let Some(file) = file {
                 index.crc = file.extend_crc(known.crc, known.len..index.len)?;
             }
@@ -140,8 +152,7 @@ impl PrefixFiles {
 
 impl OpenFile {
     /// Continues the CRC-32C of the bytes before `range`, which is 0 for none.
-    fn extend_crc(&self, crc: u32, range: Range<u64>) -> Result<u32, DiskError> {
-        let mut digest = Digest::new_with_init_state(CrcAlgorithm::Crc32Iscsi, u64::from(!crc));
+    fn extend_crc(&self, mut crc: u32, range: Range<u64>) -> Result<u32, DiskError> {
         let mut buffer = Vec::new();
         for position in range.clone().step_by(BUFFER_BYTES as usize) {
             let len = (range.end - position).min(BUFFER_BYTES);
@@ -149,8 +160,8 @@ impl OpenFile {
             self.file
                 .read_exact_at(&mut buffer, position)
                 .map_err(|source| self.place.failed("read", source))?;
-            digest.update(&buffer);
+            crc = extend_crc(crc, &buffer);
         }
-        Ok(digest.finalize() as u32)
+        Ok(crc)
     }
 }

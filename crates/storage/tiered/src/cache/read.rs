@@ -50,7 +50,7 @@ impl Cache {
     /// Reads from the pieces that are there. Waits for the local disk only.
     ///
     /// `local_aborts` returns the aborted transactions of the local segments from an offset on that begin below another one; `None` if
-    /// the first offset is not on the disk.
+    /// the first offset is not on the disk, or they are unknown until a repair has ended.
     pub fn read(
         self: &Arc<Self>,
         read: &RemoteRead<'_>,

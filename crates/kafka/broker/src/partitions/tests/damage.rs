@@ -7,7 +7,7 @@ use ottla_io::OpenMode;
 use ottla_io::sim::Corruption;
 use ottla_log::log::FollowerAppendOptions;
 use ottla_log::offsets::LogOffsetMetadata;
-use ottla_log::paths::{COPIED_GAPS, FileKind, FileName};
+use ottla_log::paths::{CLEAN_SHUTDOWN, CLOSED_SEGMENTS, COPIED_GAPS, FileKind, FileName, LOADING_SEGMENTS};
 use ottla_log::repair::quarantine;
 use ottla_record::{BatchSettings, Batches, EndTxnMarker, MarkerSettings, ProducerId, TransactionResult};
 use ottla_replica::Step;
@@ -579,6 +579,86 @@ fn scrubber_finds_the_removed_transaction_index_of_a_compacted_segment() {
     rig.partitions().scrub_all();
     assert!(!repair(&rig, None));
     assert_eq!((aborted(&rig), lost(&rig)), (vec![(1, 0)], vec![]));
+}
+
+#[test]
+fn changed_transaction_index_is_rebuilt_before_it_is_used() {
+    type Change = fn(&Rig, &Path);
+    let changes: [(&str, Change); 3] = [
+        ("removed", |rig, path| rig.disk.remove_file(path).unwrap()),
+        ("emptied", |rig, path| rig.disk.open(path, OpenMode::Write).unwrap().set_len(0).unwrap()),
+        ("another producer", |rig, path| rig.disk.corrupt(path, 9..10, Corruption::FlipBit).unwrap()),
+    ];
+
+    let mut failed = Vec::new();
+    for (what, change) in changes {
+        for (config, stop) in POLICIES
+            .into_iter()
+            .flat_map(|config| ["close", "kill", "none", "read"].map(|stop| (config, stop)))
+        {
+            let mut rig = aborting_with(config, true);
+            rig.partition(0).with_log(|log| log.flush(NOW)).unwrap();
+            (0..6).for_each(|_| rig.partitions().run_tick());
+            rig.partitions().close();
+            rig = start_alone(rig, config);
+            (0..6).for_each(|_| rig.partitions().run_tick());
+            match stop {
+                "close" => rig.partitions().close(),
+                "read" => assert_eq!(aborted(&rig), [(1, 0)]),
+                _ => {}
+            }
+
+            change(&rig, &file(1, FileKind::TransactionIndex));
+            if matches!(stop, "close" | "kill") {
+                rig = start_alone(rig, config);
+            }
+            if aborted(&rig) != [(1, 0)] || !lost(&rig).is_empty() {
+                failed.push((what, config, stop));
+            }
+        }
+    }
+    assert_eq!(failed, []);
+}
+
+#[test]
+fn checkpoint_does_not_vouch_for_an_emptied_transaction_index() {
+    let rig = reopen(aborting_with("", false), |_| {});
+    rig.disk.open(&file(0, FileKind::TransactionIndex), OpenMode::Truncate).unwrap();
+    let job = rig.partition(0).with_log(|log| log.checkpoint_job(0)).unwrap();
+    let done = job.run();
+    rig.partition(0).with_log(|log| log.complete_checkpoint(done)).unwrap();
+
+    assert_eq!(aborted(&start_alone(rig, "")), [(1, 0)]);
+}
+
+#[test]
+fn removed_transaction_index_is_rebuilt_after_an_interrupted_start() {
+    let rig = reopen(aborting_with("", true), |rig| {
+        rig.disk.remove_file(&file(1, FileKind::TransactionIndex)).unwrap();
+
+        let dir = Path::new("/data/a");
+        rig.disk.remove_file(&dir.join(CLEAN_SHUTDOWN)).unwrap();
+        rig.disk.rename(&dir.join(CLOSED_SEGMENTS), &dir.join(LOADING_SEGMENTS)).unwrap();
+    });
+
+    assert_eq!(aborted(&rig), [(1, 0)]);
+}
+
+#[test]
+fn corrupt_index_entry_makes_no_hole_of_a_gap() {
+    let rig = Rig::with_config(&format!("node.id={NODE}"));
+    assign_to(&rig, NODE);
+    append_transactions(&rig, &ABORT_AND_COMMIT, 2, false);
+    let marker = rig.partition(0).with_log(|log| log.aborted_transactions(Offset(0), Offset(9))).unwrap()[0];
+
+    let rig = reopen(rig, |rig| {
+        let index = rig.disk.open(&file(0, FileKind::TransactionIndex), OpenMode::Write).unwrap();
+        index.write_all_at(&(marker.last_offset.0 + 1).to_be_bytes(), 18).unwrap();
+    });
+    rig.partitions().scrub_all();
+
+    assert!(!repair(&rig, None));
+    assert_eq!((aborted(&rig), lost(&rig)), (vec![(1, marker.first_offset.0)], vec![]));
 }
 
 #[test]

@@ -32,7 +32,7 @@ use super::deletions::Deletions;
 use super::directory::{LogDirectory, sync_dir};
 use super::error::StorageError;
 use super::flush::UnsyncedFiles;
-use super::inventory::Inventory;
+use super::inventory::{Inventory, ListedSegment};
 use super::journal::remove_mark;
 use super::open_segments::ReadSegments;
 use super::options::OpenOptions;
@@ -75,7 +75,7 @@ impl Log {
         dir: &Path,
         options: &OpenOptions,
         salvage: Option<Salvage>,
-        closed_segments: &[(Offset, u32)],
+        closed_segments: &[ListedSegment],
     ) -> Result<(Self, LoadSummary), OpenError> {
         let name = dir.file_name().and_then(|name| name.to_str()).and_then(PartitionDir::parse);
         let partition = name.ok_or_else(|| OpenError::Name(dir.to_owned()))?.partition;
@@ -94,11 +94,12 @@ impl Log {
         let salvaging = Salvaging {
             options: salvage,
             damage: Damage::read(&*disk, &dir, &listing),
-            listed: if has_inventory {
-                Inventory::read(&*disk, &dir)
-            } else {
-                Inventory::of_shutdown(closed_segments, &listing)
+            listed: match (has_inventory, options.clean_shutdown) {
+                (true, _) => Inventory::read(&*disk, &dir),
+                (false, true) => Inventory::of_shutdown(closed_segments, &listing),
+                (false, false) => Vec::new(),
             },
+            closed: closed_segments.to_vec(),
             done: BTreeSet::new(),
         };
         let loader = load(&disk, &dir, options, salvaging, listing)?;

@@ -253,6 +253,7 @@ impl Loader<'_> {
         restore_epochs(&mut self.leader_epochs, &known_epochs, all_later_are_read);
         // Otherwise a crash could lose the new files, and the segment would be read again.
         sync_dir(&*self.disk, &self.dir)?;
+        self.inventory.listed = 0;
         self.summary.rebuilt_indexes += 1;
         Ok(recovered.next_offset)
     }
@@ -275,6 +276,10 @@ impl Log {
         let known_epochs = self.leader_epochs.entries().to_vec();
         rebuild(segments, index, Offset(0), &replay, &mut producers, &mut self.leader_epochs)?;
         self.leader_epochs.replace(&known_epochs);
+
+        self.inventory.listed = 0;
+        // The old index may have had the only trace of a missing abort marker.
+        self.damage.lacks_aborts |= !self.damage.holes().is_empty();
         Ok(())
     }
 

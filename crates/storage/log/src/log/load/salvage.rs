@@ -10,11 +10,10 @@ use std::sync::Arc;
 use ottla_io::OpenMode;
 use ottla_record::Offset;
 
-use super::super::cleaning::SegmentBounds;
 use super::super::damage::Damage;
 use super::super::directory::sync_dir;
 use super::super::error::StorageError;
-use super::super::inventory::unflushed_size;
+use super::super::inventory::{ListedSegment, unflushed_size};
 use super::Loader;
 use crate::error::{DiskError, SegmentError};
 use crate::index::AbortedTransaction;
@@ -42,7 +41,9 @@ pub(super) struct Salvaging {
     pub(super) options: Option<Salvage>,
     pub(super) damage: Damage,
     /// The entries of the inventory, ascending.
-    pub(super) listed: Vec<SegmentBounds>,
+    pub(super) listed: Vec<ListedSegment>,
+    /// The segments at the last clean shutdown, which may be outdated.
+    pub(super) closed: Vec<ListedSegment>,
     /// The segments that have only valid batches left.
     pub(super) done: BTreeSet<Offset>,
 }
@@ -71,7 +72,7 @@ impl Loader<'_> {
         if self.salvaging.done.contains(&base_offset) { Offset(0) } else { self.holes_end(base_offset) }
     }
 
-    fn entry(&self, base_offset: Offset) -> Option<SegmentBounds> {
+    fn entry(&self, base_offset: Offset) -> Option<ListedSegment> {
         let listed = &self.salvaging.listed;
         Some(listed[listed.binary_search_by_key(&base_offset, |listed| listed.base_offset).ok()?])
     }
@@ -98,11 +99,13 @@ impl Loader<'_> {
         let Some(salvage) = self.salvaging.options else { return Ok(()) };
         let mut expected: BTreeSet<Offset> = self.summary.missing_segments.iter().copied().collect();
         expected.extend(self.salvaging.listed.iter().map(|listed| listed.base_offset));
-        let bounds =
-            |segment: &Segment| SegmentBounds { base_offset: segment.base_offset(), size: segment.size() };
+        self.expect_listed_aborts();
         let listed = &self.salvaging.listed;
-        let is_unchanged = self.segments.len() > listed.len()
-            && self.segments.iter().zip(listed).all(|(segment, listed)| bounds(segment) == *listed);
+        let is_unchanged =
+            self.segments.len() > listed.len()
+                && self.segments.iter().zip(listed).all(|(segment, listed)| {
+                    listed.aborts.is_some() && ListedSegment::of(segment) == *listed
+                });
 
         for base_offset in expected.into_iter().rev() {
             let Err(index) = self.segments.binary_search_by_key(&base_offset, Segment::base_offset) else {
@@ -133,7 +136,7 @@ impl Loader<'_> {
         }
 
         let rolled = &self.segments[..self.segments.len().saturating_sub(1)];
-        let new_size = |listed: SegmentBounds| {
+        let new_size = |listed: ListedSegment| {
             let index = rolled.binary_search_by_key(&listed.base_offset, Segment::base_offset).ok()?;
             // Recovery has yet to compare the size of an unflushed segment.
             Some(if unflushed_size(listed).is_some() {
@@ -143,6 +146,20 @@ impl Loader<'_> {
             })
         };
         Ok(self.inventory.revise(&*self.disk, &self.dir, new_size, &[])?)
+    }
+
+    /// Has a transaction index rebuilt if its file was removed or changed since its segment was listed.
+    fn expect_listed_aborts(&mut self) {
+        for listed in self.salvaging.closed.iter().chain(&self.salvaging.listed) {
+            let size = unflushed_size(*listed).unwrap_or(listed.size);
+            if let Some(checksum) = listed.aborts
+                && let Ok(index) =
+                    self.segments.binary_search_by_key(&listed.base_offset, Segment::base_offset)
+                && self.segments[index].size() == size
+            {
+                self.segments[index].expect_aborts(checksum);
+            }
+        }
     }
 
     /// The empty segment keeps the start offset and the producer snapshot of the missing one.
