@@ -24,7 +24,7 @@ pub const QUARANTINE: &str = "quarantine";
 pub const SEGMENT_INVENTORY: &str = "09000000000000000002.snapshot.deleted";
 /// The segments of a log directory at its last clean shutdown. Kafka ignores it.
 pub const CLOSED_SEGMENTS: &str = "ottla-segments";
-/// The name of that file until all logs are loaded.
+/// The name of that file from the start until each log has its own list again.
 pub const LOADING_SEGMENTS: &str = "ottla-segments.loading";
 /// Identifies the run of the machine in which a log directory was last opened. Kafka ignores it.
 pub const LAST_RUN: &str = "ottla-last-run";

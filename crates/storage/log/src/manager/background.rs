@@ -2,6 +2,7 @@
 
 use ottla_record::{Offset, Timestamp};
 
+use super::inventory::Inventory;
 use super::{LogHandle, LogKind, LogManager, ManagerError, lock};
 use crate::log::{DeletionJob, InventorySync, RemoteStart, StorageError};
 use crate::paths::TopicPartition;
@@ -71,7 +72,9 @@ impl LogManager {
 
     /// Lists the new segments of the active logs, and finds those that have become idle. Called every second.
     pub fn sweep_active_logs(&self, now: Timestamp) -> Vec<InventorySync> {
-        self.active.sweep(now)
+        let syncs = self.active.sweep(now);
+        self.first_sweep.call_once(|| Inventory::remove(&*self.disk, &self.dir));
+        syncs
     }
 
     /// The logs to pass to [`free_room`]: all except those that are being cleaned or copied.

@@ -35,6 +35,7 @@ impl LogManager {
             .and_then(|()| self.journal.close(&|log| flush_log(log, options.now)));
         self.offline_on_storage_failure(closed)?;
         self.checkpoint_all()?;
+        Inventory::remove(&*self.disk, &self.dir);
         if self.has_replicas {
             Inventory::write(&*self.disk, &self.dir, options.broker_epoch, &handles);
         }

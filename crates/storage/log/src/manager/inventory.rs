@@ -66,7 +66,7 @@ impl Inventory {
         Self::parse(&String::from_utf8_lossy(&bytes.unwrap_or_default()), shutdown).unwrap_or_default()
     }
 
-    /// Removes the file once all logs are loaded.
+    /// Removes the renamed file, once the logs have their own lists again.
     pub(super) fn remove(disk: &dyn Disk, dir: &Path) {
         let path = dir.join(LOADING_SEGMENTS);
         if disk.exists(&path).unwrap_or(false) {

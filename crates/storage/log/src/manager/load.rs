@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, Once, PoisonError};
 
 use ottla_io::{Disk, DiskLock, EntryKind};
 use ottla_record::{Offset, Timestamp};
@@ -168,7 +168,6 @@ impl LogManager {
             done: Mutex::default(),
         }
         .run()?;
-        Inventory::remove(&*disk, dir);
 
         let mut summary = ManagerSummary {
             shutdown,
@@ -200,6 +199,7 @@ impl LogManager {
             offline: None,
             active: ActiveLogs::default(),
             has_replicas: replicas.is_some(),
+            first_sweep: Once::new(),
         };
         for (index, mut log, loaded) in loaded {
             // The log directory was synced by a clean shutdown, or else above.

@@ -67,6 +67,7 @@ pub struct LogManager {
     active: ActiveLogs,
     /// Whether a broker has opened the directory, which needs the logs' inventories at its next start.
     has_replicas: bool,
+    first_sweep: std::sync::Once,
 }
 
 /// Whether a log is the partition's own, or a copy that will replace one in another log directory.

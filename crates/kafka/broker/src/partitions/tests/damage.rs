@@ -633,6 +633,10 @@ fn checkpoint_does_not_vouch_for_an_emptied_transaction_index() {
 
 #[test]
 fn removed_transaction_index_is_rebuilt_after_an_interrupted_start() {
+    let rig = reopen(aborting_with("", true), |_| {});
+    rig.disk.remove_file(&file(1, FileKind::TransactionIndex)).unwrap();
+    assert_eq!(aborted(&start_alone(rig, "")), [(1, 0)], "killed before the first sweep");
+
     let rig = reopen(aborting_with("", true), |rig| {
         rig.disk.remove_file(&file(1, FileKind::TransactionIndex)).unwrap();
 
@@ -641,7 +645,7 @@ fn removed_transaction_index_is_rebuilt_after_an_interrupted_start() {
         rig.disk.rename(&dir.join(CLOSED_SEGMENTS), &dir.join(LOADING_SEGMENTS)).unwrap();
     });
 
-    assert_eq!(aborted(&rig), [(1, 0)]);
+    assert_eq!(aborted(&rig), [(1, 0)], "killed while loading");
 }
 
 #[test]
