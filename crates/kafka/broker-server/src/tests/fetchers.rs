@@ -399,7 +399,7 @@ async fn consume(rig: &Rig, offset: i64, version: i16, rack: &str) -> PartitionD
     response.responses.remove(0).partitions.remove(0)
 }
 
-fn consumer_request(offset: i64, rack: &str) -> FetchRequest<'_> {
+fn consumer_request(offset: i64, rack: &str) -> FetchRequest {
     let partition = FetchPartition {
         current_leader_epoch: 0,
         fetch_offset: offset,
