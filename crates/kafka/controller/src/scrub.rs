@@ -48,6 +48,8 @@ pub struct ScrubReport {
     pub files_needed: i64,
     /// Its limit on open files; 0 if it has none.
     pub files_max: i64,
+    /// Whether topics that the user may not describe have damaged replicas or lost records.
+    pub hides_damage: bool,
 }
 
 /// A replica that lacks records.

@@ -23,7 +23,7 @@ pub(crate) const TOOL: Tool = Tool {
     name: "scrub",
     script: None,
     summary: "Verify the stored records now, and repair damaged replicas.",
-    description: "Makes each broker verify the checksums of its replicas, and waits until it has repaired what it finds. The brokers continue if the command is interrupted. It lists the replicas that are still damaged and the records that were lost in the last 24 hours; the exit status is 1 if there are any, or if a broker does not answer. It needs the permission ALTER on the cluster, or DESCRIBE with --status.",
+    description: "Makes each broker verify the checksums of its replicas, and waits until it has repaired what it finds. The brokers continue if the command is interrupted. It lists the replicas that are still damaged and the records that were lost in the last 24 hours; the exit status is 1 if there are any, or if a broker does not answer. It needs the permission ALTER on the cluster, or DESCRIBE with --status. It names only topics that you may describe.",
     syntax: Syntax::Operands {
         operands: &[Operand::optional("TOPIC")],
         options: &[STATUS, RATE, JSON, BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG],
@@ -134,6 +134,7 @@ impl Findings {
                 report.lost.drain(..).map(|lost| (lost.topic, lost.partition, lost.first, Some(lost.last))),
             );
             report.damaged.retain(|replica| is_wanted(&replica.topic));
+            report.hides_damage &= topic.is_none();
             findings.reports.insert(broker, report);
         }
         findings.lost.retain(|(topic, ..)| is_wanted(topic));
@@ -169,8 +170,16 @@ impl Findings {
         self.reports.values().any(|report| !report.damaged.is_empty())
     }
 
+    fn hides_damage(&self) -> bool {
+        self.reports.values().any(|report| report.hides_damage)
+    }
+
     fn is_healthy(&self) -> bool {
-        !self.reports.is_empty() && !self.has_damage() && self.lost.is_empty() && self.failures.is_empty()
+        !self.reports.is_empty()
+            && !self.has_damage()
+            && !self.hides_damage()
+            && self.lost.is_empty()
+            && self.failures.is_empty()
     }
 
     fn write(&self, out: &mut dyn Write) -> io::Result<()> {
@@ -211,6 +220,9 @@ impl Findings {
                 )?,
             }
         }
+        if self.hides_damage() {
+            writeln!(out, "Topics that you may not describe have damaged replicas or lost records.")?;
+        }
         for (broker, cause) in &self.failures {
             writeln!(out, "Broker {broker} was not checked: {cause}")?;
         }
@@ -247,6 +259,7 @@ impl Findings {
             "brokers": brokers.collect::<Value>(),
             "damaged": damaged.collect::<Value>(),
             "lost": lost.collect::<Value>(),
+            "hidesDamage": self.hides_damage(),
             "failures": failures.collect::<Value>(),
             "unsupported": self.unsupported,
         })
@@ -256,6 +269,19 @@ impl Findings {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn damage_of_hidden_topics_is_not_healthy() {
+        let report = ScrubReport { hides_damage: true, ..ScrubReport::default() };
+        let findings = Findings { reports: [(1, report)].into(), ..Findings::default() };
+        let mut out = Vec::new();
+        findings.write(&mut out).unwrap();
+
+        assert!(
+            out.ends_with(b"may not describe have damaged replicas or lost records.\n")
+                && !findings.is_healthy()
+        );
+    }
 
     #[test]
     fn losses_and_silent_brokers_are_listed() {

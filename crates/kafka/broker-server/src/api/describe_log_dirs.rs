@@ -119,7 +119,16 @@ async fn scrub(
     let elections =
         IncidentReport::of(&broker.metadata.image(), Timestamp(broker.clock.now_ms()), |_| true).losses;
     let report = move || {
-        broker.partitions.scrub_report(|topic| is_visible(&broker, &context, topic)).without(&elections)
+        let is_visible = |topic: &str| is_visible(&broker, &context, topic);
+        let mut report = broker.partitions.scrub_report(is_visible).without(&elections);
+
+        if context.access(&broker).is_some() {
+            let hidden = broker.partitions.scrub_report(|topic| !is_visible(topic));
+            report.hides_damage = !hidden.damaged.is_empty()
+                || !hidden.lost.is_empty()
+                || elections.iter().any(|loss| !is_visible(&loss.topic));
+        }
+        report
     };
     tokio::task::spawn_blocking(report).await.map_err(|_| ErrorCode::UnknownServerError)
 }
