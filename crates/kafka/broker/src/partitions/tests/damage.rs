@@ -649,6 +649,21 @@ fn removed_transaction_index_is_rebuilt_after_an_interrupted_start() {
 }
 
 #[test]
+fn transaction_stays_aborted_if_its_index_is_lost_while_the_repair_waits() {
+    let rig = aborting_with("", true);
+    lead(&rig, NODE);
+    rig.disk.corrupt(&file(1, FileKind::Log), 70..72, Corruption::FlipBit).unwrap();
+    rig.partitions().scrub_all();
+    assert!(repair(&rig, None));
+
+    rig.disk.open(&file(1, FileKind::TransactionIndex), OpenMode::Truncate).unwrap();
+    assign(&rig, &Assignment { replicas: vec![NODE], isr: vec![NODE], leader: NODE, ..assignment(2) });
+
+    assert!((0..3).any(|_| !repair(&rig, None)));
+    assert_eq!(aborted(&rig), [(1, 0)]);
+}
+
+#[test]
 fn corrupt_index_entry_makes_no_hole_of_a_gap() {
     let rig = Rig::with_config(&format!("node.id={NODE}"));
     assign_to(&rig, NODE);
