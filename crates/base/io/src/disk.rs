@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 use std::io::{self, IoSlice};
+use std::ops::Range;
 use std::os::fd::BorrowedFd;
 use std::path::Path;
 use std::sync::Arc;
@@ -133,6 +134,11 @@ pub trait DiskFile: Debug + Send + Sync + 'static {
     fn send_to(&self, socket: BorrowedFd<'_>, mut offset: u64, len: usize) -> io::Result<usize> {
         let file = self.as_fd().ok_or(io::ErrorKind::Unsupported)?;
         Ok(rustix::fs::sendfile(socket, file, Some(&mut offset), len)?)
+    }
+
+    /// Lets the kernel begin to write a range to the disk. The range stays in the page cache, and is not durable before a sync.
+    fn start_writeback(&self, range: Range<u32>) -> io::Result<()> {
+        self.as_fd().map_or(Ok(()), |file| crate::writeback::start(file, range))
     }
 
     /// Whether the file is empty.

@@ -14,6 +14,7 @@ mod image;
 mod memory;
 mod real;
 pub mod sim;
+mod writeback;
 
 pub use backoff::Backoff;
 pub use clock::{Clock, SystemClock, now_ms};

@@ -10,6 +10,7 @@ use std::time::Duration;
 use super::threads::run_on;
 use super::{LogHandle, LogManager, lock};
 use crate::log::{Backlog, StorageError};
+use crate::segment::Writeback;
 
 /// The least budget. A disk reads this in about a second.
 const BUDGET_BYTES_MIN: u64 = 128 << 20;
@@ -30,7 +31,7 @@ const THREADS_MAX: usize = 4;
 const LOGS_PER_THREAD: usize = 8;
 
 const SECOND: Duration = Duration::from_secs(1);
-/// Time between two rounds while busy logs exceed the budget, and how long that pace is kept.
+/// Time between two rounds while busy logs exceed the budget or have ranges to write back, and how long that pace is kept.
 const BUSY_INTERVAL: Duration = Duration::from_millis(100);
 const BUSY_LINGER: Duration = Duration::from_secs(3);
 /// Each log lengthens the time between two rounds, so that measuring takes a bounded share of a core.
@@ -47,6 +48,7 @@ pub struct Checkpointer {
 #[derive(Debug)]
 pub struct CheckpointRound {
     logs: Vec<LogHandle>,
+    writebacks: Vec<Writeback>,
     /// When to plan the next round.
     pub next: Duration,
 }
@@ -55,10 +57,19 @@ impl Checkpointer {
     /// Measures the backlogs and chooses logs.
     pub fn plan(&mut self, manager: &LogManager, now: Duration) -> CheckpointRound {
         let active = manager.active_logs();
-        let backlogs = active.iter().map(|handle| (handle, lock(handle).backlog(now)));
+        let mut writebacks = Vec::new();
+        let backlogs = active.iter().map(|handle| {
+            let mut log = lock(handle);
+            writebacks.extend(log.take_writeback());
+            (handle, log.backlog(now))
+        });
         let logs = self.choose(backlogs, now).into_iter().cloned().collect();
+
+        if !writebacks.is_empty() {
+            self.busy_until = now + BUSY_LINGER;
+        }
         let interval = if now < self.busy_until { BUSY_INTERVAL } else { SECOND };
-        CheckpointRound { logs, next: now + interval.max(INTERVAL_PER_LOG * active.len() as u32) }
+        CheckpointRound { logs, writebacks, next: now + interval.max(INTERVAL_PER_LOG * active.len() as u32) }
     }
 
     fn choose<T>(&mut self, backlogs: impl Iterator<Item = (T, Backlog)>, now: Duration) -> Vec<T> {
@@ -97,12 +108,14 @@ impl Checkpointer {
 }
 
 impl CheckpointRound {
-    /// Writes the checkpoints. Call it without the manager's lock.
+    /// Starts the writeback of all busy logs, and writes the checkpoints. Call it without the manager's lock.
     ///
     /// # Errors
     ///
     /// If a sync fails, which takes the log out of use.
     pub fn run(&self) -> Result<(), StorageError> {
+        self.writebacks.iter().for_each(Writeback::start);
+
         let next = AtomicUsize::new(0);
         run_on(THREADS_MAX, self.logs.len() / LOGS_PER_THREAD, || {
             while let Some(handle) = self.logs.get(next.fetch_add(1, Ordering::Relaxed)) {

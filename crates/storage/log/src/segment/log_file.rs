@@ -1,6 +1,7 @@
 //! The log file of a segment.
 
 use std::io::IoSlice;
+use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use ottla_io::{DiskFile, OpenMode};
@@ -24,6 +25,8 @@ pub(super) struct LogFile {
     file_len: u64,
     /// Whether the file has changed since it was last synced.
     dirty: bool,
+    /// The end of the last range whose writeback was started.
+    writeback_end: u32,
     /// Whether bytes that are missing or unreadable are read as zeros, so that a repair reaches the rest.
     is_lenient: bool,
 }
@@ -35,13 +38,29 @@ impl LogFile {
         if file_len > 0 {
             file.set_len(file_len).map_err(|source| place.failed("preallocate", source))?;
         }
-        Ok(Self { place, file: OnceLock::from(file), size: 0, file_len, dirty: true, is_lenient: false })
+        Ok(Self {
+            place,
+            file: OnceLock::from(file),
+            size: 0,
+            file_len,
+            dirty: true,
+            writeback_end: 0,
+            is_lenient: false,
+        })
     }
 
     /// An existing file. Positions have four bytes, so what follows the first 2 GiB is ignored.
     pub(super) fn found(place: Place, file_len: u64) -> Self {
         let size = file_len.min(i32::MAX as u64) as u32;
-        Self { place, file: OnceLock::new(), size, file_len, dirty: false, is_lenient: false }
+        Self {
+            place,
+            file: OnceLock::new(),
+            size,
+            file_len,
+            dirty: false,
+            writeback_end: size,
+            is_lenient: false,
+        }
     }
 
     pub(super) fn place(&self) -> &Place {
@@ -82,6 +101,7 @@ impl LogFile {
             size: self.size,
             file_len: self.file_len,
             dirty: false,
+            writeback_end: self.writeback_end,
             is_lenient: false,
         })
     }
@@ -199,6 +219,12 @@ impl LogFile {
         };
         self.dirty = false;
         Ok(file)
+    }
+
+    /// Returns the range between the last `end` and this one, unless it is empty, as after a truncation.
+    pub(super) fn advance_writeback(&mut self, end: u32) -> Option<Range<u32>> {
+        let start = std::mem::replace(&mut self.writeback_end, end);
+        (start < end).then_some(start..end)
     }
 
     /// Closes the file until it is used again.

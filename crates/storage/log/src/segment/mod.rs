@@ -17,6 +17,7 @@ mod tests;
 mod truncate;
 mod types;
 mod walk;
+mod writeback;
 
 use std::sync::OnceLock;
 
@@ -33,6 +34,7 @@ pub use types::{
     AppendedBatch, BatchPosition, CreateSegment, FoundSegment, Recovered, RollParams, SegmentConfig,
     SegmentFlush, SegmentRead, SegmentSlice,
 };
+pub(crate) use writeback::Writeback;
 
 use self::log_file::LogFile;
 use self::recent::RecentBatches;

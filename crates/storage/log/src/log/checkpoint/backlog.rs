@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::super::Log;
+use crate::segment::Writeback;
 
 /// The least backlog for a checkpoint: a disk reads less in the time of a sync.
 const BYTES_MIN: u64 = 256 << 10;
@@ -51,6 +52,11 @@ impl Log {
         let unflushed = &self.segments.as_slice()[self.segments.floor(self.recovery_point).unwrap_or(0)..];
         let covered = self.checkpointed_prefix(unflushed[0].base_offset()).map_or(0, |prefix| prefix.size);
         unflushed.iter().map(|segment| u64::from(segment.size())).sum::<u64>().saturating_sub(covered.into())
+    }
+
+    /// Returns the part of the backlog that the kernel can write ahead of the next checkpoint.
+    pub(crate) fn take_writeback(&mut self) -> Option<Writeback> {
+        self.segments.active_mut().take_writeback()
     }
 
     /// Measures the backlog at the monotonic time `now`.
