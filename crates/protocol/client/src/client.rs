@@ -108,8 +108,12 @@ impl Client {
         options: MetadataOptions,
         connector: Box<dyn Connector>,
     ) -> Self {
-        let config = Arc::new(config);
-        let pool = Arc::new(Pool::new(Arc::clone(&config), connector));
+        Self::with_pool(Pool::new(Arc::new(config), connector.into()), options)
+    }
+
+    pub(crate) fn with_pool(pool: Pool, options: MetadataOptions) -> Self {
+        let config = Arc::clone(pool.config());
+        let pool = Arc::new(pool);
         let metadata = Metadata::start(&config, &pool, options);
         let inner = Inner { config, pool, metadata, coordinators: Mutex::new(HashMap::new()) };
         Self { inner: Arc::new(inner), survey: None }

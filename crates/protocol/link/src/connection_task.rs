@@ -212,6 +212,7 @@ async fn read_answers<S: AsyncRead + Unpin>(
         if let Err(error) = result {
             return error;
         }
+        frames.release();
         shared.touch();
     }
 }

@@ -122,6 +122,13 @@ impl<S: AsyncRead + Unpin> FrameReader<S> {
         Ok(self.buffer.split_to(bytes).freeze())
     }
 
+    /// Gives up the buffer after a large frame, whose memory an idle connection would otherwise keep.
+    pub(crate) fn release(&mut self) {
+        if self.buffer.is_empty() && self.last_bytes > READ_BYTES {
+            self.buffer = BytesMut::new();
+        }
+    }
+
     /// Reads until the buffer holds this many bytes. It grows with the bytes that have arrived, not with the announced size, but at
     /// once up to the size of the last frame.
     async fn fill(&mut self, bytes: usize) -> Result<(), ConnectionError> {

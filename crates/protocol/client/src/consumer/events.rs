@@ -119,9 +119,9 @@ impl Consumer {
                     self.handle(event)?;
                 }
                 self.advance_group(now).await?;
+                self.handle_shared(now)?;
                 self.update_positions(now)?;
-                let records = self.fetcher.collect(self.config.max_poll_records, &mut self.subscription)?;
-                self.send_fetches(now);
+                let records = self.collect(now)?;
                 if !records.is_empty() || now >= deadline {
                     return Ok(records);
                 }
@@ -157,6 +157,7 @@ impl Consumer {
             Some(event) = self.tasks.join_next() => Some(joined(event)),
             () = wake.woken() => None,
             () = news => None,
+            () = self.fetcher.shared_changed() => None,
             _ = client.metadata().changed(version) => None,
             () = sleep_until(until) => None,
         }
@@ -227,6 +228,30 @@ impl Consumer {
         }
     }
 
+    /// Takes the records that have arrived, and asks for more.
+    fn collect(&mut self, now: Instant) -> Result<ConsumerRecords, ConsumerError> {
+        let max = self.config.max_poll_records;
+        if !self.fetcher.is_shared() {
+            let records = self.fetcher.collect(max, &mut self.subscription)?;
+            self.send_fetches(now);
+            return Ok(records);
+        }
+
+        let cluster = self.client.metadata().cluster();
+        let mut news = ClusterNews::default();
+        let records = self.fetcher.collect_shared(max, now, &mut self.subscription, &cluster, &mut news);
+        self.apply_news(&news);
+        records
+    }
+
+    fn handle_shared(&mut self, now: Instant) -> Result<(), ConsumerError> {
+        let retry_at = now + self.config.client.retry_backoff;
+        let mut news = ClusterNews::default();
+        let result = self.fetcher.handle_shared(now, retry_at, &mut self.subscription, &mut news);
+        self.apply_news(&news);
+        result
+    }
+
     fn send_fetches(&mut self, now: Instant) {
         let cluster = self.client.metadata().cluster();
         let mut news = ClusterNews::default();
@@ -243,6 +268,11 @@ impl Consumer {
         let now = Instant::now();
         let retry_at = now + self.config.client.retry_backoff;
         let (news, result) = self.fetcher.handle(now, retry_at, answer, &mut self.subscription);
+        self.apply_news(&news);
+        result
+    }
+
+    fn apply_news(&self, news: &ClusterNews) {
         let metadata = self.client.metadata();
         if !news.leaders.is_empty() {
             metadata.update_leaders(&news.leaders, &news.brokers);
@@ -250,7 +280,6 @@ impl Consumer {
         if news.is_stale {
             metadata.request_update();
         }
-        result
     }
 }
 

@@ -29,6 +29,7 @@ use crate::coordinator::CoordinatorKind;
 use crate::error::ClientError;
 use crate::metadata::{MetadataOptions, TopicMetadata};
 use crate::net::Connector;
+use crate::net::Pool;
 use crate::offset_and_metadata::OffsetAndMetadata;
 
 /// Consumes records: of partitions that the user assigns, or of those that the group assigns.
@@ -123,6 +124,14 @@ impl Consumer {
         let options = Self::metadata_options(&config);
         let client = Client::with_connector(config.client.clone(), options, connector);
         Self::over(client, config)
+    }
+
+    /// A consumer with these connections, whose fetcher `share` connects to the read layer.
+    pub(super) fn shared(config: ConsumerConfig, pool: Pool, share: impl FnOnce(&mut Fetcher)) -> Self {
+        let client = Client::with_pool(pool, Self::metadata_options(&config));
+        let mut consumer = Self::over(client, config);
+        share(&mut consumer.fetcher);
+        consumer
     }
 
     fn metadata_options(config: &ConsumerConfig) -> MetadataOptions {
@@ -258,6 +267,7 @@ impl Consumer {
             self.check_open()?;
             self.leave("the consumer unsubscribed from all topics").await;
             self.subscription.unsubscribe();
+            self.fetcher.retain(&self.subscription);
             self.want_metadata();
             Ok(())
         })
@@ -301,6 +311,28 @@ impl Consumer {
         state.seek_unvalidated(Position { offset: to.offset, offset_epoch: to.leader_epoch, leader });
         self.fetcher.forget(partition);
         Ok(())
+    }
+
+    /// Like [`seek`](Self::seek), for an offset that is known to exist, such as that of a record which the caller could not use yet.
+    /// A consumer of [`SharedReads`](super::SharedReads) may then get records that were fetched before this call.
+    ///
+    /// # Errors
+    ///
+    /// The partition is not assigned.
+    pub fn rewind(&mut self, partition: &TopicPartition, offset: Offset) -> Result<(), ConsumerError> {
+        let leader = self.leader(partition);
+        self.subscription.assigned_mut(partition)?.seek_unvalidated(Position {
+            offset,
+            offset_epoch: None,
+            leader,
+        });
+        self.fetcher.drop_buffered(partition);
+        Ok(())
+    }
+
+    /// Tells [`SharedReads`](super::SharedReads) that no poll follows soon, so that it reserves no memory for this consumer.
+    pub fn stop_waiting(&mut self) {
+        self.fetcher.stop_waiting();
     }
 
     /// Continues at the first existing record of these partitions, or of all if none are named.
@@ -364,6 +396,11 @@ impl Consumer {
             self.subscription.assigned_mut(partition)?.paused = paused;
         }
         Ok(())
+    }
+
+    /// Changes `max.poll.records` for the next polls. The least is 1.
+    pub fn set_max_poll_records(&mut self, count: usize) {
+        self.config.max_poll_records = count.max(1);
     }
 
     /// The paused partitions.

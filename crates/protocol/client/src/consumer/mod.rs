@@ -35,6 +35,10 @@ pub use crate::topic_partition::TopicPartition;
 pub use config::{ConsumerConfig, FetchConfig, GroupProtocol};
 pub use error::ConsumerError;
 pub(crate) use fetch::{DECOMPRESSED_BYTES_MAX, read_all};
+pub use fetch::{
+    MemoryAccount, MemoryCharge, MemoryGate, ReadUsage, ReaderKind, ReaderOptions, ServiceUsage, SharedReads,
+    Sharing,
+};
 pub use group::CommitCallback;
 pub(crate) use group::random_uuid;
 pub use handle::{Consumer, ConsumerGroupMetadata, Waker};

@@ -157,4 +157,12 @@ impl PartitionState {
     pub(crate) fn is_due(&self, now: Instant) -> bool {
         self.retry_at.is_none_or(|at| at <= now)
     }
+
+    /// Takes the offsets that a broker has reported, except for negative ones, which it does not know.
+    pub(crate) fn set_bounds(&mut self, log_start_offset: i64, last_stable_offset: i64, high_watermark: i64) {
+        let known = |offset: i64| (offset >= 0).then_some(Offset(offset));
+        self.log_start_offset = known(log_start_offset).or(self.log_start_offset);
+        self.last_stable_offset = known(last_stable_offset).or(self.last_stable_offset);
+        self.high_watermark = known(high_watermark).or(self.high_watermark);
+    }
 }

@@ -1,20 +1,35 @@
 //! The records of a poll, which share the bytes of their batches.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_record::{LeaderEpoch, Offset, Timestamp, TimestampType};
 use ottla_wire::api::share_fetch::AcquiredRecords;
 
+use super::MemoryCharge;
 use super::TopicPartition;
+
+/// What a record is assumed to take besides its key, value and headers, so that many tiny ones count, too.
+const RECORD_OVERHEAD_BYTES: usize = 128;
 
 /// The records of a poll, by partition.
 #[derive(Clone, Debug, Default)]
 pub struct ConsumerRecords {
     partitions: Vec<PartitionRecords>,
+    charge: Option<Arc<MemoryCharge>>,
 }
 
 impl ConsumerRecords {
+    pub(crate) fn set_charge(&mut self, charge: MemoryCharge) {
+        self.charge = Some(Arc::new(charge));
+    }
+
+    /// The memory that [`SharedReads`](super::SharedReads) counts for these records. Keep it with a copy that outlives them.
+    pub const fn charge(&self) -> Option<&Arc<MemoryCharge>> {
+        self.charge.as_ref()
+    }
+
     pub(crate) fn push(&mut self, records: PartitionRecords) {
         self.partitions.push(records);
     }
@@ -77,6 +92,15 @@ impl Span {
         Self { start, len }
     }
 
+    const fn bytes(self) -> usize {
+        if self.len == u32::MAX { 0 } else { self.len as usize }
+    }
+
+    /// The same bytes in a copy that begins at `start`.
+    const fn moved(self, start: u32) -> Self {
+        Self { start: self.start.saturating_sub(start), len: self.len }
+    }
+
     fn range(self) -> Option<Range<usize>> {
         (self.len != u32::MAX).then(|| self.start as usize..self.start as usize + self.len as usize)
     }
@@ -127,6 +151,73 @@ impl PartitionRecords {
         }
     }
 
+    /// Adds copies of records, which do not keep the rest of their batches in memory.
+    pub(crate) fn copy_from(&mut self, source: &Self, indexes: Range<usize>) {
+        self.records.reserve(indexes.len());
+        for records in source.records[indexes].chunk_by(|one, next| one.batch == next.batch) {
+            // The parts of a batch's records lie in their order.
+            let parts = || records.iter().flat_map(|record| source.parts(record));
+            let start = parts().next().map_or(0, |part| part.start);
+            let end = parts().next_back().map_or(0, |part| part.end);
+            let original = &source.batches[records[0].batch as usize];
+            let batch = self.batches.len() as u32;
+            self.batches
+                .push(BatchData { bytes: Bytes::copy_from_slice(&original.bytes[start..end]), ..*original });
+
+            let start = start as u32;
+            for record in records {
+                let headers = (self.headers.len() as u32, record.headers.1);
+                for HeaderData { key, value } in source.headers_of(record) {
+                    self.headers.push(HeaderData { key: key.moved(start), value: value.moved(start) });
+                }
+                self.records.push(RecordData {
+                    key: record.key.moved(start),
+                    value: record.value.moved(start),
+                    headers,
+                    batch,
+                    ..*record
+                });
+            }
+        }
+    }
+
+    fn headers_of(&self, record: &RecordData) -> &[HeaderData] {
+        let (first, count) = record.headers;
+        &self.headers[first as usize..(first + count) as usize]
+    }
+
+    /// Where the key, the value and the headers of a record are.
+    fn parts(&self, record: &RecordData) -> impl DoubleEndedIterator<Item = Range<usize>> {
+        let headers = self.headers_of(record).iter().flat_map(|header| [header.key, header.value]);
+        [record.key, record.value].into_iter().chain(headers).filter_map(Span::range)
+    }
+
+    /// The index of the first record at or after an offset.
+    pub(crate) fn index_of(&self, offset: Offset) -> usize {
+        self.records.partition_point(|record| record.offset < offset)
+    }
+
+    /// The memory that copies of the records take, from the index `first` on.
+    pub(crate) fn sizes(&self, first: usize) -> impl Iterator<Item = usize> {
+        self.records[first..].iter().map(|record| {
+            let mut bytes = RECORD_OVERHEAD_BYTES + record.key.bytes() + record.value.bytes();
+            for header in self.headers_of(record) {
+                bytes += size_of::<HeaderData>() + header.key.bytes() + header.value.bytes();
+            }
+            bytes
+        })
+    }
+
+    /// The memory that the records take besides the batches that they were decoded from.
+    pub(crate) fn bytes_beside(&self, encoded: &[u8]) -> usize {
+        let decompressed =
+            self.batches.iter().filter(|batch| !encoded.as_ptr_range().contains(&batch.bytes.as_ptr()));
+        decompressed.map(|batch| batch.bytes.len()).sum::<usize>()
+            + self.batches.capacity() * size_of::<BatchData>()
+            + self.records.capacity() * size_of::<RecordData>()
+            + self.headers.capacity() * size_of::<HeaderData>()
+    }
+
     /// Keeps only the records that a share consumer has acquired, as responses contain whole batches.
     pub(crate) fn keep_acquired(&mut self, acquired: &[AcquiredRecords]) {
         self.deliveries = acquired
@@ -155,6 +246,11 @@ impl PartitionRecords {
     /// The records in order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = ConsumerRecord<'_>> {
         self.records.iter().map(|data| ConsumerRecord { partition: self, data })
+    }
+
+    /// The records from an offset on.
+    pub fn iter_from(&self, offset: Offset) -> impl Iterator<Item = ConsumerRecord<'_>> {
+        self.records[self.index_of(offset)..].iter().map(|data| ConsumerRecord { partition: self, data })
     }
 
     /// The last record.
@@ -251,25 +347,9 @@ impl<'a> ConsumerRecord<'a> {
 
     /// The record alone, with a copy of its bytes: it can be kept without the rest of the response.
     pub fn detached(&self) -> PartitionRecords {
-        let mut bytes = Vec::new();
-        let mut copy = |span| match self.bytes(span) {
-            None => Span::NULL,
-            Some(part) => {
-                let start = bytes.len() as u32;
-                bytes.extend_from_slice(part);
-                Span::new(start, part.len() as u32)
-            }
-        };
-        let (first, count) = self.data.headers;
-        let headers = &self.partition.headers[first as usize..(first + count) as usize];
-        let (key, value) = (copy(self.data.key), copy(self.data.value));
-        let headers: Vec<HeaderData> = headers
-            .iter()
-            .map(|header| HeaderData { key: copy(header.key), value: copy(header.value) })
-            .collect();
-        let record = RecordData { key, value, headers: (0, count), ..*self.data };
+        let index = self.partition.records.element_offset(self.data).expect("the record is in its partition");
         let mut alone = PartitionRecords::new(self.partition.partition.clone());
-        alone.extend(BatchData { bytes: bytes.into(), ..self.batch().clone() }, &[record], &headers);
+        alone.copy_from(self.partition, index..index + 1);
         alone
     }
 

@@ -303,6 +303,13 @@ impl SubscriptionState {
         self.assignment.values().filter_map(|state| state.retry_at).filter(|at| *at > now).min()
     }
 
+    /// Returns to the leaders with the partitions that were read from this node.
+    pub(crate) fn forget_preferred_replica(&mut self, node: i32) {
+        for state in self.assignment.values_mut() {
+            state.preferred_replica.take_if(|(id, _)| *id == node);
+        }
+    }
+
     pub(crate) fn retry_later(&mut self, partitions: &[TopicPartition], at: Instant) {
         for partition in partitions {
             if let Some(state) = self.assignment.get_mut(partition) {

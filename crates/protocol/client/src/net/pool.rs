@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ottla_link::{Connection, ConnectionError, ConnectionSettings, negotiate};
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
@@ -34,9 +35,29 @@ pub(crate) enum Peer {
 
 pub(crate) struct Pool {
     config: Arc<ClientConfig>,
-    connector: Box<dyn Connector>,
+    connector: Arc<dyn Connector>,
+    lenders: Option<Lenders>,
     slots: Mutex<HashMap<(Peer, Purpose), Arc<Slot>>>,
     lost: Arc<Notify>,
+}
+
+/// The pools that have the connections of a shared consumer.
+struct Lenders {
+    /// Many consumers share it.
+    general: Arc<Pool>,
+    /// Its own, since a rebalance blocks the connection.
+    coordinator: Arc<Pool>,
+    /// Drives the connections of both.
+    runtime: Handle,
+}
+
+impl Lenders {
+    const fn of(&self, purpose: Purpose) -> &Arc<Pool> {
+        match purpose {
+            Purpose::General => &self.general,
+            Purpose::Coordinator => &self.coordinator,
+        }
+    }
 }
 
 /// The place of one connection.
@@ -47,6 +68,8 @@ struct Slot {
     last_failure: Mutex<Option<Instant>>,
     /// Locked by the call that connects.
     attempts: tokio::sync::Mutex<Attempts>,
+    /// Locked by the borrower that connects. It has the time and the error of the last attempt, if that failed.
+    borrowers: tokio::sync::Mutex<Option<(Instant, ConnectionError)>>,
 }
 
 #[derive(Debug, Default)]
@@ -67,8 +90,27 @@ impl std::fmt::Debug for Pool {
 }
 
 impl Pool {
-    pub(crate) fn new(config: Arc<ClientConfig>, connector: Box<dyn Connector>) -> Self {
-        Self { config, connector, slots: Mutex::new(HashMap::new()), lost: Arc::default() }
+    pub(crate) fn new(config: Arc<ClientConfig>, connector: Arc<dyn Connector>) -> Self {
+        Self { config, connector, lenders: None, slots: Mutex::new(HashMap::new()), lost: Arc::default() }
+    }
+
+    /// A pool that opens only its connections to coordinators, and never closes those of the lender.
+    pub(crate) fn borrowing(config: ClientConfig, lender: &Arc<Self>, runtime: Handle) -> Self {
+        let config = Arc::new(config);
+        let new = || Self::new(Arc::clone(&config), Arc::clone(&lender.connector));
+        Self {
+            lenders: Some(Lenders { general: Arc::clone(lender), coordinator: Arc::new(new()), runtime }),
+            ..new()
+        }
+    }
+
+    pub(crate) const fn config(&self) -> &Arc<ClientConfig> {
+        &self.config
+    }
+
+    fn slot(&self, peer: &Peer, purpose: Purpose) -> Option<Arc<Slot>> {
+        let owner = self.lenders.as_ref().map_or(self, |lenders| lenders.of(purpose));
+        owner.slots.lock().get(&(peer.clone(), purpose)).cloned()
     }
 
     /// Waits until a connection is lost, except by closing or idleness: the view of the cluster may be outdated.
@@ -95,7 +137,7 @@ impl Pool {
 
     /// When a node could last not be reached or its connection was lost.
     pub(crate) fn last_failure(&self, peer: &Peer) -> Option<Instant> {
-        let slot = self.slots.lock().get(&(peer.clone(), Purpose::General)).cloned()?;
+        let slot = self.slot(peer, Purpose::General)?;
         let lost = slot.current.lock().as_ref().and_then(|(_, connection)| connection.end());
         let lost = lost.filter(|(error, _)| error.is_loss()).map(|(_, at)| at);
         let failed = *slot.last_failure.lock();
@@ -104,6 +146,35 @@ impl Pool {
 
     /// The open connection or, after the backoff, a new one.
     pub(crate) async fn connection(
+        &self,
+        peer: Peer,
+        purpose: Purpose,
+        address: &Address,
+    ) -> Result<Connection, ConnectionError> {
+        let Some(lenders) = &self.lenders else { return self.own_connection(peer, purpose, address).await };
+        let lender = lenders.of(purpose);
+        let slot = Arc::clone(lender.slots.lock().entry((peer.clone(), purpose)).or_default());
+        if let Some(connection) = slot.open_to(address) {
+            return Ok(connection);
+        }
+
+        // Borrowers share one attempt and its error. Otherwise each would wait for the backoffs of all before it.
+        let asked = Instant::now();
+        let lender = Arc::clone(lender);
+        let address = address.clone();
+        let attempt = lenders.runtime.spawn(async move {
+            let mut last_error = slot.borrowers.lock().await;
+            if let Some((_, error)) = last_error.as_ref().filter(|(failed, _)| *failed > asked) {
+                return Err(error.clone());
+            }
+            let result = Box::pin(lender.own_connection(peer, purpose, &address)).await;
+            *last_error = result.as_ref().err().map(|error| (Instant::now(), error.clone()));
+            result
+        });
+        attempt.await.unwrap_or(Err(ConnectionError::ClosedByClient))
+    }
+
+    async fn own_connection(
         &self,
         peer: Peer,
         purpose: Purpose,
@@ -195,7 +266,7 @@ impl Pool {
 
     /// The open connection, if there is one.
     pub(crate) fn open(&self, peer: &Peer, purpose: Purpose) -> Option<Connection> {
-        let slot = self.slots.lock().get(&(peer.clone(), purpose)).cloned()?;
+        let slot = self.slot(peer, purpose)?;
         let current = slot.current.lock();
         current.as_ref().map(|(_, connection)| connection).filter(|connection| connection.is_open()).cloned()
     }
@@ -207,6 +278,7 @@ impl Pool {
 
     /// Closes all connections.
     pub(crate) fn close(&self) {
+        self.lenders.iter().for_each(|lenders| lenders.coordinator.close());
         for (_, slot) in self.slots.lock().drain() {
             if let Some((_, connection)) = slot.current.lock().take() {
                 connection.close();

@@ -23,7 +23,7 @@ use crate::testing::{Answer, Asked, Nodes, config, metadata};
 const SECOND: Duration = Duration::from_secs(1);
 
 fn pool(nodes: &Nodes) -> Pool {
-    Pool::new(Arc::new(config()), Box::new(nodes.clone()))
+    Pool::new(Arc::new(config()), Arc::new(nodes.clone()))
 }
 
 fn settings() -> ConnectionSettings {
@@ -122,7 +122,7 @@ async fn requests_in_flight_are_limited() {
     });
     let mut config = config();
     config.in_flight_max = 2;
-    let pool = Pool::new(Arc::new(config), Box::new(nodes.clone()));
+    let pool = Pool::new(Arc::new(config), Arc::new(nodes.clone()));
     let connection = connect(&pool).await.unwrap();
     let request = MetadataRequest::default();
     let first = connection.send(&request, 12, SECOND).await.unwrap();
@@ -294,7 +294,7 @@ async fn each_attempt_tries_next_address() {
     nodes.set_down(9002, true);
     let tried = Arc::default();
     let connector = ThreeAddresses { nodes, tried: Arc::clone(&tried) };
-    let pool = Pool::new(Arc::new(config()), Box::new(connector));
+    let pool = Pool::new(Arc::new(config()), Arc::new(connector));
     assert!(matches!(connect(&pool).await, Err(ConnectionError::ConnectTimedOut { .. })));
     assert!(matches!(connect(&pool).await, Err(ConnectionError::Connect { .. })));
     connect(&pool).await.unwrap().close();

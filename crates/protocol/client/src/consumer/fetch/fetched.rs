@@ -154,13 +154,9 @@ impl Fetched {
                 Err(error) if error.is_truncated() && self.at > 0 => break,
                 Err(error) => return Err(self.corrupt(self.next_offset, error)),
             };
-            let offset = self.next_offset.max(batch.base_offset);
-            if reading.check_crcs {
-                batch.verify().map_err(|error| self.corrupt(offset, error))?;
-            }
+            let skip = self.check(&batch, reading)?;
             self.has_gap |= batch.base_offset > self.next_offset
                 || i64::from(batch.records_count) < batch.next_offset().0 - batch.base_offset.0;
-            let skip = self.is_skipped(&batch, reading)?;
             let open = if skip { None } else { Some(self.open(&batch, &bytes, reading)?) };
             self.at += batch.size_in_bytes();
             self.last_epoch = Some(batch.partition_leader_epoch).filter(|epoch| epoch.is_some());
@@ -174,6 +170,18 @@ impl Fetched {
         }
         self.at = self.bytes.len();
         Ok(false)
+    }
+
+    /// Verifies the next batch, and returns whether it is [skipped](Self::is_skipped).
+    pub(super) fn check(
+        &mut self,
+        batch: &Batch<'_>,
+        reading: &mut Reading<'_>,
+    ) -> Result<bool, ConsumerError> {
+        if reading.check_crcs {
+            batch.verify().map_err(|error| self.corrupt(self.next_offset.max(batch.base_offset), error))?;
+        }
+        self.is_skipped(batch, reading)
     }
 
     /// Whether a batch has no records for the user: a control batch, or one of an aborted transaction.
@@ -228,7 +236,7 @@ impl Fetched {
         Ok(OpenBatch { data, records: found, headers, done: 0, next_offset: batch.next_offset() })
     }
 
-    fn corrupt(&self, offset: Offset, reason: impl ToString) -> ConsumerError {
+    pub(super) fn corrupt(&self, offset: Offset, reason: impl ToString) -> ConsumerError {
         ConsumerError::Corrupt { partition: self.partition.clone(), offset, reason: reason.to_string() }
     }
 }

@@ -1,5 +1,7 @@
 //! Creates fetch requests and handles their responses.
 
+mod sharing;
+
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 
 use ottla_record::{Decompressor, LeaderEpoch, Offset};
@@ -9,6 +11,7 @@ use tokio::time::{Duration, Instant};
 
 use super::fetched::{Fetched, Reading};
 use super::session::{Session, TOPIC_IDS_VERSION, Wanted, WantedPartitions};
+use super::shared::SharedReader;
 use crate::config::{Address, ClientConfig};
 use crate::consumer::TopicPartition;
 use crate::consumer::config::FetchConfig;
@@ -75,6 +78,8 @@ pub(crate) struct Fetcher {
     decompressor: Decompressor,
     /// Whether compaction has removed records between those that were collected.
     pub(crate) has_met_gap: bool,
+    /// If it is set, it fetches and buffers in place of the fields above.
+    shared: Option<Box<SharedReader>>,
 }
 
 impl Fetcher {
@@ -90,6 +95,7 @@ impl Fetcher {
             ahead: BTreeMap::new(),
             decompressor: Decompressor::with_limit(DECOMPRESSED_BYTES_MAX),
             has_met_gap: false,
+            shared: None,
         }
     }
 
@@ -104,12 +110,23 @@ impl Fetcher {
 
     /// The position has changed, so the buffered records of the partition do not follow it.
     pub(crate) fn forget(&mut self, partition: &TopicPartition) {
+        self.shared.iter_mut().for_each(|shared| shared.forget(partition));
+        self.drop_buffered(partition);
+    }
+
+    /// The same, but a shared consumer may still read what the cache has.
+    pub(crate) fn drop_buffered(&mut self, partition: &TopicPartition) {
         self.ahead.remove(partition);
         self.buffer.retain(|fetched| fetched.partition != *partition);
     }
 
     /// Drops buffered records of partitions that are no longer assigned.
     pub(crate) fn retain(&mut self, subscription: &SubscriptionState) {
+        if let Some(shared) = &mut self.shared {
+            shared.retain(|partition| {
+                subscription.state(partition).is_some_and(|state| state.position().is_some())
+            });
+        }
         self.ahead.retain(|partition, _| subscription.state(partition).is_some());
         self.buffer.retain(|fetched| subscription.state(&fetched.partition).is_some());
     }
@@ -327,10 +344,7 @@ impl Fetcher {
                 return partition_error(code, partition, position, news);
             }
         }
-        let known = |offset: i64| (offset >= 0).then_some(Offset(offset));
-        state.high_watermark = known(data.high_watermark).or(state.high_watermark);
-        state.last_stable_offset = known(data.last_stable_offset).or(state.last_stable_offset);
-        state.log_start_offset = known(data.log_start_offset).or(state.log_start_offset);
+        state.set_bounds(data.log_start_offset, data.last_stable_offset, data.high_watermark);
         if data.preferred_read_replica >= 0 {
             state.preferred_replica = Some((data.preferred_read_replica, source.now + self.replica_lease));
         }
@@ -506,7 +520,7 @@ impl ClusterNews {
     }
 }
 
-fn brokers(response: &FetchResponse) -> Vec<Broker> {
+pub(super) fn brokers(response: &FetchResponse) -> Vec<Broker> {
     let broker = |node: &ottla_wire::api::fetch::NodeEndpoint| Broker {
         id: node.node_id,
         // An invalid port becomes 0, to which no connection is possible.

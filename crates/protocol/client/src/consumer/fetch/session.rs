@@ -77,6 +77,20 @@ impl Session {
         with_ids
     }
 
+    /// Fills a request that opens no session, with the partitions in this order. Returns whether all topics have ids.
+    pub(super) fn fill_without_session(
+        &mut self,
+        request: &mut FetchRequest,
+        wanted: WantedPartitions,
+        order: &[&TopicPartition],
+    ) -> bool {
+        self.epoch = FINAL_EPOCH;
+        let with_ids = self.fill(request, wanted);
+        request.topics =
+            topics(order.iter().filter_map(|partition| self.partitions.get_key_value(*partition)));
+        with_ids
+    }
+
     /// Whether the session has no partitions that the broker should remove.
     pub(super) fn is_idle(&self) -> bool {
         self.partitions.is_empty() || self.id == 0
