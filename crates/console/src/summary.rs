@@ -4,6 +4,7 @@ use ottla_client::{Admin, ClientError, TopicPartition};
 use parking_lot::Mutex;
 
 use crate::core::history::History;
+use crate::server::visibility::Visibility;
 use crate::server::{group_view, view};
 
 /// A cluster at one moment.
@@ -19,6 +20,8 @@ pub struct ClusterSummary {
     pub concerns: Vec<(String, String)>,
     /// What the brokers have verified and repaired.
     pub scrubber: Option<String>,
+    /// The memory of the fullest nodes, by service.
+    pub memory: Vec<String>,
 }
 
 /// Describes a cluster repeatedly. It remembers the committed offsets of groups, and so finds stuck ones.
@@ -36,7 +39,8 @@ impl ClusterObserver {
     pub async fn look(&self, admin: &Admin, now_ms: i64) -> Result<ClusterSummary, ClientError> {
         let admin = &view::survey(admin).await?;
         let view = view::look(admin).await?;
-        let groups = group_view::look(admin, &self.history, now_ms).await;
+        let sample = group_view::look(admin, &self.history, now_ms).await;
+        let groups = group_view::GroupView::of(&sample, &Visibility::All);
         let topics = view.topics.iter().filter(|topic| !topic.is_internal);
         let failures = view.failures.iter().chain(&groups.failures);
         let failures = failures.map(|failure| (failure.clone(), String::new()));
@@ -50,6 +54,7 @@ impl ClusterObserver {
                 .collect(),
             concerns: concerns.chain(failures).collect(),
             scrubber: view.incidents.scrubs.summary(now_ms),
+            memory: view.incidents.memory.lines(),
         })
     }
 }

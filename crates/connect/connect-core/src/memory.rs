@@ -12,18 +12,24 @@ const LOANS_MAX: usize = 28 << 20;
 pub struct MemoryBudget {
     total: usize,
     tasks: usize,
+    used: usize,
     lent: usize,
 }
 
 impl MemoryBudget {
     /// A budget of so many bytes.
     pub const fn new(total: usize) -> Self {
-        Self { total, tasks: 0, lent: 0 }
+        Self { total, tasks: 0, used: 0, lent: 0 }
     }
 
     /// The share of a task: less than 4 MiB if there are too many tasks for that.
     pub fn share(&self) -> usize {
         SHARE.min(self.total / self.tasks.max(1))
+    }
+
+    /// The bytes of the records that all tasks hold.
+    pub const fn used(&self) -> usize {
+        self.used
     }
 
     fn lend(&mut self) -> bool {
@@ -60,12 +66,14 @@ impl TaskMemory {
             self.room += LOAN;
         }
         self.used += bytes;
+        budget.used += bytes;
         true
     }
 
     /// All records are out of memory, and what was borrowed goes back.
     pub fn clear(&mut self, budget: &mut MemoryBudget) {
         budget.lent -= self.lent;
+        budget.used -= self.used;
         *self = Self { room: budget.share(), used: 0, lent: 0 };
     }
 

@@ -49,7 +49,9 @@ pub(super) async fn show(context: &Context) -> Answer {
     let letters = Box::pin(connector_letters::count(context, &connectors)).await;
     let health = Box::pin(access.groups()).await;
 
-    let mut flow = Flow::new(&view.topics, |topic| Some(access.history.lock().traffic.rate(topic)?.messages));
+    let history = access.history().await;
+    let mut flow =
+        Flow::new(&view.topics, |topic| Some(access.visibility.rate(&history.lock(), topic)?.messages));
     for (name, known) in connectors.as_object().into_iter().flatten() {
         flow.add_connector(
             name,

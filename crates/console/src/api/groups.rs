@@ -110,7 +110,7 @@ pub(super) async fn show(context: &Context, group: &str) -> Answer {
         let rows: Vec<Value> = lags.iter().map(row).collect();
         (rows, lags.into_values().collect::<Vec<_>>())
     };
-    let (rows, lags) = known(&context.access.history.lock());
+    let (rows, lags) = known(&context.access.history().await.lock());
     let unknown: Vec<_> = partitions.iter().filter(|partition| !ends.contains_key(partition)).collect();
     let mut causes = causes(&description.state, description.members.len(), &lags);
     if !causes.is_empty()

@@ -23,7 +23,7 @@ pub(super) async fn of_node(context: &Context, request: &Request) -> Answer {
     if !context.access.may_describe_cluster().await? {
         return Err(ApiError::new(403, "the node's graphs need the operation Describe on the cluster"));
     }
-    let history = context.access.history.lock();
+    let history = context.access.history().await.lock();
     let mut series = Map::new();
     for (name, number) in OF_NODE {
         let Some(points) = history.points(&Number::Node(number), period(request)) else { continue };
@@ -34,12 +34,11 @@ pub(super) async fn of_node(context: &Context, request: &Request) -> Answer {
 }
 
 /// What is written to a topic, or to all, and the size of the topic.
-pub(super) fn of_traffic(context: &Context, topic: Option<&str>, request: &Request) -> Answer {
-    let history = context.access.history.lock();
-    let points = |number| history.points(&number, period(request));
-    let written =
-        |unit| points(Number::Written(topic.map(str::to_owned), unit)).map(|points| to_json(&points.rates()));
-    let size = topic.and_then(|topic| points(Number::Size(topic.to_owned())));
+pub(super) async fn of_traffic(context: &Context, topic: Option<&str>, request: &Request) -> Answer {
+    let history = context.access.history().await.lock();
+    let visibility = &context.access.visibility;
+    let written = |unit| visibility.written(&history, topic, unit, period(request)).as_ref().map(to_json);
+    let size = topic.and_then(|topic| visibility.size(&history, topic, period(request)));
     Ok(reply(&json!({
         "messages": written(Unit::Messages),
         "bytes": written(Unit::Bytes),
@@ -47,8 +46,9 @@ pub(super) fn of_traffic(context: &Context, topic: Option<&str>, request: &Reque
     })))
 }
 
-pub(super) fn of_group(context: &Context, group: &str, request: &Request) -> Answer {
-    let lag = context.access.history.lock().points(&Number::Lag(group.to_owned()), period(request));
+pub(super) async fn of_group(context: &Context, group: &str, request: &Request) -> Answer {
+    let history = context.access.history().await.lock();
+    let lag = context.access.visibility.lag(&history, group, period(request));
     Ok(reply(&json!({"lag": lag.as_ref().map(to_json)})))
 }
 

@@ -9,7 +9,7 @@ use super::{Answer, Context, connectors, reply, sql};
 use crate::core::concern::Concern;
 use crate::core::health::{ClusterView, DiskSummary, TopicSummary};
 use crate::core::query_health;
-use crate::core::traffic::{Amount, TrafficMeter};
+use crate::core::traffic::Amount;
 use crate::server::group_view::GroupView;
 use ottla_gateway::shared::secret_topics::is_command_topic;
 
@@ -21,7 +21,7 @@ const SQL_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) async fn show(context: &Context) -> Answer {
     let view = context.access.view().await?;
-    let mut groups = GroupView::clone(&*context.access.groups().await);
+    let mut groups = context.access.groups().await;
     // A request would start a worker that was never used.
     if groups.has_worker {
         groups.concerns = connectors::add_concerns(context, &groups.concerns).await;
@@ -31,7 +31,8 @@ pub(super) async fn show(context: &Context) -> Answer {
         groups.concerns.extend(query_concerns(context).await);
     }
     let mut overview = describe(&view, &groups, now_ms());
-    overview["busiest"] = busiest(&view, &context.access.history.lock().traffic);
+    let history = context.access.history().await.lock();
+    overview["busiest"] = busiest(&view, |topic| context.access.visibility.rate(&history, topic));
     Ok(reply(&overview))
 }
 
@@ -43,8 +44,8 @@ async fn query_concerns(context: &Context) -> Vec<Concern> {
 }
 
 /// The topics to which most is written.
-fn busiest(view: &ClusterView, traffic: &TrafficMeter) -> Value {
-    let rate = |topic: &TopicSummary| Some((topic.name.clone(), traffic.rate(&topic.name)?));
+fn busiest(view: &ClusterView, rate_of: impl Fn(&str) -> Option<Amount>) -> Value {
+    let rate = |topic: &TopicSummary| Some((topic.name.clone(), rate_of(&topic.name)?));
     let of_users = view.topics.iter().filter(|topic| !topic.is_internal);
     let mut busy: Vec<(String, Amount)> =
         of_users.filter_map(rate).filter(|(_, rate)| rate.messages > 0.0).collect();

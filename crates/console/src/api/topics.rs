@@ -26,9 +26,12 @@ const COUNTED_MAX: usize = 1000;
 
 pub(super) async fn list(context: &Context) -> Answer {
     let view = context.access.view().await?;
-    let history = context.access.history.lock();
-    let topics: Vec<Value> =
-        view.topics.iter().map(|topic| summary(topic, history.traffic.rate(&topic.name))).collect();
+    let history = context.access.history().await.lock();
+    let topics: Vec<Value> = view
+        .topics
+        .iter()
+        .map(|topic| summary(topic, context.access.visibility.rate(&history, &topic.name)))
+        .collect();
     Ok(reply(&json!({"topics": topics, "failures": view.failures})))
 }
 

@@ -1,11 +1,13 @@
 //! Warnings about groups, for the overview.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use ottla_client::TopicPartition;
+use ottla_wire::{KafkaString, Struct};
 
 use super::concern::{Concern, NAMES_MAX, grouped};
-use super::history::{History, Number, Period};
+use super::history::{History, Number, Period, Points};
 
 /// A lag grows if it is higher in each of three periods of this length.
 const GROWTH_PERIOD_MS: i64 = 120_000;
@@ -26,6 +28,73 @@ pub(crate) struct GroupHealth {
     pub(crate) stuck: Option<Concern>,
 }
 
+/// What a sample has found of all groups, in a form from which each user gets only the visible parts.
+#[derive(Debug, Clone, PartialEq, Eq, Struct)]
+pub(crate) struct GroupSample {
+    /// The groups that may have a problem.
+    pub(crate) behind: Vec<LaggingGroup>,
+    /// The groups of running Connect workers.
+    pub(crate) workers: Vec<KafkaString>,
+    /// Errors of requests.
+    pub(crate) failures: Vec<KafkaString>,
+}
+
+/// A group with a lag.
+#[derive(Debug, Clone, PartialEq, Eq, Struct)]
+pub(crate) struct LaggingGroup {
+    /// Its id.
+    pub(crate) id: KafkaString,
+    /// Whether it has no members.
+    pub(crate) is_empty: bool,
+    /// Whether its lag has grown for minutes.
+    pub(crate) is_growing: bool,
+    /// Its lag by topic.
+    pub(crate) topics: Vec<TopicLag>,
+    /// The warnings if it is stuck: the one for all topics, and then one for each. A user gets the first one that it may see.
+    pub(crate) stuck: Vec<StuckWarning>,
+}
+
+/// The lag of a group in one topic.
+#[derive(Debug, Clone, PartialEq, Eq, Struct)]
+pub(crate) struct TopicLag {
+    /// The topic.
+    pub(crate) topic: KafkaString,
+    /// The records that the group has not read.
+    pub(crate) lag: i64,
+}
+
+/// The parts of a [`Concern`] about a stuck group.
+#[derive(Debug, Clone, PartialEq, Eq, Struct)]
+pub(crate) struct StuckWarning {
+    /// The topics that the text may name.
+    pub(crate) topics: Vec<KafkaString>,
+    /// Whether the member makes no progress at all.
+    pub(crate) is_urgent: bool,
+    /// The problem.
+    pub(crate) text: KafkaString,
+    /// Its remedy.
+    pub(crate) remedy: KafkaString,
+}
+
+impl LaggingGroup {
+    /// The group for a user who sees only some topics. None if it has no lag in these.
+    pub(crate) fn health(&self, sees: impl Fn(&str) -> bool) -> Option<GroupHealth> {
+        let lag = self.topics.iter().filter(|part| sees(&part.topic)).map(|part| part.lag).sum();
+        let warning = self.stuck.iter().find(|warning| warning.topics.iter().all(|topic| sees(topic)));
+        let stuck = warning.map(|warning| Concern {
+            is_urgent: warning.is_urgent,
+            ..Concern::mild(&*warning.text, &*warning.remedy)
+        });
+        (lag > 0).then(|| GroupHealth {
+            id: self.id.to_string(),
+            lag,
+            is_empty: self.is_empty,
+            is_growing: self.is_growing,
+            stuck,
+        })
+    }
+}
+
 /// Whether a group with these committed offsets falls behind more and more.
 pub(crate) fn is_growing(
     history: &History,
@@ -33,7 +102,11 @@ pub(crate) fn is_growing(
     committed: &BTreeMap<TopicPartition, i64>,
     now_ms: i64,
 ) -> bool {
-    let Some(lags) = history.points(&Number::Lag(group.to_owned()), Period::Hour) else { return false };
+    let topics: BTreeSet<_> = committed.keys().map(|partition| &partition.topic).collect();
+    let series =
+        topics.into_iter().filter_map(|topic| history.points(&Number::lag(group, topic), Period::Hour));
+    let Some(lags) = Points::sum(series) else { return false };
+
     let lowest = |lags: &[f64]| lags.iter().copied().fold(f64::NAN, f64::min);
     let periods = lags.values.rchunks_exact((GROWTH_PERIOD_MS / lags.step_ms) as usize);
     let lows: Vec<f64> = periods.take(3).map(lowest).collect();
@@ -126,13 +199,35 @@ mod tests {
         assert_eq!((found[0].is_urgent, &found[0].groups), (false, &vec!["billing".to_owned()]));
     }
 
+    #[test]
+    fn hidden_topic_adds_neither_lag_nor_its_name() {
+        let warning = |topics: &[&str]| StuckWarning {
+            topics: topics.iter().map(|topic| (*topic).into()).collect(),
+            text: topics.join(" ").into(),
+            ..StuckWarning::default()
+        };
+        let group = LaggingGroup {
+            topics: [("orders", 5), ("salaries", 70)]
+                .map(|(topic, lag)| TopicLag { topic: topic.into(), lag })
+                .into(),
+            stuck: vec![warning(&["orders", "salaries"]), warning(&["salaries"]), warning(&["orders"])],
+            ..LaggingGroup::default()
+        };
+        let seen = |sees: fn(&str) -> bool| {
+            group.health(sees).map(|health| (health.lag, health.stuck.unwrap().text))
+        };
+        assert_eq!(seen(|_| true), Some((75, "orders salaries".to_owned())));
+        assert_eq!(seen(|topic| topic == "orders"), Some((5, "orders".to_owned())));
+        assert_eq!(seen(|_| false), None);
+    }
+
     /// Whether the lag counts as growing after these seconds, in each of which 100 messages are produced.
     fn grows(seconds: i64, committed: impl Fn(i64) -> i64) -> bool {
         let (mut history, partition) = (History::default(), TopicPartition::new("orders", 0));
         let ms = |second: i64| 1_795_603_200_000 + 1000 * second;
         for second in (0..=seconds).step_by(10) {
             history.put(Number::End(partition.clone()), ms(second), (100 * second) as f64);
-            history.put(Number::Lag("g".to_owned()), ms(second), (100 * second - committed(second)) as f64);
+            history.put(Number::lag("g", "orders"), ms(second), (100 * second - committed(second)) as f64);
         }
         is_growing(&history, "g", &[(partition, committed(seconds))].into(), ms(seconds))
     }

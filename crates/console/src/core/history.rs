@@ -7,6 +7,7 @@ use std::collections::{HashMap, VecDeque};
 
 use ottla_client::TopicPartition;
 
+use super::group_health::GroupSample;
 use super::progress::ProgressTracker;
 use super::traffic::TrafficMeter;
 
@@ -16,11 +17,11 @@ pub(crate) const STEP_MS: i64 = 10_000;
 /// The maximum number of series of the node and of partitions. With 1,080 values of 8 bytes each they take 5 MiB.
 const SERIES_MAX: usize = 600;
 
-/// The maximum number of groups with a series. With 360 values of 8 bytes each they take 3 MiB.
-const LAGS_MAX: usize = 1000;
+/// The maximum number of series of groups, which have one for each topic. With 360 values of 8 bytes each they take 14 MiB.
+const LAGS_MAX: usize = 5000;
 
-/// The maximum number of series of topics, which have three each. They take 2 MiB.
-const TOPIC_SERIES_MAX: usize = 750;
+/// The maximum number of series of topics, which have three each. They take 16 MiB.
+const TOPIC_SERIES_MAX: usize = 6000;
 
 const HOUR: Resolution = Resolution { step_ms: STEP_MS, places: 360 };
 const DAY: Resolution = Resolution { step_ms: 120_000, places: 720 };
@@ -41,8 +42,8 @@ pub(crate) enum Number {
     Node(&'static str),
     /// The end offset of a partition.
     End(TopicPartition),
-    /// The lag of a group.
-    Lag(String),
+    /// The lag of a group in a topic. A user may see the group, but only some of its topics.
+    Lag(String, String),
     /// What was written to a topic, or to all: a counter.
     Written(Option<String>, Unit),
     /// The bytes of a topic.
@@ -75,6 +76,10 @@ impl Class {
 }
 
 impl Number {
+    pub(crate) fn lag(group: &str, topic: &str) -> Self {
+        Self::Lag(group.to_owned(), topic.to_owned())
+    }
+
     /// The resolutions of its two ring buffers.
     const fn resolutions(&self) -> [Resolution; 2] {
         match self.class() {
@@ -86,7 +91,7 @@ impl Number {
     const fn class(&self) -> Class {
         match self {
             Self::Node(_) | Self::End(_) | Self::Written(None, _) => Class::General,
-            Self::Lag(_) => Class::Groups,
+            Self::Lag(..) => Class::Groups,
             Self::Written(Some(_), _) | Self::Size(_) => Class::Topics,
         }
     }
@@ -112,6 +117,8 @@ pub(crate) struct Points {
 pub(crate) struct History {
     /// The progress of groups.
     pub(crate) progress: ProgressTracker,
+    /// The groups as the last sample has found them.
+    pub(crate) groups: GroupSample,
     /// What is written to topics.
     pub(crate) traffic: TrafficMeter,
     series: HashMap<Number, [Ring; 2]>,
@@ -150,13 +157,17 @@ impl Ring {
 impl History {
     /// Adds a value. A new series is ignored if there are too many.
     pub(crate) fn put(&mut self, number: Number, now_ms: i64, value: f64) {
+        let resolutions = number.resolutions();
+        let rings = self.rings(number).into_iter().flatten();
+        rings.zip(resolutions).for_each(|(ring, resolution)| ring.put(resolution, now_ms, value));
+    }
+
+    fn rings(&mut self, number: Number) -> Option<&mut [Ring; 2]> {
         if !self.has_place(&number) {
-            return;
+            return None;
         }
         self.counts[number.class() as usize] += usize::from(!self.series.contains_key(&number));
-        let resolutions = number.resolutions();
-        let rings = self.series.entry(number).or_default();
-        rings.iter_mut().zip(resolutions).for_each(|(ring, resolution)| ring.put(resolution, now_ms, value));
+        Some(self.series.entry(number).or_default())
     }
 
     /// Whether the series exists, or there is room for it.
@@ -177,10 +188,35 @@ impl History {
 
     /// The values of a series in a period.
     pub(crate) fn points(&self, number: &Number, period: Period) -> Option<Points> {
+        self.points_since(number, period, 0)
+    }
+
+    /// The same, from the value that covers `since_ms` on.
+    pub(crate) fn points_since(&self, number: &Number, period: Period, since_ms: i64) -> Option<Points> {
         let index = usize::from(period == Period::Day);
         let (ring, resolution) = (&self.series.get(number)?[index], number.resolutions()[index]);
-        let values = ring.values.iter().copied().collect();
+        let count = usize::try_from(ring.last - since_ms / resolution.step_ms + 1).unwrap_or(0);
+        let values = ring.values.range(ring.values.len().saturating_sub(count)..).copied().collect();
         Some(Points { last_ms: ring.last * resolution.step_ms, step_ms: resolution.step_ms, values })
+    }
+
+    /// The keys of all series.
+    pub(crate) fn numbers(&self) -> impl Iterator<Item = &Number> {
+        self.series.keys()
+    }
+
+    /// Adds values that another node has sampled, except those before the last known one.
+    pub(crate) fn merge(&mut self, number: Number, periods: [Points; 2]) {
+        let resolutions = number.resolutions();
+        let Some(rings) = self.rings(number) else { return };
+        for ((ring, resolution), points) in rings.iter_mut().zip(resolutions).zip(periods) {
+            for (age, value) in points.values.iter().rev().enumerate().rev() {
+                let time_ms = points.last_ms - age as i64 * points.step_ms;
+                if time_ms / resolution.step_ms >= ring.last {
+                    ring.put(resolution, time_ms, *value);
+                }
+            }
+        }
     }
 
     /// The time lag of a group at this offset: the milliseconds since the end of the partition passed the offset. None if that was before the
@@ -196,6 +232,23 @@ impl History {
 }
 
 impl Points {
+    /// The sum of series with the same step. A series adds nothing before its first value and after its last one.
+    pub(crate) fn sum(series: impl Iterator<Item = Self>) -> Option<Self> {
+        let series: Vec<Self> = series.collect();
+        let &Self { last_ms, step_ms, .. } = series.iter().max_by_key(|points| points.last_ms)?;
+        let mut values = vec![0.0; series.iter().map(|points| points.values.len()).max()?];
+        for points in &series {
+            let age = ((last_ms - points.last_ms) / step_ms) as usize;
+            values
+                .iter_mut()
+                .rev()
+                .skip(age)
+                .zip(points.values.iter().rev())
+                .for_each(|(sum, value)| *sum += value);
+        }
+        Some(Self { last_ms, step_ms, values })
+    }
+
     /// The growth of a counter per second; NaN after a reset of the counter.
     pub(crate) fn rates(&self) -> Self {
         let seconds = self.step_ms as f64 / 1000.0;
@@ -247,15 +300,22 @@ mod tests {
     }
 
     #[test]
+    fn sum_aligns_series_by_time() {
+        let points = |last_ms, values: &[f64]| Points { last_ms, step_ms: 10, values: values.to_vec() };
+        let series = [points(30, &[1.0, 2.0, 3.0]), points(20, &[10.0]), points(30, &[100.0])];
+        assert_eq!(Points::sum(series.into_iter()), Some(points(30, &[1.0, 12.0, 103.0])));
+    }
+
+    #[test]
     fn lags_have_a_value_every_half_minute() {
         let mut history = History::default();
         for step in 0..7 {
-            history.put(Number::Lag("g".to_owned()), START + step * STEP_MS, step as f64);
+            history.put(Number::lag("g", "t"), START + step * STEP_MS, step as f64);
         }
-        let points = history.points(&Number::Lag("g".to_owned()), Period::Hour).unwrap();
+        let points = history.points(&Number::lag("g", "t"), Period::Hour).unwrap();
         assert_eq!((bits(&points), points.step_ms), (vec![Some(2), Some(5), Some(6)], 30_000));
         (0..600).for_each(|index| history.put(Number::End(partition(index)), START, 1.0));
-        (0..2000).for_each(|index| history.put(Number::Lag(index.to_string()), START, 1.0));
+        (0..2 * LAGS_MAX).for_each(|index| history.put(Number::lag(&index.to_string(), "t"), START, 1.0));
         assert_eq!(history.series.len(), SERIES_MAX + LAGS_MAX);
     }
 

@@ -6,6 +6,7 @@ use ottla_controller::incidents::{CertificateProblem, IncidentReport, OpenRestor
 use ottla_wire::KafkaString;
 
 use super::concern::{Concern, Moment, count, names};
+use super::memory::MemoryReports;
 use super::scrub::ScrubReports;
 
 /// After a power failure, every partition of a cluster may be affected.
@@ -21,6 +22,7 @@ pub(crate) struct Incidents {
     /// Each with its nodes.
     certificates: Vec<(CertificateProblem, Vec<i32>)>,
     pub(crate) scrubs: ScrubReports,
+    pub(crate) memory: MemoryReports,
 }
 
 impl Incidents {
@@ -45,6 +47,7 @@ impl Incidents {
             .chain(self.restores.values().map(restore))
             .chain(self.loss(now_ms))
             .chain(self.scrubs.concerns())
+            .chain(self.memory.concerns())
     }
 
     /// Names the partitions of users, since they need each offset to send records again.

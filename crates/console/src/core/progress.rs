@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use ottla_client::TopicPartition;
+use ottla_wire::{KafkaString, Struct};
 
 /// How long records must wait before a partition is late. Consumers commit every few seconds, Connect's workers every minute, which
 /// takes them up to five seconds.
@@ -39,6 +40,25 @@ struct Position {
     waiting_since_ms: Option<i64>,
     /// How long records waited at the previous offset. It depends on the commit interval of the group.
     usual_pause_ms: i64,
+}
+
+/// A tracked position as it travels to another node. A missing time is -1.
+#[derive(Debug, Clone, PartialEq, Eq, Struct)]
+pub(crate) struct CopiedPosition {
+    /// The group.
+    pub(crate) group: KafkaString,
+    /// The topic.
+    pub(crate) topic: KafkaString,
+    /// The partition.
+    pub(crate) partition: i32,
+    /// The committed offset.
+    pub(crate) offset: i64,
+    /// When it last changed.
+    pub(crate) moved_ms: i64,
+    /// Since when records wait there.
+    pub(crate) waiting_since_ms: i64,
+    /// How long records waited at the previous offset.
+    pub(crate) usual_pause_ms: i64,
 }
 
 impl Position {
@@ -94,6 +114,43 @@ impl ProgressTracker {
         }
         self.partitions += places.len();
         self.groups.insert(group.to_owned(), places);
+    }
+
+    /// The positions of the groups that have a lag, for another node.
+    pub(crate) fn to_copy(&self) -> Vec<CopiedPosition> {
+        let mut copy = Vec::new();
+        for (group, positions) in &self.groups {
+            if positions.values().all(|position| position.waiting_since_ms.is_none()) {
+                continue;
+            }
+            let group = KafkaString::from(group.as_str());
+            copy.extend(positions.iter().map(|(partition, position)| CopiedPosition {
+                group: group.clone(),
+                topic: partition.topic.clone(),
+                partition: partition.partition,
+                offset: position.offset,
+                moved_ms: position.moved_ms.unwrap_or(-1),
+                waiting_since_ms: position.waiting_since_ms.unwrap_or(-1),
+                usual_pause_ms: position.usual_pause_ms,
+            }));
+        }
+        copy
+    }
+
+    pub(crate) fn from_copy(copy: &[CopiedPosition]) -> Self {
+        let known = |time_ms: i64| (time_ms >= 0).then_some(time_ms);
+        let mut tracker = Self { groups: HashMap::new(), partitions: copy.len() };
+        for copied in copy {
+            let position = Position {
+                offset: copied.offset,
+                moved_ms: known(copied.moved_ms),
+                waiting_since_ms: known(copied.waiting_since_ms),
+                usual_pause_ms: copied.usual_pause_ms,
+            };
+            let partition = TopicPartition::new(copied.topic.detach(), copied.partition);
+            tracker.groups.entry(copied.group.to_string()).or_default().insert(partition, position);
+        }
+        tracker
     }
 
     /// Removes all other groups.

@@ -73,6 +73,19 @@ impl TrafficMeter {
         self.topics.get(topic)?.rate
     }
 
+    /// All topics with their rates.
+    pub(crate) fn rates(&self) -> impl Iterator<Item = (&str, Option<Amount>)> {
+        self.topics.iter().map(|(name, topic)| (name.as_str(), topic.rate))
+    }
+
+    /// A meter with the rates that another node has measured.
+    pub(crate) fn with_rates(rates: impl Iterator<Item = (String, Option<Amount>)>) -> Self {
+        Self {
+            topics: rates.map(|(name, rate)| (name, Topic { rate, ..Topic::default() })).collect(),
+            ..Self::default()
+        }
+    }
+
     /// What was written to a topic since the first measurement.
     pub(crate) fn total(&self, topic: &str) -> Option<Amount> {
         self.topics.get(topic).map(|topic| topic.total)

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use ottla_client::admin::{DescribeClusterOptions, DescribeTopicsOptions, IsolationLevel, TopicSelector};
 use ottla_client::consumer::Consumer;
+use ottla_client::consumer::ReaderKind;
 use ottla_client::producer::Producer;
 use ottla_client::{Admin, ConfigError, TopicPartition};
-use ottla_io::now_ms;
 use ottla_service::{Caller, Cluster, KafkaLogin};
 use ottla_wire::KafkaString;
 use parking_lot::Mutex;
@@ -16,18 +16,17 @@ use tokio::time::Instant;
 
 use super::config::{ClusterConfig, ServicePorts};
 use super::error::ApiError;
-use super::group_view::{self, GroupView};
+use super::group_view::GroupView;
 use super::ports::{Identity, UserPorts};
+use super::sampler::Sampler;
 use super::view;
+use super::visibility::Visibility;
 use crate::core::flow::RateMeter;
 use crate::core::health::ClusterView;
 use crate::core::history::History;
 
 /// How long a description of the cluster is cached.
 const VIEW_AGE_MAX: Duration = Duration::from_secs(2);
-
-/// How long a description of groups is cached. It is usually renewed earlier.
-const GROUPS_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// How long the answer is cached that a user may describe the cluster.
 const PERMISSION_AGE_MAX: Duration = Duration::from_secs(60);
@@ -58,18 +57,17 @@ pub(crate) struct ClusterAccess {
     pub(crate) ports: UserPorts,
     /// The admin client.
     pub(crate) admin: Admin,
-    /// The values for this user's graphs.
-    pub(crate) history: Arc<Mutex<History>>,
+    /// The samples of the cluster. Figures from them must pass `visibility`.
+    pub(super) sampler: Arc<Sampler>,
+    pub(crate) visibility: Visibility,
     view: tokio::sync::Mutex<Option<(Instant, Arc<ClusterView>)>>,
-    groups: tokio::sync::Mutex<Option<(Instant, Arc<GroupView>)>>,
+
     /// When the cluster last confirmed that the user may describe it.
     described: Mutex<Option<Instant>>,
     /// The causes of dead letters that were read, by partition and offset.
     pub(crate) causes: Mutex<BTreeMap<(TopicPartition, i64), Option<String>>>,
     /// The recent offsets of the groups in this user's flow.
     pub(crate) flow_rates: Mutex<RateMeter>,
-    /// When traffic may be measured again.
-    pub(super) traffic_due: Mutex<Option<Instant>>,
 }
 
 impl ClusterAccess {
@@ -83,14 +81,14 @@ impl ClusterAccess {
         cluster: &ClusterConfig,
         ports: &ServicePorts,
         login: Vec<(String, String)>,
-        history: Arc<Mutex<History>>,
+        sampler: Option<Arc<Sampler>>,
     ) -> Result<Self, ConfigError> {
         let (kafka, is_user) = (KafkaLogin::plain(&*cluster.bootstrap_servers), !login.is_empty());
         let settings = [cluster.settings.clone(), login].concat();
         let security = kafka.admin_config(&with(&settings, &[]))?.security;
         let ports =
             UserPorts::new(ports, if is_user { Identity::Password(&security) } else { Identity::Console });
-        Self::open(kafka, settings, ports, history)
+        Self::open(kafka, settings, ports, sampler)
     }
 
     /// Creates clients that the brokers and the node's services take for those of this caller.
@@ -102,9 +100,12 @@ impl ClusterAccess {
         cluster: &Cluster,
         ports: &ServicePorts,
         caller: &Caller,
+        sampler: &Arc<Sampler>,
     ) -> Result<Self, ConfigError> {
         let ports = UserPorts::new(ports, Identity::Caller(caller));
-        let mut access = Self::open(cluster.acting_for(caller), Vec::new(), ports, Arc::default())?;
+        let mut access =
+            Self::open(cluster.acting_for(caller), Vec::new(), ports, Some(Arc::clone(sampler)))?;
+        access.visibility = Visibility::Of(cluster.clone(), caller.clone());
         access.caller = Some(caller.clone());
         Ok(access)
     }
@@ -116,28 +117,33 @@ impl ClusterAccess {
     /// A setting is wrong.
     pub(super) fn of_node(login: &KafkaLogin) -> Result<Self, ConfigError> {
         let ports = UserPorts::new(&ServicePorts::default(), Identity::Console);
-        Self::open(login.clone(), Vec::new(), ports, Arc::default())
+        Self::open(login.clone(), Vec::new(), ports, None)
     }
 
+    /// Without a sampler, it gets one with the same login.
     fn open(
         kafka: KafkaLogin,
         settings: Vec<(String, String)>,
         ports: UserPorts,
-        history: Arc<Mutex<History>>,
+        sampler: Option<Arc<Sampler>>,
     ) -> Result<Self, ConfigError> {
+        let sampler = match sampler {
+            Some(sampler) => sampler,
+            None => Sampler::new(admin(&kafka, &settings)?, None),
+        };
         Ok(Self {
-            admin: kafka.admin(&with(&settings, &[("default.api.timeout.ms", TIMEOUT_MS)]))?,
+            admin: admin(&kafka, &settings)?,
             kafka,
             settings,
             caller: None,
             ports,
-            history,
+            sampler,
+            visibility: Visibility::All,
             view: tokio::sync::Mutex::default(),
-            groups: tokio::sync::Mutex::default(),
+
             described: Mutex::default(),
             causes: Mutex::default(),
             flow_rates: Mutex::default(),
-            traffic_due: Mutex::default(),
         })
     }
 
@@ -155,20 +161,29 @@ impl ClusterAccess {
     }
 
     /// Problems of groups. Only the first call waits for the cluster.
-    pub(crate) async fn groups(&self) -> Arc<GroupView> {
-        let known = self.groups.lock().await.clone();
-        match known.filter(|(at, _)| at.elapsed() < GROUPS_AGE_MAX) {
-            Some((_, groups)) => groups,
-            None => self.look_at_groups().await,
-        }
+    pub(crate) async fn groups(&self) -> GroupView {
+        self.sampler.update_groups().await;
+        GroupView::of(&self.sampler.history.lock().groups, &self.visibility)
     }
 
     /// Describes the groups now.
-    pub(crate) async fn look_at_groups(&self) -> Arc<GroupView> {
-        let mut known = self.groups.lock().await;
-        let groups = Arc::new(group_view::look(&self.admin, &self.history, now_ms()).await);
-        *known = Some((Instant::now(), Arc::clone(&groups)));
-        groups
+    pub(crate) async fn look_at_groups(&self) {
+        // A copy would replace the result, so it comes first.
+        self.sampler.copy().await;
+        self.sampler.sample_groups(Duration::ZERO).await;
+    }
+
+    /// The samples of the whole cluster.
+    pub(crate) async fn history(&self) -> &Mutex<History> {
+        self.sampler.copy().await;
+        &self.sampler.history
+    }
+
+    /// Frees a description of the cluster that no request would use.
+    pub(super) fn drop_old_view(&self) {
+        if let Ok(mut view) = self.view.try_lock() {
+            view.take_if(|(at, _)| at.elapsed() >= VIEW_AGE_MAX);
+        }
     }
 
     /// Whether the user may describe the cluster. If the cluster does not answer, an earlier permission still counts: graphs and metrics of
@@ -242,7 +257,7 @@ impl ClusterAccess {
                 ("max.poll.records", "2000"),
             ],
         );
-        Ok(self.kafka.consumer(&settings)?)
+        Ok(self.kafka.reader(ReaderKind::Job, &settings)?)
     }
 
     /// A producer that sends each record at once.
@@ -264,6 +279,11 @@ impl Drop for ClusterAccess {
     fn drop(&mut self) {
         self.admin.close();
     }
+}
+
+/// An admin client with the console's defaults.
+pub(super) fn admin(kafka: &KafkaLogin, settings: &[(String, String)]) -> Result<Admin, ConfigError> {
+    kafka.admin(&with(settings, &[("default.api.timeout.ms", TIMEOUT_MS)]))
 }
 
 fn with<'a>(settings: &'a [(String, String)], own: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {

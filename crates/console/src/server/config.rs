@@ -13,6 +13,9 @@ use crate::core::map_tiles::MapTiles;
 use crate::core::masks::Masks;
 use crate::core::roles::Roles;
 
+/// Answers the request of another node's console.
+pub type ReadSamples = Box<dyn Fn(&[u8]) -> bytes::Bytes + Send + Sync>;
+
 /// The node in whose process the console runs.
 pub trait HostNode: Send + Sync {
     /// Values by name, for graphs. Names that end in `-total` are counters.
@@ -29,6 +32,15 @@ pub trait HostNode: Send + Sync {
 
     /// What decides beside the ACLs. No Kafka client can ask for it.
     fn acl_defaults(&self) -> AclDefaults;
+
+    /// The node's id.
+    fn id(&self) -> i32;
+
+    /// Lets the broker answer other nodes with the samples of this console.
+    fn share_samples(&self, read: ReadSamples);
+
+    /// How the message of a SaslAuthenticate request begins that asks another node for them.
+    fn samples_request_prefix(&self) -> &'static [u8];
 }
 
 /// The part of an authorizer's configuration that is not in the cluster's ACLs.

@@ -1,5 +1,6 @@
 //! Describes all groups: their lag, and which of them have problems.
 
+use std::collections::BTreeSet;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use ottla_client::admin::{GroupDescription, GroupFilter, GroupListing, IsolationLevel, OffsetSpec};
@@ -8,9 +9,11 @@ use ottla_wire::KafkaString;
 use parking_lot::Mutex;
 
 use super::view::survey;
+use super::visibility::Visibility;
 use crate::EmptyTails;
 use crate::core::concern::Concern;
-use crate::core::group_health::{GroupHealth, concerns, is_growing};
+use crate::core::group_health::{GroupSample, LaggingGroup, StuckWarning, TopicLag};
+use crate::core::group_health::{concerns, is_growing};
 use crate::core::history::{History, Number};
 use crate::core::lag::{PartitionLag, Reader, known_lag, known_offsets, records_behind, stuck};
 
@@ -31,20 +34,37 @@ pub(crate) struct GroupView {
     pub(crate) has_worker: bool,
 }
 
-/// Describes all groups that the user may describe, and stores their lag in the history.
-pub(crate) async fn look(admin: &Admin, history: &Mutex<History>, now_ms: i64) -> GroupView {
+impl GroupView {
+    /// The part of a sample that a user may see.
+    pub(crate) fn of(sample: &GroupSample, visibility: &Visibility) -> Self {
+        let behind = sample.behind.iter().filter(|group| visibility.has_group(&group.id));
+        Self {
+            concerns: concerns(
+                behind.filter_map(|group| group.health(|topic| visibility.has_topic(topic))).collect(),
+            ),
+            failures: sample.failures.iter().map(ToString::to_string).collect(),
+            has_worker: sample
+                .workers
+                .iter()
+                .any(|group| visibility.has_cluster() || visibility.has_group(group)),
+        }
+    }
+}
+
+/// Describes all groups that the client may describe, and stores their lag in the history.
+pub(crate) async fn look(admin: &Admin, history: &Mutex<History>, now_ms: i64) -> GroupSample {
     let admin = &match survey(admin).await {
         Ok(admin) => admin,
-        Err(error) => return GroupView { failures: vec![unlisted(&error)], ..GroupView::default() },
+        Err(error) => return GroupSample { failures: vec![unlisted(&error)], ..GroupSample::default() },
     };
     let (mut groups, errors) = match admin.list_groups(&GroupFilter::default()).await {
         Ok(listed) => listed,
-        Err(error) => return GroupView { failures: vec![unlisted(&error)], ..GroupView::default() },
+        Err(error) => return GroupSample { failures: vec![unlisted(&error)], ..GroupSample::default() },
     };
     // The history may not have room for all groups. Groups with members come first.
     groups.sort_by_key(is_empty);
     let mut ends = HashMap::new();
-    let mut behind: Vec<(KafkaString, Offsets, GroupHealth)> = Vec::new();
+    let mut behind: Vec<(KafkaString, Offsets, LaggingGroup)> = Vec::new();
     for chunk in groups.chunks(CHUNK) {
         let ids: Vec<KafkaString> = chunk.iter().map(|group| group.group_id.clone()).collect();
         let offsets: HashMap<KafkaString, Option<Offsets>> =
@@ -54,8 +74,11 @@ pub(crate) async fn look(admin: &Admin, history: &Mutex<History>, now_ms: i64) -
             let id = group.group_id.as_str();
             let lag = records_behind(offsets, &ends);
             let mut history = history.lock();
-            if let Some(lag) = known_lag(offsets, &ends) {
-                history.put(Number::Lag(id.to_owned()), now_ms, lag as f64);
+            let topics = topic_lags(offsets, &ends);
+            if known_lag(offsets, &ends).is_some() {
+                topics
+                    .iter()
+                    .for_each(|part| history.put(Number::lag(id, &part.topic), now_ms, part.lag as f64));
             }
             history.progress.record(id, offsets, &ends, now_ms);
             for partition in offsets.keys() {
@@ -68,12 +91,12 @@ pub(crate) async fn look(admin: &Admin, history: &Mutex<History>, now_ms: i64) -
             }
             let is_growing = lag > 0 && is_growing(&history, id, offsets, now_ms);
             if lag > 0 && (is_empty(group) || is_growing || history.progress.is_late(id, now_ms)) {
-                let health = GroupHealth {
-                    id: id.to_owned(),
-                    lag,
+                let health = LaggingGroup {
+                    id: id.into(),
                     is_empty: is_empty(group),
                     is_growing,
-                    stuck: None,
+                    topics,
+                    stuck: Vec::new(),
                 };
                 let offsets = if health.is_empty { Offsets::new() } else { offsets.clone() };
                 behind.push((group.group_id.detach(), offsets, health));
@@ -89,15 +112,47 @@ pub(crate) async fn look(admin: &Admin, history: &Mutex<History>, now_ms: i64) -
         let Some(Ok(description)) = described.get(id) else { continue };
         let partitions =
             partition_lags(description, offsets, &Offsets::new(), &ends, &history.lock(), now_ms);
-        health.stuck = stuck(&partitions.into_values().collect::<Vec<_>>());
+        health.stuck = stuck_warnings(&partitions);
     }
-    let health = behind.into_iter().map(|(.., health)| health).collect();
-    let has_worker = groups.iter().any(|group| group.protocol_type == "connect" && !is_empty(group));
-    GroupView { concerns: concerns(health), failures: errors.iter().map(unlisted).collect(), has_worker }
+
+    let workers = groups.iter().filter(|group| group.protocol_type == "connect" && !is_empty(group));
+    GroupSample {
+        behind: behind.into_iter().map(|(.., health)| health).collect(),
+        workers: workers.map(|group| group.group_id.detach()).collect(),
+        failures: errors.iter().map(unlisted).collect(),
+    }
 }
 
-fn unlisted(error: &ClientError) -> String {
-    format!("Groups cannot be listed: {error}")
+fn topic_lags(committed: &Offsets, ends: &HashMap<TopicPartition, i64>) -> Vec<TopicLag> {
+    let mut lags = BTreeMap::<&KafkaString, i64>::new();
+    for (partition, offset) in committed {
+        *lags.entry(&partition.topic).or_default() +=
+            ends.get(partition).map_or(0, |end| (end - offset).max(0));
+    }
+    lags.into_iter().map(|(topic, lag)| TopicLag { topic: topic.detach(), lag }).collect()
+}
+
+/// See [`LaggingGroup::stuck`].
+fn stuck_warnings(partitions: &BTreeMap<TopicPartition, PartitionLag>) -> Vec<StuckWarning> {
+    let warning = |topics: &BTreeSet<&KafkaString>| {
+        let named = partitions.iter().filter(|(partition, _)| topics.contains(&partition.topic));
+        let Concern { is_urgent, text, remedy, .. } =
+            stuck(&named.map(|(_, lag)| lag.clone()).collect::<Vec<_>>())?;
+        Some(StuckWarning {
+            topics: topics.iter().map(|topic| topic.detach()).collect(),
+            is_urgent,
+            text: text.into(),
+            remedy: remedy.into(),
+        })
+    };
+
+    let topics = partitions.keys().map(|partition| &partition.topic).collect();
+    let Some(of_all) = warning(&topics) else { return Vec::new() };
+    [of_all].into_iter().chain(topics.into_iter().filter_map(|topic| warning(&[topic].into()))).collect()
+}
+
+fn unlisted(error: &ClientError) -> KafkaString {
+    format!("Groups cannot be listed: {error}").into()
 }
 
 fn is_empty(group: &GroupListing) -> bool {

@@ -14,10 +14,12 @@ mod mcp;
 mod metrics;
 mod oidc;
 pub(crate) mod ports;
+mod sample_peers;
 mod sampler;
 pub(crate) mod sessions;
 mod traffic;
 pub(crate) mod view;
+pub(crate) mod visibility;
 
 use ottla_http::server::{ConnectionOptions, Guard, Running, Service, Threads};
 use tokio::sync::watch;
@@ -26,8 +28,8 @@ pub use crate::core::map_tiles::MapTiles;
 pub use crate::core::masks::{InvalidMasks, Masks};
 pub use crate::core::roles::{InvalidRoles, Role, Roles};
 pub use config::{
-    AclDefaults, ClusterConfig, HostNode, NodeService, OtherCluster, ServerConfig, ServicePort, ServicePorts,
-    SignIn,
+    AclDefaults, ClusterConfig, HostNode, NodeService, OtherCluster, ReadSamples, ServerConfig, ServicePort,
+    ServicePorts, SignIn,
 };
 pub use mcp::serve_mcp;
 pub use oidc::OidcConfig;

@@ -25,7 +25,7 @@ use super::access::ClusterAccess;
 use super::config::{ClusterConfig, ServerConfig, ServicePorts, SignIn};
 use super::error::ApiError;
 use super::oidc::{Grant, OidcConfig};
-use crate::core::history::History;
+use super::sampler::Sampler;
 
 /// The maximum number of sessions of one user, and of callers with clients. A new one replaces the one that was idle for longest.
 const SESSIONS_MAX: usize = 64;
@@ -35,6 +35,12 @@ const NODE_SESSIONS_MAX: usize = 10_000;
 
 /// How long a session may be idle before it ends.
 pub(super) const IDLE_MAX: Duration = Duration::from_secs(12 * 60 * 60);
+
+/// How long the clients of a node's caller stay after its last request.
+const CLIENTS_IDLE_MAX: Duration = Duration::from_secs(2 * 60);
+
+/// How long another cluster is sampled with a user's login after that user's last request.
+const SAMPLING_IDLE_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// How often the browser gets the session's cookie again, with a later expiry.
 const RENEWAL: Duration = Duration::from_secs(60 * 60);
@@ -49,6 +55,8 @@ pub(super) struct Sessions {
     sign_in: SignIn,
     /// The surrounding node, if the cluster is its own.
     node: Option<ServiceContext>,
+    /// The samples that all users of that node share.
+    node_sampler: Option<Arc<Sampler>>,
     pub(super) oidc: Option<OidcConfig>,
     /// The clients that visitors share if there is no sign-in.
     open: Option<Arc<ClusterAccess>>,
@@ -95,12 +103,14 @@ impl Sessions {
     /// A setting of the clients is wrong.
     pub(super) fn new(config: &ServerConfig) -> Result<Self, ConfigError> {
         let ServerConfig { cluster, ports, sign_in, context: node, oidc, .. } = config.clone();
-        let open = match (&sign_in, &node) {
+        let admin = node.as_ref().map(|node| super::access::admin(node.cluster.own(), &[])).transpose()?;
+        let node_sampler = admin.map(|admin| Sampler::new(admin, config.node.as_ref()));
+        let open = match (&sign_in, node.as_ref().zip(node_sampler.as_ref())) {
             (SignIn::Sasl(_), _) => None,
-            (SignIn::None, Some(node)) => {
-                Some(ClusterAccess::acting_for(&node.cluster, &ports, &Caller::local_anonymous())?)
+            (SignIn::None, Some((node, sampler))) => {
+                Some(ClusterAccess::acting_for(&node.cluster, &ports, &Caller::local_anonymous(), sampler)?)
             }
-            (SignIn::None, None) => Some(ClusterAccess::new(&cluster, &ports, Vec::new(), Arc::default())?),
+            (SignIn::None, None) => Some(ClusterAccess::new(&cluster, &ports, Vec::new(), None)?),
         };
         Ok(Self {
             cluster,
@@ -108,6 +118,7 @@ impl Sessions {
             sign_in,
             node,
             oidc,
+            node_sampler,
             open: open.map(Arc::new),
             by_token: Mutex::default(),
             by_caller: Mutex::default(),
@@ -120,15 +131,25 @@ impl Sessions {
         &self.ports
     }
 
-    /// The clients of all users, once for each history.
-    pub(super) fn accesses(&self) -> Vec<Arc<ClusterAccess>> {
-        let (mut sessions, mut callers) = (self.by_token.lock(), self.by_caller.lock());
-        sessions.retain(|_, session| session.used.elapsed() < IDLE_MAX);
-        callers.retain(|_, (_, used)| used.elapsed() < IDLE_MAX);
-        let users: HashMap<&str, &Arc<ClusterAccess>> =
-            sessions.values().filter_map(|session| Some((&*session.user, session.clients()?))).collect();
-        let callers = callers.values().map(|(access, _)| access);
-        self.open.iter().chain(users.into_values()).chain(callers).map(Arc::clone).collect()
+    /// Ends idle sessions, and frees what past visitors have left.
+    pub(super) fn expire(&self) {
+        self.by_token.lock().retain(|_, session| session.used.elapsed() < IDLE_MAX);
+        let mut callers = self.by_caller.lock();
+        callers.retain(|_, (_, used)| used.elapsed() < CLIENTS_IDLE_MAX);
+        callers.values().for_each(|(access, _)| access.drop_old_view());
+    }
+
+    /// The one sampler of the cluster. If the console has no login of its own there, each recent user has one.
+    pub(super) fn samplers(&self) -> Vec<Arc<Sampler>> {
+        if let Some(shared) = self.node_sampler.as_ref().or_else(|| Some(&self.open.as_ref()?.sampler)) {
+            return vec![Arc::clone(shared)];
+        }
+
+        let sessions = self.by_token.lock();
+        let recent = sessions.values().filter(|session| session.used.elapsed() < SAMPLING_IDLE_MAX);
+        let by_user: HashMap<_, _> =
+            recent.filter_map(|session| Some((&session.user, &session.clients()?.sampler))).collect();
+        by_user.into_values().cloned().collect()
     }
 
     /// The session of a token.
@@ -243,7 +264,10 @@ impl Sessions {
         };
         let access = match callers.remove(&caller).filter(is_same) {
             Some((access, _)) => access,
-            None => Arc::new(ClusterAccess::acting_for(&node.cluster, &self.ports, &caller)?),
+            None => {
+                let sampler = self.node_sampler.as_ref().expect("a node has a sampler");
+                Arc::new(ClusterAccess::acting_for(&node.cluster, &self.ports, &caller, sampler)?)
+            }
         };
         if callers.len() >= SESSIONS_MAX {
             let oldest = callers.iter().min_by_key(|(_, (_, used))| *used).map(|(caller, _)| caller.clone());
@@ -275,7 +299,7 @@ impl Sessions {
         let mut refusal = ApiError::new(403, "the node has no SASL mechanism for names and passwords");
         for mechanism in mechanisms {
             let login = login(mechanism, user, password);
-            let access = ClusterAccess::new(&self.cluster, &self.ports, login, self.history_of(user))?;
+            let access = ClusterAccess::new(&self.cluster, &self.ports, login, self.sampler_of(user))?;
             match access.admin.describe_cluster(DescribeClusterOptions::default()).await {
                 Ok(_) => return Ok(self.begin(user, SessionLogin::Clients(Arc::new(access)))),
                 // The user may exist for another mechanism.
@@ -287,10 +311,10 @@ impl Sessions {
     }
 
     /// The graphs of the user's other session, if there is one.
-    fn history_of(&self, user: &str) -> Arc<Mutex<History>> {
+    fn sampler_of(&self, user: &str) -> Option<Arc<Sampler>> {
         let sessions = self.by_token.lock();
         let known = sessions.values().find(|session| session.user == user).and_then(Session::clients);
-        known.map_or_else(Arc::default, |access| Arc::clone(&access.history))
+        known.map(|access| access.sampler.clone())
     }
 
     fn begin(&self, user: &str, login: SessionLogin) -> String {
@@ -364,7 +388,7 @@ impl Sessions {
     /// Begins a session without a login.
     pub(super) fn begin_for_test(&self, user: &str) -> String {
         let access =
-            ClusterAccess::new(&self.cluster, &self.ports, Vec::new(), self.history_of(user)).unwrap();
+            ClusterAccess::new(&self.cluster, &self.ports, Vec::new(), self.sampler_of(user)).unwrap();
         self.begin(user, SessionLogin::Clients(Arc::new(access)))
     }
 }
@@ -416,7 +440,7 @@ mod tests {
         sessions.sign_out(&ann);
         assert!(sessions.get(&ann).is_none() && sessions.get(&bob).is_some());
         tokio::time::advance(IDLE_MAX).await;
-        assert!(sessions.get(&bob).is_none() && sessions.accesses().is_empty());
+        assert!(sessions.get(&bob).is_none() && sessions.samplers().is_empty());
     }
 
     #[tokio::test(start_paused = true)]
@@ -429,7 +453,7 @@ mod tests {
         }
         assert_eq!(sessions.by_token.lock().len(), SESSIONS_MAX);
         assert!(sessions.get(&first).is_none());
-        assert_eq!(sessions.accesses().len(), 1, "one user's graphs are drawn once");
+        assert_eq!(sessions.samplers().len(), 1, "one user's graphs are drawn once");
     }
 
     #[tokio::test]
@@ -444,7 +468,7 @@ mod tests {
             let expected = expected.map(|name| Some(name.to_owned()));
             assert_eq!(user(&sessions, authorization, None).await, expected, "{authorization}");
         }
-        assert_eq!(sessions.accesses().len(), 1);
+        assert_eq!(sessions.by_caller.lock().len(), 1);
     }
 
     #[tokio::test]
@@ -456,9 +480,11 @@ mod tests {
         for head in [&home, &office, &home] {
             assert!(sessions.visitor(head, Some(&token)).await.is_ok());
         }
-        assert_eq!(sessions.accesses().len(), 2);
+        assert_eq!(sessions.by_caller.lock().len(), 2);
+        assert_eq!(sessions.samplers().len(), 1, "all callers share the samples");
         sessions.sign_out(&token);
-        assert!(sessions.accesses().is_empty());
+        sessions.expire();
+        assert!(sessions.by_caller.lock().is_empty());
     }
 
     #[tokio::test]

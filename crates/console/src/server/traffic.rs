@@ -1,14 +1,18 @@
-//! Measures what is written to each topic, for the lists and graphs of a user.
+//! Measures what is written to each topic, for lists and graphs.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use ottla_client::Admin;
 use ottla_client::TopicPartition;
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_io::now_ms;
 use ottla_wire::KafkaString;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::access::ClusterAccess;
+use super::view;
+use crate::core::history::History;
 use crate::core::history::{Number, Unit};
 use crate::core::traffic::PartitionEnd;
 
@@ -18,13 +22,11 @@ const PARTITIONS_MAX: usize = 50_000;
 /// The pause after a measurement, as a multiple of its time. Clusters with many partitions are asked less often.
 const PAUSES: u32 = 50;
 
-/// Asks for the ends of all partitions. After a failure, the next measurement covers the time of both.
-pub(super) async fn measure(access: &ClusterAccess) {
+/// Asks for the ends of all partitions, and returns the pause before the next call.
+/// After a failure, the next measurement covers the time of both.
+pub(super) async fn measure(admin: &Admin, history: &Mutex<History>) -> Duration {
     let start = Instant::now();
-    if access.traffic_due.lock().is_some_and(|due| start < due) {
-        return;
-    }
-    let Ok(view) = access.view().await else { return };
+    let Ok(view) = view::look(admin).await else { return Duration::ZERO };
     let mut asked = BTreeMap::new();
     for topic in &view.topics {
         let name = KafkaString::from(topic.name.as_str());
@@ -36,8 +38,9 @@ pub(super) async fn measure(access: &ClusterAccess) {
             break;
         }
     }
-    let ends = access.admin.list_offsets(asked, IsolationLevel::ReadUncommitted).await;
-    *access.traffic_due.lock() = Some(Instant::now() + PAUSES * start.elapsed());
+    let ends = admin.list_offsets(asked, IsolationLevel::ReadUncommitted).await;
+    let pause = PAUSES * start.elapsed();
+
     let now = now_ms();
     let partition = |topic: &KafkaString, index: usize, bytes: Option<i64>| {
         let place = TopicPartition { topic: topic.clone(), partition: index as i32 };
@@ -50,7 +53,7 @@ pub(super) async fn measure(access: &ClusterAccess) {
             (0..topic.partitions).map(|index| partition(&name, index, topic.sizes.get(index).copied()));
         (topic.name.clone(), partitions.collect())
     });
-    let mut history = access.history.lock();
+    let mut history = history.lock();
     history.traffic.measure(topics, now);
     // The history may not have room for all topics. The largest come first.
     let mut largest: Vec<_> = view.topics.iter().collect();
@@ -67,4 +70,5 @@ pub(super) async fn measure(access: &ClusterAccess) {
             history.put(Number::Size(topic.name.clone()), now, bytes as f64);
         }
     }
+    pause
 }

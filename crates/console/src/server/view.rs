@@ -3,15 +3,19 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use ottla_client::admin::{
     ClusterDescription, ConfigResource, ConfigResourceType, DescribeClusterOptions, DescribeConfigsOptions,
 };
 use ottla_client::{Admin, CallOptions, ClientError, Target};
+use ottla_wire::api::describe_cluster::DescribeClusterRequest;
 use ottla_wire::api::metadata::{MetadataRequest, MetadataResponseTopic};
+use ottla_wire::memory_report::MemoryReport;
 use ottla_wire::{ErrorCode, KafkaString, Versions};
 
 use crate::core::health::{ClusterView, DiskSummary, TopicSummary};
 use crate::core::incidents::Incidents;
+use crate::core::memory::MemoryReports;
 use crate::core::partition_health::DegradedPartition;
 use crate::core::tiers::Tiers;
 
@@ -62,12 +66,14 @@ pub(crate) async fn look(admin: &Admin) -> Result<ClusterView, ClientError> {
     let mut sizes: HashMap<KafkaString, TopicSizes> = HashMap::new();
     let mut incidents = Incidents::default();
     let degraded = topics.iter_mut().filter(|topic| !topic.under_replicated.is_empty()).collect();
-    let ((tiers, log_dirs), ()) = tokio::join!(
+    let (memory, (tiers, log_dirs), ()) = tokio::join!(
+        Box::pin(memory(admin, &brokers)),
         Tiers::with_incidents(admin, &brokers, &mut incidents),
         Box::pin(
             add_setting(admin, degraded, "min.insync.replicas", |topic, count| topic.min_in_sync = count)
         )
     );
+    incidents.memory = memory;
     for (node, directories) in log_dirs {
         let directories = match directories {
             Ok(directories) => directories,
@@ -110,6 +116,23 @@ pub(crate) async fn look(admin: &Admin) -> Result<ClusterView, ClientError> {
         quorum => quorum.map(Some).map_err(|error| error.to_string()),
     };
     Ok(ClusterView { cluster, silent, quorum, topics, disks, tiers, incidents, failures })
+}
+
+/// Leaves out the brokers that send no report, such as Apache Kafka's.
+async fn memory(admin: &Admin, brokers: &[i32]) -> MemoryReports {
+    let reports = brokers.iter().map(|&broker| async move {
+        let request = DescribeClusterRequest {
+            unknown_tagged_fields: MemoryReport::default().to_fields(),
+            ..DescribeClusterRequest::default()
+        };
+        let response =
+            tokio::time::timeout(SILENCE_MAX, admin.client().request(&Target::Broker(broker), request))
+                .await
+                .ok()?
+                .ok()?;
+        Some((broker, MemoryReport::within(&response.unknown_tagged_fields)?))
+    });
+    MemoryReports::new(join_all(reports).await.into_iter().flatten().collect())
 }
 
 /// Reads a numeric setting of some topics. Without the right to, the advice does without it.

@@ -28,6 +28,7 @@ use crate::mirror::Mirrors;
 use crate::partitions::Partitions;
 use crate::quotas::Quotas;
 use crate::security::{AccessControl, Audit, Certificates};
+use crate::service_reports::ServiceReports;
 use crate::share::SharePartitionManager;
 use crate::telemetry::Telemetry;
 
@@ -71,6 +72,8 @@ pub struct Broker {
     pub services: ServiceMetrics,
     /// The ports of these services, once they are open.
     pub service_ports: OnceLock<ServicePorts>,
+    /// What else these services report.
+    pub service_reports: ServiceReports,
     /// The certificates at all ports.
     pub certificates: Certificates,
     /// The schemas for the contracts of topics.

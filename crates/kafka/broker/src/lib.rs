@@ -26,6 +26,7 @@ pub mod quotas;
 pub mod remote;
 pub mod request;
 pub mod security;
+pub mod service_reports;
 pub mod share;
 pub mod telemetry;
 #[cfg(any(test, feature = "testing"))]

@@ -192,6 +192,7 @@ impl Rig {
             suspects: None,
             health: Arc::default(),
             service_ports: Default::default(),
+            service_reports: Default::default(),
         };
         Self { disk, clock, broker: Arc::new(broker), losses: opened.losses }
     }

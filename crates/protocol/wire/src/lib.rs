@@ -29,6 +29,7 @@ pub mod files;
 pub mod group;
 pub mod header;
 pub mod json;
+pub mod memory_report;
 pub mod messages;
 pub mod metadata;
 pub mod protocol;

@@ -4,19 +4,27 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_client::consumer::{MemoryAccount, ReaderKind, Sharing};
 use ottla_link::Delegation;
 use ottla_security::{
     AUDIT_TOPIC, AclOperation, AuditEvent, AuditKind, Caller, Principal, QuotaKind, ResourceType,
 };
 
+use crate::memory::NodeMemory;
 use crate::{HostNode, KafkaLogin};
+use crate::{ReadAccess, SharingRule};
 
-/// The cluster that a service works on. Cheap to clone. Its second part is the service's name in the audit trail.
+/// The cluster that a service works on. Cheap to clone.
 #[derive(Clone)]
-pub struct Cluster(Arc<Inner>, &'static str);
+pub struct Cluster {
+    inner: Arc<Inner>,
+    own: Arc<KafkaLogin>,
+    /// The service's name in the audit log and in the report of memory.
+    service: &'static str,
+}
 
 struct Inner {
-    own: KafkaLogin,
+    memory: NodeMemory,
     /// None for a standalone service, whose callers all have its own rights.
     node: Option<Arc<dyn HostNode>>,
     /// A listener without TLS and SASL.
@@ -46,31 +54,52 @@ fn resource(kind: ResourceType, name: &str) -> String {
 
 impl fmt::Debug for Cluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Cluster").field(&self.0.own.servers()).finish()
+        f.debug_tuple("Cluster").field(&self.own.servers()).finish()
     }
 }
 
 impl Cluster {
     /// For a service in a process of its own. It cannot act for other users.
     pub fn standalone(own: KafkaLogin) -> Self {
-        Self(Arc::new(Inner { own, node: None, open_listener: None }), "")
+        Self::new(Arc::new(Inner { memory: NodeMemory::new(None), node: None, open_listener: None }), own, "")
     }
 
     /// For a service in a node, whose login at the inter-broker listener is `own`. `open_listener` is the node's first listener if
     /// that has neither TLS nor SASL.
-    pub fn of_node(node: Arc<dyn HostNode>, own: KafkaLogin, open_listener: Option<KafkaLogin>) -> Self {
-        Self(Arc::new(Inner { own, node: Some(node), open_listener }), "")
+    pub fn of_node(
+        node: Arc<dyn HostNode>,
+        own: KafkaLogin,
+        open_listener: Option<KafkaLogin>,
+        memory: NodeMemory,
+    ) -> Self {
+        Self::new(Arc::new(Inner { memory, node: Some(node), open_listener }), own, "")
+    }
+
+    fn new(inner: Arc<Inner>, own: KafkaLogin, service: &'static str) -> Self {
+        let rule = inner.node.clone().map_or(SharingRule::Fixed(Sharing::Login), SharingRule::Node);
+        let own = own.with_reads(ReadAccess { reads: inner.memory.reads().clone(), service, rule });
+        Self { inner, own: Arc::new(own), service }
     }
 
     /// The same cluster for the service with this name.
     #[must_use]
     pub fn of_service(&self, service: &'static str) -> Self {
-        Self(Arc::clone(&self.0), service)
+        Self::new(Arc::clone(&self.inner), self.own().clone(), service)
+    }
+
+    /// The memory of the process.
+    pub fn memory(&self) -> &NodeMemory {
+        &self.inner.memory
+    }
+
+    /// The account for what this service holds for its clients.
+    pub fn client_memory(&self) -> MemoryAccount {
+        self.memory().reads().account(self.service, ReaderKind::Client)
     }
 
     /// An event of a caller at this service.
     pub fn event(&self, kind: AuditKind, caller: &Caller, operation: &str) -> AuditEvent {
-        AuditEvent::of(kind, caller, self.1, operation)
+        AuditEvent::of(kind, caller, self.service, operation)
     }
 
     /// Takes an event to the node's log and audit trail.
@@ -127,7 +156,7 @@ impl Cluster {
 
     /// The node that the service runs in.
     pub fn node(&self) -> Option<&Arc<dyn HostNode>> {
-        self.0.node.as_ref()
+        self.inner.node.as_ref()
     }
 
     /// Whether callers can have different rights.
@@ -137,19 +166,26 @@ impl Cluster {
 
     /// The service's own login, for its own topics. What it does with it for a caller, it must [check](Self::require) first.
     pub fn own(&self) -> &KafkaLogin {
-        &self.0.own
+        &self.own
     }
 
     /// A login with the rights, grants and quotas of a caller. The brokers decide each request by the ACLs of that moment.
     ///
     /// Grants do not count for requests that a broker passes on to the controller, such as CreateTopics.
     pub fn acting_for(&self, caller: &Caller) -> KafkaLogin {
-        let Inner { own, node, open_listener } = &*self.0;
-        if node.is_none() {
-            return own.clone();
-        }
+        let Some(node) = self.node() else { return self.own().clone() };
+        let rule = SharingRule::Caller(Arc::clone(node), caller.clone());
+        self.login_of(caller).with_reads(ReadAccess {
+            reads: self.memory().reads().clone(),
+            service: self.service,
+            rule,
+        })
+    }
+
+    fn login_of(&self, caller: &Caller) -> KafkaLogin {
+        let own = self.own();
         // This way needs nothing of other brokers, which may be older or Apache Kafka.
-        if let Some(open) = open_listener.as_ref().filter(|_| caller.is_anonymous())
+        if let Some(open) = self.inner.open_listener.as_ref().filter(|_| caller.is_anonymous())
             && (!self.has_acls() || self.needs_no_grants(caller))
         {
             return open.clone();
@@ -240,8 +276,12 @@ mod tests {
     #[test]
     fn open_listener_only_for_local_anonymous_callers() {
         let node = Arc::new(FakeNode::with_acls(&["ANONYMOUS ALL TOPIC a"]));
-        let cluster =
-            Cluster::of_node(node, KafkaLogin::plain("internal:1"), Some(KafkaLogin::plain("open:1")));
+        let cluster = Cluster::of_node(
+            node,
+            KafkaLogin::plain("internal:1"),
+            Some(KafkaLogin::plain("open:1")),
+            NodeMemory::new(None),
+        );
         let granted = |topic| {
             Caller::local_anonymous().with_grants([ServiceResource::literal(ResourceType::Topic, topic)])
         };

@@ -1,25 +1,45 @@
 //! Where a cluster is, and how clients log in there.
 
+use std::sync::Arc;
+
 use ottla_client::consumer::{Consumer, ConsumerConfig};
+use ottla_client::consumer::{ReaderKind, Sharing};
 use ottla_client::producer::{Producer, ProducerConfig};
 use ottla_client::{Admin, ClientConfig, ConfigError};
 use ottla_link::Security;
+
+use crate::{ReadAccess, SharingRule};
 
 const SERVERS: &str = "bootstrap.servers";
 
 type Settings<'a> = Vec<(&'a str, &'a str)>;
 
 /// The address of a cluster with a login. It makes the clients of a service; they must be made within a runtime.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct KafkaLogin {
     servers: String,
     security: Security,
+    reads: Option<Arc<ReadAccess>>,
 }
+
+impl PartialEq for KafkaLogin {
+    fn eq(&self, other: &Self) -> bool {
+        self.servers == other.servers && self.security == other.security
+    }
+}
+
+impl Eq for KafkaLogin {}
 
 impl KafkaLogin {
     /// `servers` are `HOST:PORT`, separated by commas.
     pub fn new(servers: impl Into<String>, security: Security) -> Self {
-        Self { servers: servers.into(), security }
+        Self { servers: servers.into(), security, reads: None }
+    }
+
+    /// The same login, whose [readers](Self::reader) use a shared layer.
+    #[must_use]
+    pub fn with_reads(self, reads: ReadAccess) -> Self {
+        Self { reads: Some(Arc::new(reads)), ..self }
     }
 
     /// Without TLS and SASL.
@@ -122,7 +142,24 @@ impl KafkaLogin {
         Ok(Producer::with_options(config, options))
     }
 
-    /// A consumer.
+    /// A consumer of users' topics. It reads through the layer of the process, if the login has one.
+    ///
+    /// # Errors
+    ///
+    /// A setting is wrong.
+    pub fn reader(&self, kind: ReaderKind, settings: &[(&str, &str)]) -> Result<Consumer, ConfigError> {
+        let config = self.consumer_config(settings)?;
+        let Some(mut access) = self.reads.as_deref().cloned() else { return Ok(Consumer::new(config)) };
+        if settings.iter().any(|(key, _)| Self::is_connection_key(key)) {
+            // The node knows nothing of the permissions and quotas of this login.
+            access.rule = SharingRule::Fixed(Sharing::None);
+        }
+
+        let options = access.options(kind, &config.client.client_id);
+        Ok(access.reads.consumer(config, options))
+    }
+
+    /// A consumer with connections and buffers of its own, for a service's state, which must not wait behind users' reads.
     ///
     /// # Errors
     ///

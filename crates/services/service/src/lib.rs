@@ -16,10 +16,13 @@ mod kafka_login;
 mod login_end;
 mod logins;
 mod masks;
+pub mod memory;
 mod metrics;
 mod passwords;
 mod peer;
+mod read_access;
 mod regions;
+mod segment_limit;
 mod service_client;
 pub mod testing;
 mod tickets;
@@ -43,7 +46,9 @@ pub use ottla_security::{
     ServiceResource, SubjectVerdict,
 };
 pub use peer::Peer;
+pub use read_access::{ReadAccess, SharingRule};
 pub use regions::{Regions, ResidencyError, nodes_with_sql};
+pub use segment_limit::limit_segments;
 pub use service_client::ServiceClient;
 pub use topic_identity::{copied_end, first_own_offset, topic_identity};
 

@@ -66,7 +66,12 @@ impl FakeNode {
 
     /// The cluster of this node. No broker listens at its address.
     pub fn cluster(self) -> Cluster {
-        Cluster::of_node(Arc::new(self), KafkaLogin::plain("127.0.0.1:1"), None)
+        Cluster::of_node(
+            Arc::new(self),
+            KafkaLogin::plain("127.0.0.1:1"),
+            None,
+            crate::memory::NodeMemory::new(None),
+        )
     }
 }
 
@@ -120,8 +125,8 @@ impl HostNode for FakeNode {
         self.masks.clone()
     }
 
-    fn has_fetch_quota(&self, _: &Caller, _: &str) -> bool {
-        false
+    fn has_fetch_quota(&self, caller: &Caller, _: &str) -> bool {
+        caller.principal.name() == "throttled"
     }
 
     fn charge(&self, _: &Caller, _: QuotaKind, _: usize) -> Duration {

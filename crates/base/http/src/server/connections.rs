@@ -19,9 +19,13 @@ use tokio_rustls::server::TlsStream;
 use tokio_rustls::{TlsAcceptor, rustls};
 
 use super::places::{Place, PlaceKey, Places};
+use super::stalls::{MemoryPressure, StallWatch};
 
 /// How long a TLS handshake may take.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The kernel would otherwise buffer megabytes for a client that does not read, which count for a container's limit.
+const UNSENT_BYTES_MAX: u32 = 64 << 10;
 
 /// What a server's connections may take, and how they are made.
 #[derive(Debug, Clone, Default)]
@@ -36,6 +40,8 @@ pub struct ConnectionOptions {
     /// Closes a connection on which no request comes for this time, or whose request takes longer from its first byte to the
     /// response. Slow clients can't hold all places then.
     pub exchange_max: Option<Duration>,
+    /// For a server that streams records: under this pressure, it closes the connections that are not read.
+    pub memory_pressure: Option<MemoryPressure>,
 }
 
 /// The address of a request's client; axum's extractor `ConnectInfo` has it.
@@ -70,6 +76,7 @@ pub(super) struct Connections {
     tls: Option<TlsAcceptor>,
     keepalive: bool,
     exchange_max: Option<Duration>,
+    memory_pressure: Option<MemoryPressure>,
     /// Handshakes under way. A slow one does not delay other connections.
     handshakes: JoinSet<Option<(Stream, Option<Place>, SocketAddr)>>,
 }
@@ -78,6 +85,7 @@ pub(super) struct Connections {
 pub struct Connection {
     stream: Stream,
     exchange: Option<Exchange>,
+    stalls: StallWatch,
     place: Option<Place>,
 }
 
@@ -128,12 +136,18 @@ impl Connections {
             tls: options.tls.map(TlsAcceptor::from),
             keepalive: options.keepalive,
             exchange_max: options.exchange_max,
+            memory_pressure: options.memory_pressure,
             handshakes: JoinSet::new(),
         })
     }
 
     fn connection(&self, stream: Stream, place: Option<Place>) -> Connection {
-        Connection { stream, exchange: self.exchange_max.map(Exchange::new), place }
+        Connection {
+            stream,
+            stalls: StallWatch::new(self.memory_pressure.clone()),
+            exchange: self.exchange_max.map(Exchange::new),
+            place,
+        }
     }
 }
 
@@ -185,6 +199,7 @@ impl Listener for Connections {
                 (stream, address, mut place) = accept_one(&mut self.socket, &mut self.next, self.places.as_ref()) => {
                     // A short response need not wait until the client has acknowledged what came before.
                     let _ = stream.set_nodelay(true);
+                    let _ = SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
                     if self.keepalive {
                         let _ = SockRef::from(&stream).set_keepalive(true);
                     }
@@ -244,10 +259,11 @@ impl AsyncWrite for Connection {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         self.exchange.iter_mut().for_each(|exchange| exchange.restart(true));
-        match &mut self.stream {
+        let written = match &mut self.stream {
             Stream::Plain(stream) => Pin::new(stream).poll_write(context, bytes),
             Stream::Tls(stream) => Pin::new(stream).poll_write(context, bytes),
-        }
+        };
+        self.stalls.check(context, written)
     }
 
     fn poll_write_vectored(
@@ -256,10 +272,11 @@ impl AsyncWrite for Connection {
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         self.exchange.iter_mut().for_each(|exchange| exchange.restart(true));
-        match &mut self.stream {
+        let written = match &mut self.stream {
             Stream::Plain(stream) => Pin::new(stream).poll_write_vectored(context, parts),
             Stream::Tls(stream) => Pin::new(stream).poll_write_vectored(context, parts),
-        }
+        };
+        self.stalls.check(context, written)
     }
 
     fn is_write_vectored(&self) -> bool {

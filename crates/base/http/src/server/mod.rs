@@ -9,8 +9,10 @@ mod connections;
 mod guard;
 mod idle;
 mod own_page;
+mod paced;
 mod places;
 mod shutdown;
+mod stalls;
 mod standby;
 
 use std::io;
@@ -30,8 +32,10 @@ pub use connections::{ClientAddress, ClientCertificate, Connection, ConnectionOp
 use guard::PortGuard;
 pub use guard::{ALLOW_HOSTS, AllowedOrigins, Guard, WebPage};
 pub use own_page::{is_own_origin, is_this_machine};
+pub use paced::paced_body;
 pub use places::PlaceKey;
 pub use shutdown::shut_down;
+pub use stalls::MemoryPressure;
 pub use standby::Standby;
 
 /// An open socket, before anything is served on it.

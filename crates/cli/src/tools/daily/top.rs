@@ -147,7 +147,7 @@ fn page(
     for (text, remedy) in &summary.concerns {
         let _ = writeln!(page, "! {text}\n  {remedy}");
     }
-    if let Some(line) = &summary.scrubber {
+    for line in summary.scrubber.iter().chain(&summary.memory) {
         let _ = writeln!(page, "{line}");
     }
     let rate = |name: &str| rates.get(name).copied().unwrap_or_default();
@@ -184,6 +184,7 @@ mod tests {
     #[test]
     fn tables_are_sorted() {
         let summary = ClusterSummary {
+            memory: Vec::new(),
             brokers: 3,
             bytes: 30 << 20,
             scrubber: None,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use ottla_client::admin::{CreateTopicsOptions, DescribeTopicsOptions, NewTopic, TopicSelector};
 use ottla_client::consumer::Consumer;
+use ottla_client::consumer::ReaderKind;
 use ottla_client::producer::Producer;
 use ottla_client::{Admin, ClientError, ConfigError};
 use ottla_connect_core::TaskError;
@@ -76,7 +77,7 @@ impl Clients {
     ) -> Result<Consumer, TaskError> {
         fixed.push(("allow.auto.create.topics", "false".to_owned()));
         let settings = self.worker.config.client_of("consumer", defaults, &self.settings, fixed);
-        self.login.consumer(&pairs(&settings)).map_err(|error| wrong("consumer", &error))
+        self.login.reader(ReaderKind::Job, &pairs(&settings)).map_err(|error| wrong("consumer", &error))
     }
 }
 

@@ -169,6 +169,8 @@ fn start(
     let statuses = follow(config.statuses(), state.replay_statuses());
     let java_list = JavaList::new(ended.clone());
     let memory = Arc::new(parking_lot::Mutex::new(MemoryBudget::new(config.memory())));
+    let budget = Arc::clone(&memory);
+    config.context.cluster.memory().add_gauge("connect", move || budget.lock().used());
     let start = Instant::now();
     Ok(Worker { configs, statuses, java, java_list, config, admin, producer, state, memory, start })
 }

@@ -109,7 +109,7 @@ async fn read(
 /// Creates a compacted topic unless it exists. An existing one may have another number of partitions.
 async fn ensure_topic(admin: &Admin, topic: &InternalTopic) -> Result<InternalTopic, ClientError> {
     let mut new = NewTopic::new(topic.name.as_str(), Some(topic.partitions), topic.replication_factor);
-    new.configs.insert("cleanup.policy".into(), "compact".into());
+    new.configs.extend(super::topic_log::CONFIGS.iter().map(|&(key, value)| (key.into(), value.into())));
     if create_topic(admin, new).await? {
         return Ok(topic.clone());
     }

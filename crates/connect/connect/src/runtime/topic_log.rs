@@ -58,6 +58,10 @@ async fn unsealed(keys: Option<&Keys>, key: &[u8], value: &[u8], problem: &Mutex
     }
 }
 
+/// The settings of new internal topics. Each start reads them whole, so compaction must soon reach their records.
+pub(super) const CONFIGS: &[(&str, &str)] = &[("cleanup.policy", "compact"), ("segment.bytes", "16777216")];
+const SEGMENT_BYTES: u32 = 16 << 20;
+
 impl TopicLog {
     /// Creates the topic unless it exists, and follows it until `stopped`.
     pub(super) fn start(
@@ -68,7 +72,12 @@ impl TopicLog {
         mut stopped: watch::Receiver<bool>,
         mut replay: Replay,
     ) -> Self {
+        if let Ok(admin) = login.admin(&[("client.id", "connect-reader")]) {
+            tokio::spawn(ottla_service::limit_segments(admin, vec![topic.name.clone()], SEGMENT_BYTES));
+        }
+
         let config = FollowedTopicConfig {
+            configs: CONFIGS,
             partitions: Some(topic.partitions),
             replication_factor: topic.replication_factor,
             ..FollowedTopicConfig::new(topic.name, "connect-reader")

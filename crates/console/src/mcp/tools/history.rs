@@ -11,7 +11,7 @@ const VALUES_MAX: usize = 60;
 pub(super) const READ: Tool = Tool {
     name: "read_history",
     about: "Numbers over time, the oldest first: up to 60 means for each series, with the lowest and highest sample. null is a gap. They are in \
-            memory, and begin with the user's first call since this server started.",
+            memory, and begin when the console starts.",
     parameters: &[
         Parameter::required(
             "what",

@@ -6,10 +6,12 @@ use std::sync::Arc;
 use ottla_broker::Broker;
 use ottla_broker::request::RequestContext;
 use ottla_residency::messages::UnawareNodes;
+use ottla_security::AclOperation;
 use ottla_wire::api::Listener;
 use ottla_wire::api::describe_cluster::{
     DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
 };
+use ottla_wire::memory_report::MemoryReport;
 use ottla_wire::service_ports::ServicePorts;
 use ottla_wire::{ErrorCode, KafkaString};
 
@@ -65,9 +67,22 @@ pub(super) async fn handle(
                     .and_then(|_| broker.service_ports.get())
                     .map(ServicePorts::to_fields)
             })
+            .or_else(|| memory(broker, context, &request).as_ref().map(MemoryReport::to_fields))
             .unwrap_or_default(),
         ..DescribeClusterResponse::default()
     }
+}
+
+/// The node's memory, if the client asks for it and may describe the cluster.
+fn memory(
+    broker: &Broker,
+    context: &RequestContext,
+    request: &DescribeClusterRequest,
+) -> Option<MemoryReport> {
+    MemoryReport::within(&request.unknown_tagged_fields)?;
+    let is_allowed =
+        context.access(broker).is_none_or(|access| access.has_on_cluster(AclOperation::Describe));
+    broker.service_reports.memory.get().filter(|_| is_allowed).map(|report| report())
 }
 
 fn controllers(view: ClusterView<'_>) -> Vec<DescribeClusterBroker> {

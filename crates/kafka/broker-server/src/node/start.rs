@@ -337,6 +337,7 @@ fn broker(
         suspects,
         health: Arc::clone(&parts.health),
         service_ports: Default::default(),
+        service_reports: Default::default(),
         quotas: Arc::new(Quotas::new(config, &parts.clock).with_groups(access.clone())),
         gates: Gates::new(&parts.dynamic_config.current(), &parts.clock),
         access,

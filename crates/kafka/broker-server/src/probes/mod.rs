@@ -131,6 +131,7 @@ impl Service for Port {
 
     fn connections(&self) -> ConnectionOptions {
         ConnectionOptions {
+            memory_pressure: None,
             count_max: Some(64),
             tls: self.tls.clone(),
             keepalive: true,

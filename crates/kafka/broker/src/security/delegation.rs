@@ -22,12 +22,13 @@ pub fn answer_service(
     listener: Option<&ListenerSecurity>,
     message: &[u8],
 ) -> Option<SaslAuthenticateResponse> {
+    let samples_request = message.strip_prefix(LocalAccess::CONSOLE_SAMPLES_REQUEST);
     let caller = match message.strip_prefix(Delegation::PREFIX) {
         Some(caller) if caller == Principal::AUDIT_WRITER.as_bytes() => {
             Some(Caller::new(Principal::audit_writer(), connection.client_address.ip()))
         }
         Some(caller) => Some(Caller::from_bytes(caller)?),
-        None if message == LocalAccess::TICKET_KEY_REQUEST => None,
+        None if message == LocalAccess::TICKET_KEY_REQUEST || samples_request.is_some() => None,
         None => return None,
     };
     let mut response = SaslAuthenticateResponse::default();
@@ -49,6 +50,9 @@ pub fn answer_service(
         response.error_message = Some(problem.into());
     } else if let Some(caller) = caller {
         *connection = Arc::new(Connection::acting_for(connection, caller));
+    } else if let Some(request) = samples_request {
+        let samples = broker.service_reports.console_samples.get().map(|read| read(request));
+        response.auth_bytes = samples.unwrap_or_default().into();
     } else {
         response.auth_bytes = Bytes::copy_from_slice(&broker.ticket_key).into();
     }

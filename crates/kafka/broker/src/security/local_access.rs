@@ -54,6 +54,9 @@ impl LocalAccess {
     /// The message of a SaslAuthenticate request by which a node asks another for its [key](Self::ticket_key).
     pub const TICKET_KEY_REQUEST: &[u8] = b"\0ottla.ticket-key\0";
 
+    /// The beginning of such a message by which a node asks for the samples of another node's console.
+    pub const CONSOLE_SAMPLES_REQUEST: &[u8] = b"\0ottla.console-samples\0";
+
     /// The clients of a node, as long as it runs.
     pub fn new(
         broker: &Arc<Broker>,

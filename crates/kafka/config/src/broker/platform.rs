@@ -70,7 +70,7 @@ section! {
         /// `https://HOST:PORT`. Empty or not set: none.
         connect_listener: Option<String> = Key::optional(Type::String, "ottla.connect.listener").internal(),
         /// Approximate memory in bytes for the records of all connectors in the node. Each task has 4 MiB of it, and the
-        /// rest is for those that need more.
+        /// rest is for those that need more. Not set: at most an eighth of `ottla.memory`.
         connect_memory: i64 = Key::long("ottla.connect.memory", 256 << 20).at_least(16 << 20).internal(),
         /// Address of the Kafka Connect worker whose connectors the console shows, as `HOST:PORT`. Not set: the node's own.
         console_connect: Option<String> = Key::optional(Type::String, "ottla.console.connect").internal(),
@@ -109,7 +109,7 @@ section! {
         mqtt_topics: String = Key::string("ottla.mqtt.topics", "#:mqtt").internal(),
         /// MQTT clients that may be connected to the node at the same time.
         mqtt_connections: i32 = Key::int("ottla.mqtt.connections", 10_000).at_least(1).internal(),
-        /// Bytes of a Kafka topic that an MQTT client which was away reads at most. It goes on at the end if there are more.
+        /// Bytes of its own messages in a Kafka topic that an MQTT client gets after it was away. It skips the rest.
         mqtt_offline_bytes: i64 = Key::long("ottla.mqtt.offline.bytes", 256 << 20).at_least(1 << 20).internal(),
         /// Address for queries over any topic in PostgreSQL's protocol, as `HOST:PORT`, or with TLS as
         /// `postgresql+tls://HOST:PORT`. Empty or not set: none.
@@ -117,7 +117,7 @@ section! {
         /// Memory in bytes for the groups, sorts and joins of all queries. Beyond it they use temporary files.
         query_memory: i64 = Key::long("ottla.query.memory", 512 << 20).at_least(16 << 20).internal(),
         /// Memory in bytes that the process for queries can never exceed. Not set: twice `ottla.query.memory` and 128 MiB, but
-        /// at most half of the memory of the machine or container.
+        /// at most a quarter of `ottla.memory` if that is set, or else half of the memory of the machine or container.
         query_process_memory: Option<i64> = Key::optional(Type::Long, "ottla.query.process.memory").at_least(128 << 20).internal(),
         /// Directory for the temporary files, which belongs to this node alone. Not set: the first of `log.dirs` with `-query` appended
         /// to its name.
@@ -131,7 +131,10 @@ section! {
         sql_listener: Option<String> = Key::optional(Type::String, "ottla.sql.listener").internal(),
         /// Directory for the state of SQL queries. Not set: the first of `log.dirs` with `-sql` appended to its name.
         sql_state_dir: Option<String> = Key::optional(Type::String, "ottla.sql.state.dir").internal(),
-        /// Approximate memory in bytes for all SQL queries.
+        /// Memory in bytes of the node, from which the budgets of its services follow. Not set: the limit of its container, or the
+        /// memory of the machine.
+        memory: Option<i64> = Key::optional(Type::Long, "ottla.memory").at_least(128 << 20).internal(),
+        /// Approximate memory in bytes for all SQL queries. Not set: at most an eighth of `ottla.memory`.
         sql_memory: i64 = Key::long("ottla.sql.memory", 256 << 20).at_least(16 << 20).internal(),
     }
 }

@@ -2,8 +2,10 @@
 //! retained messages, and in which form; and WebSocket.
 
 mod claim;
+mod filter_index;
 mod message_record;
 mod partition_numbers;
+mod read_queue;
 mod retained;
 pub mod server;
 mod session_table;

@@ -8,6 +8,7 @@ use ottla_client::admin::{
     CreateTopicsOptions, DescribeTopicsOptions, DescribedPartition, IsolationLevel, NewTopic, OffsetSpec,
     TopicSelector,
 };
+use ottla_client::consumer::ReaderKind;
 use ottla_client::consumer::{Consumer, ConsumerError};
 use ottla_client::producer::Producer;
 use ottla_client::share_consumer::{ShareConsumer, ShareConsumerConfig};
@@ -115,20 +116,29 @@ impl Clients {
     }
 
     /// A consumer of committed records that belongs to no group.
-    pub(crate) fn reader(&self, settings: &[(&str, &str)]) -> Result<Consumer, ClientError> {
+    pub(crate) fn reader(
+        &self,
+        kind: ReaderKind,
+        settings: &[(&str, &str)],
+    ) -> Result<Consumer, ClientError> {
         let own = [("auto.offset.reset", "earliest")];
-        self.consumer(&format!("{}-reader", self.name), &[&own, settings].concat())
+        self.consumer(kind, &format!("{}-reader", self.name), &[&own, settings].concat())
     }
 
     /// A consumer of committed records.
-    pub(crate) fn consumer(&self, id: &str, settings: &[(&str, &str)]) -> Result<Consumer, ClientError> {
+    pub(crate) fn consumer(
+        &self,
+        kind: ReaderKind,
+        id: &str,
+        settings: &[(&str, &str)],
+    ) -> Result<Consumer, ClientError> {
         let id = format!("{}{id}", self.id_prefix);
         let own = [
             ("client.id", &*id),
             ("allow.auto.create.topics", "false"),
             ("isolation.level", "read_committed"),
         ];
-        self.login.consumer(&[&own, settings].concat()).map_err(invalid)
+        self.login.reader(kind, &[&own, settings].concat()).map_err(invalid)
     }
 
     /// A consumer of a share group, whose records are acknowledged one by one.
@@ -152,15 +162,13 @@ impl Clients {
     /// start of the log; if one is behind the end, at the end.
     pub(crate) async fn reader_at(
         &self,
+        kind: ReaderKind,
         topic: &str,
         positions: &Positions,
     ) -> Result<Consumer, ConsumerError> {
-        let mut consumer = self.reader(&[
-            ("fetch.max.bytes", "524288"),
-            ("max.partition.fetch.bytes", "524288"),
-            // Its metadata tell of new partitions.
-            ("metadata.max.age.ms", "3000"),
-        ])?;
+        // A reader that many clients share learns of new partitions from its metadata.
+        let settings: &[_] = if kind == ReaderKind::Job { &[("metadata.max.age.ms", "3000")] } else { &[] };
+        let mut consumer = self.reader(kind, settings)?;
         let partitions: Vec<_> =
             positions.iter().map(|(partition, _)| TopicPartition::new(topic, partition)).collect();
         consumer.assign(partitions.iter().cloned()).await?;

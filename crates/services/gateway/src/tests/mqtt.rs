@@ -5,6 +5,7 @@ use std::num::NonZeroU16;
 
 use bytes::BytesMut;
 use ottla_client::admin::{CreatePartitionsOptions, NewPartitions};
+use ottla_client::producer::ProducerRecord;
 use ottla_http::server::{Listener, Server};
 use ottla_mqtt::codec::{
     Ack, Connect, Decoder, Packet, Publish, Qos, Reason, RetainHandling, Subscribe, SubscribeFilter,
@@ -298,4 +299,40 @@ async fn retained_messages_get_the_region_of_their_topic() {
     let region = Regions::new(site.node.admin.clone()).find(RETAINED_TOPIC).await.unwrap();
     assert_eq!(region.unwrap().to_string(), "eu-*");
     site.subscriber("display").await.expect(&["open"]).await;
+}
+
+#[tokio::test]
+async fn traffic_of_others_does_not_count_for_the_offline_limit() {
+    let site = Site::new(&[]).await;
+    drop(site.subscriber("display").await);
+
+    let producer = site.node.login.producer(&[]).unwrap();
+    let position = vec![b'x'; 500_000];
+    for _ in 0..5 {
+        let record = ProducerRecord {
+            topic: TOPIC,
+            key: Some(b"gps/1"),
+            value: Some(&position),
+            ..ProducerRecord::default()
+        };
+        producer.send(&record).await.unwrap().done().await.unwrap();
+    }
+    site.node.write(&["open"]).await;
+    assert_eq!(site.connect("display").await.message().await.payload, "open");
+}
+
+#[tokio::test]
+async fn slow_device_gets_each_message_once_while_the_topic_stays_busy() {
+    let site = Site::new(&[]).await;
+    let mut display = site.subscriber("display").await;
+    let payloads: Vec<String> = (0..3000).map(|number| format!("{number:500}")).collect();
+    let payloads: Vec<&str> = payloads.iter().map(String::as_str).collect();
+    site.node.write(&payloads[..2000]).await;
+
+    let write = async {
+        for part in payloads[2000..].chunks(20) {
+            site.node.write(part).await;
+        }
+    };
+    tokio::join!(write, display.expect(&payloads));
 }

@@ -197,6 +197,19 @@ impl CallerTopics {
         routes
     }
 
+    /// Filters that together match all of the caller's messages for a subscription in a Kafka topic. Under the rule `commands/%c`, the
+    /// subscription `commands/#` gives only the caller's own name.
+    #[must_use]
+    pub fn narrowed(&self, subscription: &Filter, kafka_topic: &str) -> Vec<String> {
+        let routes = self.routes(subscription).into_iter().filter(|route| route.kafka_topic == kafka_topic);
+        let wide = subscription.topics();
+        // Rules match names with `$` in another way than subscriptions do.
+        let narrow = |route: Route<'_>| {
+            route.personal.filter(|_| !wide.starts_with('$')).map(|own| intersection(wide, own.topics()))
+        };
+        routes.map(narrow).collect::<Option<_>>().unwrap_or_else(|| vec![wide.to_owned()])
+    }
+
     /// The Kafka topics of [`Self::routes`], each once.
     #[must_use]
     pub fn kafka_topics(&self, subscription: &Filter) -> Vec<&str> {
@@ -208,6 +221,21 @@ impl CallerTopics {
         }
         topics
     }
+}
+
+/// The filter for the names that two overlapping filters both match.
+fn intersection(one: &str, other: &str) -> String {
+    let mut ours = one.split('/');
+    let mut theirs = other.split('/');
+    let mut levels = Vec::new();
+    while let (Some(our), Some(their)) = (ours.next(), theirs.next()) {
+        match (our, their) {
+            ("#", _) => levels.extend([their].into_iter().chain(&mut theirs)),
+            (_, "#") => levels.extend([our].into_iter().chain(&mut ours)),
+            ("+", level) | (level, _) => levels.push(level),
+        }
+    }
+    levels.join("/")
 }
 
 /// The text before and behind the placeholder of a level, if it has one.
@@ -325,5 +353,16 @@ mod tests {
             "the rule \"a/#/b:c\" is wrong: the topic filter \"a/#/b\" has levels behind `#`; \
              write rules as `MQTT-FILTER:KAFKA-TOPIC`, with `;` between them"
         );
+    }
+
+    #[test]
+    fn subscription_is_narrowed_to_the_names_of_the_caller() {
+        let topics = "commands/%c/#:commands;#:mqtt".parse::<TopicMap>().unwrap().for_caller("", "7");
+        let narrowed = |filter, topic| topics.narrowed(&Filter::parse(filter).unwrap(), topic);
+        assert_eq!(narrowed("#", "commands"), ["commands/7/#"]);
+        assert_eq!(narrowed("+/+/stop/#", "commands"), ["commands/7/stop/#"]);
+        assert_eq!(narrowed("commands/+", "commands"), ["commands/7"]);
+        assert_eq!(narrowed("commands/#", "mqtt"), ["commands/#"]);
+        assert!(narrowed("commands/8", "commands").is_empty());
     }
 }

@@ -18,6 +18,7 @@ use std::sync::{Arc, OnceLock};
 
 use ottla_http::server::{Connection as Stream, ConnectionOptions, Listener, Running, Service, Threads};
 use ottla_service::handover::{self, TlsSettings};
+use ottla_service::memory::QUERY_SERVICE;
 use ottla_service::{Caller, Peer, ServiceContext};
 use parking_lot::Mutex;
 use serde_json::json;
@@ -30,6 +31,7 @@ use crate::error::{QueryError, Result, code};
 use crate::process::QueryProcess;
 use crate::session::{Place, Session};
 use crate::settings::{LEGACY, Settings, TypeRules};
+use crate::topics::CLIENT_ID;
 
 const CONNECTIONS_MAX: usize = 500;
 
@@ -95,13 +97,20 @@ impl QueryService {
         let acting = context.cluster.acting_for(caller);
         let logins = json!({
             "login": login(&acting)?,
+            "has_quota": context.cluster.node().is_some_and(|node| node.has_fetch_quota(caller, CLIENT_ID.1)),
             "masks": context.cluster.masks(caller).to_string(),
             "own": login(context.cluster.own())?,
             "registry": client(&peers.registry),
             "sql": client(&peers.sql),
         });
-        let process =
-            process.get_or_init(|| Arc::new(QueryProcess::new(with_spill_directory(limits), *process_bytes)));
+        let process = process.get_or_init(|| {
+            let process = Arc::new(QueryProcess::new(with_spill_directory(limits), *process_bytes));
+            let measured = Arc::downgrade(&process);
+            context.cluster.memory().add_gauge(QUERY_SERVICE, move || {
+                measured.upgrade().map_or(0, |process| process.resident_bytes())
+            });
+            process
+        });
         let place = Place::Child(Arc::clone(process), logins.into());
 
         let mut settings = Settings::new(caller.principal.name());

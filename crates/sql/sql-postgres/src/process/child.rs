@@ -7,7 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use datafusion::arrow::array::{Array, ArrayRef, AsArray};
+use ottla_client::consumer::{SharedReads, Sharing};
 use ottla_service::handover;
+use ottla_service::memory::QUERY_SERVICE;
+use ottla_service::{ReadAccess, SharingRule};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt;
@@ -40,6 +43,7 @@ pub(super) const STUCK: &str = "a cancelled query did not stop";
 
 struct Server {
     engine: Engine,
+    reads: SharedReads,
     row_bytes_max: usize,
     watchdog: Mutex<Watchdog>,
     /// The clients of Kafka, by the logins that they use.
@@ -62,10 +66,12 @@ fn listen(argument: &str) -> io::Result<Infallible> {
     let engine = Engine::new(with_spill_directory(Limits { niceness: 0, ..limits })?)?;
     let server = Arc::new(Server {
         engine,
+        reads: SharedReads::new(process_bytes / 4),
         row_bytes_max: messages::row_bytes_max(process_bytes),
         watchdog: Mutex::default(),
         clusters: Mutex::default(),
     });
+    server.reads.start();
     memory::limit(process_bytes)?;
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         let (listener, mut sweep) = (UnixListener::bind(format!("\0{socket}"))?, tokio::time::interval(SWEEP_INTERVAL));
@@ -184,10 +190,17 @@ impl Server {
         if let Some(cluster) = clusters.get(&key) {
             return Ok(Arc::clone(cluster));
         }
+        // Only the node can check permissions, so the queries of different users share no records.
+        let sharing = if logins["has_quota"] == true { Sharing::None } else { Sharing::Login };
+        let reads = ReadAccess {
+            reads: self.reads.clone(),
+            service: QUERY_SERVICE,
+            rule: SharingRule::Fixed(sharing),
+        };
         let source = || {
             Ok::<_, String>(Source {
                 user: user.to_owned(),
-                login: handover::read_login(&logins["login"])?,
+                login: handover::read_login(&logins["login"])?.with_reads(reads),
                 registry: handover::read_client(&logins["registry"])?,
                 sql: handover::read_client(&logins["sql"])?,
                 own_login: Some(handover::read_login(&logins["own"])?),

@@ -1,8 +1,8 @@
 //! How much memory the process for queries gets, and the limit that the kernel holds it to.
 
-use std::path::Path;
 use std::{fs, io};
 
+use ottla_service::memory::{available_bytes, process_bytes};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// What the process needs besides the rows of its queries.
@@ -20,9 +20,10 @@ pub struct MemoryLimits {
 }
 
 impl MemoryLimits {
-    /// The limits for `ottla.query.memory` and `ottla.query.process.memory` on this machine.
-    pub fn new(pool_bytes: usize, process_bytes: Option<usize>) -> Self {
-        Self::within(pool_bytes, process_bytes, available_bytes())
+    /// The limits for `ottla.query.memory`, `ottla.query.process.memory` and `ottla.memory` on this machine.
+    pub fn new(pool_bytes: usize, process_bytes: Option<usize>, node_bytes: Option<usize>) -> Self {
+        // The budgets of the other services take half of `ottla.memory`.
+        Self::within(pool_bytes, process_bytes, node_bytes.map_or_else(available_bytes, |bytes| bytes / 2))
     }
 
     fn within(pool_bytes: usize, process_bytes: Option<usize>, available_bytes: usize) -> Self {
@@ -35,32 +36,12 @@ impl MemoryLimits {
     }
 }
 
-/// The memory of the machine, or the lowest limit of this process's control groups.
-fn available_bytes() -> usize {
-    let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let files = groups.lines().filter_map(|line| match line.splitn(3, ':').collect::<Vec<_>>()[..] {
-        [_, "", group] => Some(("/sys/fs/cgroup", group, "memory.max")),
-        [_, "memory", group] => Some(("/sys/fs/cgroup/memory", group, "memory.limit_in_bytes")),
-        _ => None,
-    });
-    let files = files.flat_map(|(root, group, name)| {
-        Path::new(group).ancestors().map(move |group| format!("{root}{}/{name}", group.display()))
-    });
-    let limits = files.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok());
-    limits.chain(kibibytes("/proc/meminfo", "MemTotal:").map(|total| total << 10)).min().unwrap_or(usize::MAX)
-}
-
-fn kibibytes(file: &str, field: &str) -> Option<usize> {
-    let text = fs::read_to_string(file).ok()?;
-    text.lines().find_map(|line| line.strip_prefix(field))?.split_whitespace().next()?.parse().ok()
-}
-
 /// Lets this process allocate this much more. The stacks of threads count, so all must have started.
 pub(super) fn limit(bytes: usize) -> io::Result<()> {
-    let used = kibibytes("/proc/self/status", "VmData:")
+    let used = process_bytes(std::process::id(), "VmData:")
         .ok_or_else(|| io::Error::other("/proc/self/status has no VmData"))?;
     let Rlimit { current, maximum } = getrlimit(Resource::Data);
-    let wanted = (used << 10).saturating_add(bytes) as u64;
+    let wanted = used.saturating_add(bytes) as u64;
     setrlimit(Resource::Data, Rlimit { current: Some(wanted.min(current.unwrap_or(u64::MAX))), maximum })?;
     setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) })?;
     // If the machine runs out of memory all the same, the kernel then chooses this process, and not the broker.

@@ -75,6 +75,15 @@ impl QueryProcess {
         Self { limits, process_bytes, current: Mutex::default(), turn: Default::default(), long_rows }
     }
 
+    /// The memory of the running process, without mapped files.
+    pub(crate) fn resident_bytes(&self) -> usize {
+        let running =
+            self.current.lock().clone().filter(|child| matches!(*child.state.borrow(), State::Ready));
+        running
+            .and_then(|child| ottla_service::memory::process_bytes(child.id, "RssAnon:"))
+            .unwrap_or_default()
+    }
+
     pub(crate) fn start(
         self: &Arc<Self>,
         logins: &Value,

@@ -15,7 +15,7 @@ use ottla_wire::{ErrorCode, Uuid};
 
 use crate::error::{QueryError, Result, code};
 
-pub(super) const CLIENT_ID: (&str, &str) = ("client.id", "ottla-query");
+pub(crate) const CLIENT_ID: (&str, &str) = ("client.id", "ottla-query");
 
 /// Where a session reads, and as which user.
 #[derive(Debug, Clone)]

@@ -6,6 +6,7 @@ use std::time::Duration;
 use datafusion::arrow::array::{ArrayRef, RecordBatch, StringArray, TimestampMicrosecondArray};
 use ottla_client::TopicPartition;
 use ottla_client::consumer::Consumer;
+use ottla_client::consumer::{MemoryCharge, ReaderKind};
 use ottla_record::Offset;
 
 use super::cluster::{Cluster, Topic};
@@ -19,13 +20,13 @@ pub(crate) struct Follower {
     consumer: Box<Consumer>,
     topic: Arc<Topic>,
     zone: Zone,
+    /// The memory of the last records, which count until the subscriber asks for more.
+    charge: Option<Arc<MemoryCharge>>,
 }
 
 impl Follower {
     pub(super) async fn open(cluster: &Cluster, topic: Arc<Topic>, zone: Zone) -> Result<Self> {
-        let settings =
-            SETTINGS.map(|(key, value)| (key, if key == "fetch.max.wait.ms" { "500" } else { value }));
-        let consumer = cluster.source.login.consumer(&settings);
+        let consumer = cluster.source.login.reader(ReaderKind::Client, &SETTINGS);
         let mut consumer =
             Box::new(consumer.map_err(|error| QueryError::new(code::CONNECTION, error.to_string()))?);
         let partition = |number: &i32| TopicPartition::new(topic.name.clone(), *number);
@@ -36,13 +37,16 @@ impl Follower {
                 .seek(&partition(number), Offset(offsets.end))
                 .map_err(|error| explained(&topic, error))?;
         }
-        Ok(Self { consumer, topic, zone })
+        Ok(Self { consumer, topic, zone, charge: None })
     }
 
     /// The next records as `_key`, `_time` and `_value`. There may be none.
     pub(crate) async fn next(&mut self) -> Result<RecordBatch> {
+        self.charge = None;
         let records =
             self.consumer.poll(POLL_TIMEOUT).await.map_err(|error| explained(&self.topic, error))?;
+        self.charge = records.charge().cloned();
+
         let known = self.consumer.client().metadata().cluster();
         if known.topic(&self.topic.name).is_some_and(|now| !now.id.is_zero() && now.id != self.topic.id) {
             return Err(QueryError::new(

@@ -29,6 +29,7 @@ use datafusion::catalog::TableProvider;
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
+pub(crate) use self::cluster::CLIENT_ID;
 pub(crate) use self::cluster::Cluster;
 pub use self::cluster::Source;
 use self::cluster::Topic;

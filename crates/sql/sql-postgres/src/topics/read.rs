@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::TopicPartition;
+use ottla_client::consumer::ReaderKind;
 use ottla_client::consumer::{Consumer, ConsumerError, ConsumerRecord, ConsumerRecords};
 use ottla_record::Offset;
 use tokio::time::Instant;
@@ -20,7 +21,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// How often a reader that gets nothing looks whether its topic still exists.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-pub(super) const SETTINGS: [(&str, &str); 7] = [
+pub(super) const SETTINGS: [(&str, &str); 6] = [
     CLIENT_ID,
     ("isolation.level", "read_committed"),
     // Records that retention removes under the reader must be an error.
@@ -28,7 +29,6 @@ pub(super) const SETTINGS: [(&str, &str); 7] = [
     ("enable.auto.commit", "false"),
     ("allow.auto.create.topics", "false"),
     ("fetch.max.bytes", "4194304"),
-    ("fetch.max.wait.ms", "10"),
 ];
 
 /// Reads one range of each partition to its end.
@@ -56,10 +56,10 @@ impl RangeReader {
             .collect();
         let mut consumer = None;
         if !unread.is_empty() {
-            let opened = cluster
-                .source
-                .login
-                .consumer(&[&SETTINGS[..], &[("max.poll.records", &*records_max.to_string())]].concat());
+            let opened = cluster.source.login.reader(
+                ReaderKind::Job,
+                &[&SETTINGS[..], &[("max.poll.records", &*records_max.to_string())]].concat(),
+            );
             let consumer = consumer
                 .insert(opened.map_err(|error| QueryError::new(code::CONNECTION, error.to_string()))?);
             let partitions: Vec<_> = unread.iter().map(|(partition, _)| partition.clone()).collect();

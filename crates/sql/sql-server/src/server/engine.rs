@@ -24,6 +24,7 @@ use super::forward::Peers;
 use super::views::Views;
 use super::{embeddings, inference, predictors, start};
 use crate::rights::{Needs, Rights};
+use crate::tasks::push_memory::PushMemory;
 use crate::tasks::{Budget, Runners, Status, Stores, Upstream, member_name};
 use ottla_sql::views::{Compile, QUERY_PREFIX};
 
@@ -91,6 +92,7 @@ pub(super) struct Engine {
     pub(super) views: Views,
     /// Push queries by their ids, with their users and handles to stop them.
     pub(super) pushes: Mutex<BTreeMap<String, (Principal, AbortHandle)>>,
+    pub(super) push_memory: Arc<PushMemory>,
 }
 
 impl Engine {
@@ -107,7 +109,14 @@ impl Engine {
         let address = clients.context().advertised_host.as_ref().map(|host| format!("{host}:{port}"));
         let own = clients.context().cluster.own();
         let admin = own.admin(&[("client.id", "ottla-sql")])?;
-        let budget = Budget::new(config.memory);
+
+        let budget = Arc::new(Budget::new(config.memory));
+        let directory = Arc::new(StateDirectory::new(directory, budget.state_bytes()));
+        let memory = clients.context().cluster.memory();
+        let push_memory =
+            PushMemory::new(memory.readers_max(), memory.service_bytes().max(config.memory as usize));
+        super::metrics::report_memory(memory, &budget, &directory, &push_memory);
+
         let audit =
             AuditTopic::new(own.clone(), config.service_id.clone(), config.internal_replicas, admin.clone());
         let keys = Keys::new(&config.config_providers, Callers::of(&config.listener))?;
@@ -119,8 +128,9 @@ impl Engine {
             views: Views::new(compile),
             admin,
             commands: command_topic(&config, own),
-            directory: Arc::new(StateDirectory::new(directory, budget.state_bytes())),
-            budget: Arc::new(budget),
+            directory,
+            budget,
+            push_memory,
             models: Arc::new(Models::new(config.models.clone(), keys, audit, store)),
             pushes: Mutex::default(),
             cleanups: watch::Sender::new(()),

@@ -6,6 +6,7 @@ use ottla_wire::ErrorCode;
 use serde_json::{Value, json};
 
 use crate::rights::Forbidden;
+use crate::tasks::push_memory::PushLimit;
 use crate::tasks::{PullError, RunError, SchemaError};
 
 /// ksqlDB's code for a caller that lacks a right.
@@ -67,6 +68,12 @@ impl From<RunError> for ApiError {
             RunError::Client(error) => Self::of_kafka("read the topic", &error),
             error => Self::failed(format!("cannot read the topic: {error}")),
         }
+    }
+}
+
+impl From<PushLimit> for ApiError {
+    fn from(limit: PushLimit) -> Self {
+        Self::new(42900, limit.to_string())
     }
 }
 

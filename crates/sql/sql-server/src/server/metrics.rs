@@ -1,11 +1,33 @@
 //! The metrics of persistent queries.
 
+use std::sync::Arc;
+
 use ottla_service::Sample;
+use ottla_service::memory::NodeMemory;
 use ottla_sql::plan::PersistentQuery;
+use ottla_sql::state::StateDirectory;
 
 use super::engine::Engine;
 use super::entities::state;
+use crate::tasks::Budget;
 use crate::tasks::Health;
+use crate::tasks::push_memory::PushMemory;
+
+/// Adds the stores and the pull and push queries to the node's report of memory.
+pub(super) fn report_memory(
+    memory: &NodeMemory,
+    budget: &Arc<Budget>,
+    directory: &Arc<StateDirectory>,
+    pushes: &Arc<PushMemory>,
+) {
+    let budget = Arc::clone(budget);
+    let directory = Arc::downgrade(directory);
+    let pushes = Arc::clone(pushes);
+    memory.add_gauge("sql", move || {
+        let store_bytes = directory.upgrade().map_or(0, |directory| directory.memory_bytes());
+        (store_bytes + budget.pulled_bytes()) as usize + pushes.bytes()
+    });
+}
 
 /// The values for all queries of this process.
 pub(super) fn samples(engine: &Engine) -> Vec<Sample> {

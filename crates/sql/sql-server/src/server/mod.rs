@@ -101,7 +101,12 @@ impl Service for SqlServer {
     const THREADS: Threads = Threads { name: "sql", workers: 0, stack_bytes: ottla_sql::parser::STACK_BYTES };
 
     fn connections(&self) -> ConnectionOptions {
-        ConnectionOptions { tls: self.context.tls.clone(), ..ConnectionOptions::default() }
+        ConnectionOptions {
+            tls: self.context.tls.clone(),
+            keepalive: true,
+            memory_pressure: Some(self.context.cluster.memory().pressure()),
+            ..ConnectionOptions::default()
+        }
     }
 
     fn guard(&self) -> Option<Guard> {

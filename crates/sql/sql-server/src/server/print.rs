@@ -2,78 +2,89 @@
 
 use std::time::Duration;
 
-use axum::body::{Body, Bytes};
 use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
+use futures_util::StreamExt;
 use futures_util::stream;
 use ottla_client::TopicPartition;
-use ottla_client::consumer::{Consumer, ConsumerError, ConsumerRecord};
+use ottla_client::consumer::{Consumer, ConsumerRecord};
+use ottla_client::consumer::{ConsumerRecords, ReaderKind};
+use ottla_http::server::paced_body;
 use ottla_sql::parser::ast::Print;
 use ottla_sql::types::timestamp_text;
-use tokio::sync::mpsc;
 
 use super::engine::Engine;
 use super::error::ApiError;
 use super::start::topic_size;
 use crate::rights::Rights;
+use crate::tasks::push_memory::PushPlace;
 
-const POLL: Duration = Duration::from_millis(200);
-
-/// The maximum number of lines that wait to be sent.
-const LINES_MAX: usize = 100;
+const POLL: Duration = Duration::from_secs(5);
 
 /// Runs a `PRINT` statement.
 pub(super) async fn print(engine: &Engine, rights: &Rights, print: &Print) -> Result<Response, ApiError> {
+    let place = engine.push_memory.admit()?;
     let (partitions, _) = topic_size(&engine.clients.admin(rights.caller())?, &print.topic).await?;
-    let mut consumer = engine.clients.login(rights.caller()).consumer(&[
-        ("allow.auto.create.topics", "false"),
-        ("client.id", "ottla-sql-print"),
-        ("isolation.level", "read_committed"),
-        ("auto.offset.reset", if print.from_beginning { "earliest" } else { "latest" }),
-    ])?;
+    let mut consumer = engine.clients.login(rights.caller()).reader(
+        ReaderKind::Client,
+        &[
+            ("allow.auto.create.topics", "false"),
+            ("client.id", "ottla-sql-print"),
+            ("isolation.level", "read_committed"),
+            ("auto.offset.reset", if print.from_beginning { "earliest" } else { "latest" }),
+        ],
+    )?;
     let partitions = (0..partitions).map(|number| TopicPartition::new(print.topic.as_str(), number));
     consumer.assign(partitions).await.map_err(|error| ApiError::failed(error.to_string()))?;
-    let (sender, lines) = mpsc::channel(LINES_MAX);
-    let print = print.clone();
-    tokio::spawn(async move {
-        if let Err(error) = send(&mut consumer, &print, &sender).await {
-            let _ = sender.send(format!("{error}\n")).await;
-        }
-        let _ = consumer.close(POLL).await;
+
+    let printer = Box::new(Printer {
+        consumer,
+        print: print.clone(),
+        records: ConsumerRecords::default(),
+        seen: 0,
+        left: print.limit.unwrap_or(u64::MAX),
+        _place: place,
     });
-    let body = stream::unfold(lines, |mut lines| async move {
-        let line = lines.recv().await?;
-        Some((Ok::<_, std::convert::Infallible>(Bytes::from(line)), lines))
-    });
-    Ok(([(header::CONTENT_TYPE, "text/plain; charset=utf-8")], Body::from_stream(body)).into_response())
+    let parts = stream::unfold(printer, async |mut printer| Some((printer.next().await?, printer)));
+    Ok(([(header::CONTENT_TYPE, "text/plain; charset=utf-8")], paced_body(parts.flat_map(stream::iter)))
+        .into_response())
 }
 
-/// Sends lines until the limit is reached or the client has closed the connection.
-async fn send(
-    consumer: &mut Consumer,
-    print: &Print,
-    lines: &mpsc::Sender<String>,
-) -> Result<(), ConsumerError> {
-    let (mut seen, mut printed) = (0_u64, 0_u64);
-    while !lines.is_closed() {
-        for record in consumer.poll(POLL).await?.iter() {
-            if print.limit.is_some_and(|limit| printed >= limit) {
-                return Ok(());
+struct Printer {
+    consumer: Consumer,
+    print: Print,
+    /// The records of the last lines. They count as the memory of these lines until the client has read them.
+    records: ConsumerRecords,
+    seen: u64,
+    /// The lines until the limit.
+    left: u64,
+    _place: PushPlace,
+}
+
+impl Printer {
+    /// The next lines; none after the limit or an error.
+    async fn next(&mut self) -> Option<Vec<String>> {
+        let mut lines = Vec::new();
+        while self.left > 0 && lines.is_empty() {
+            self.records = ConsumerRecords::default();
+            match self.consumer.poll(POLL).await {
+                Ok(records) => self.records = records,
+                Err(error) => {
+                    self.left = 0;
+                    return Some(vec![format!("{error}\n")]);
+                }
             }
-            seen += 1;
-            if !(seen - 1).is_multiple_of(print.interval) {
-                continue;
-            }
-            printed += 1;
-            if lines.send(line(&record)).await.is_err() {
-                return Ok(());
+
+            for record in self.records.iter() {
+                if self.left > 0 && self.seen.is_multiple_of(self.print.interval) {
+                    self.left -= 1;
+                    lines.push(line(&record));
+                }
+                self.seen += 1;
             }
         }
-        if print.limit.is_some_and(|limit| printed >= limit) {
-            return Ok(());
-        }
+        (!lines.is_empty()).then_some(lines)
     }
-    Ok(())
 }
 
 fn line(record: &ConsumerRecord<'_>) -> String {

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use axum::body::{Body, Bytes};
 use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
 use futures_util::{FutureExt as _, stream};
+use ottla_http::server::paced_body;
 use ottla_sql::formats::{Column, json_text};
 use ottla_sql::parser::ast::{Emit, Query, SourceKind, Statement};
 use ottla_sql::parser::parse_all;
@@ -170,6 +170,7 @@ fn start_push_query(
         from_latest: properties.from_latest && !ends_at_latest,
         ends_at_latest,
         bytes_max: engine.budget.state_bytes(),
+        place: engine.push_memory.admit()?,
         schemas: engine.clients.schemas(caller)?,
         models: Arc::clone(&engine.models),
         upstream: Arc::clone(&engine.upstream),
@@ -237,14 +238,14 @@ fn respond(answer: Answer, format: ResponseFormat, request: &Request) -> Respons
     };
     let body = stream::unfold(start, |mut writer| async move {
         let chunk = writer.next_chunk().await?;
-        Some((Ok::<_, std::convert::Infallible>(Bytes::from(chunk)), writer))
+        Some((chunk, writer))
     });
     let media_type = match format {
         ResponseFormat::Array => "application/vnd.ksql.v1+json",
         ResponseFormat::Lines => "application/vnd.ksqlapi.delimited.v1",
         ResponseFormat::List => "application/json",
     };
-    ([(header::CONTENT_TYPE, media_type)], Body::from_stream(body)).into_response()
+    ([(header::CONTENT_TYPE, media_type)], paced_body(body)).into_response()
 }
 
 /// A response that is being written.
@@ -287,6 +288,10 @@ impl ResponseWriter {
                     Some(Ok((row_text(&row.values, &self.answer.columns), row.is_tombstone)))
                 }
                 Some(PushItem::Warning(message)) => return Some(self.warning(&message)),
+                Some(PushItem::Barrier(barrier)) => {
+                    let _ = barrier.send(());
+                    return Some(String::new());
+                }
                 Some(PushItem::Failure(message)) => Some(Err(message)),
                 None => None,
             },

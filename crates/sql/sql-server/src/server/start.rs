@@ -33,6 +33,9 @@ const DAY_MS: i64 = 86_400_000;
 /// Deleted records leave the disk with their segment, so segments are small, as in Kafka Streams.
 const REPARTITION_SEGMENT_BYTES: u32 = 50 << 20;
 
+/// Compaction leaves the last segment alone. It has room for the largest record of a view.
+const CHANGELOG_SEGMENT_BYTES: u32 = 32 << 20;
+
 /// A runner may have to read the whole positions topic, and compaction leaves the last segment alone.
 const POSITIONS_SEGMENT_BYTES: u32 = 8 << 20;
 
@@ -268,6 +271,7 @@ impl PlannedQuery {
             let policy = if store.retention.is_some() { "compact,delete" } else { "compact" };
             let mut topic = self.row_topic(name, partitions, replicas, policy, region);
             topic.configs.insert(COMPACTION_LAG.into(), KEPT_MS.to_string().into());
+            topic.configs.insert("segment.bytes".into(), CHANGELOG_SEGMENT_BYTES.to_string().into());
             if let Some(retention) = store.retention {
                 // One day more, as in Kafka Streams. Records have the time of their commit, so old rows stay as
                 // long as new ones.
@@ -437,6 +441,12 @@ pub(super) async fn run(
     command: &Command,
     new_query: PlannedQuery,
 ) -> std::result::Result<String, String> {
+    tokio::spawn(ottla_service::limit_segments(
+        engine.admin().clone(),
+        new_query.changelogs(),
+        CHANGELOG_SEGMENT_BYTES,
+    ));
+
     let (config, text) = (engine.config(), &command.statement);
     let size = topic_size(engine.admin(), &new_query.planned.from.topic).await.ok();
     let partitions = size.map_or(1, |(count, _)| count as usize);

@@ -40,6 +40,11 @@ impl Budget {
         self.bytes / 2
     }
 
+    /// What pull queries have reserved.
+    pub(crate) fn pulled_bytes(&self) -> u64 {
+        self.pulled.load(Ordering::Relaxed)
+    }
+
     /// Adds a runner until the returned share is dropped.
     pub(crate) fn add_runner(self: &Arc<Self>) -> Share {
         self.runners.fetch_add(1, Ordering::Relaxed);

@@ -12,6 +12,7 @@ mod pull;
 mod pull_tests;
 mod purge;
 mod push;
+pub(crate) mod push_memory;
 mod push_problems;
 mod query_regions;
 mod query_topics;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ottla_client::admin::OffsetSpec;
+use ottla_client::consumer::ReaderKind;
 use ottla_client::consumer::{Consumer, ConsumerRecords};
 use ottla_client::partitioner::partition_of_key;
 use ottla_client::{Admin, TopicPartition};
@@ -20,9 +21,11 @@ use ottla_sql::state::Memory;
 use ottla_sql::topics::{list_offsets, offsets_since, partitions_of};
 use ottla_sql::types::Value;
 use tokio::sync::mpsc;
+use tokio::sync::oneshot;
 
 use super::pace::{Pace, schedule};
 use super::partitions::repartition_sizes;
+use super::push_memory::PushPlace;
 use super::push_problems::PushProblems;
 use super::quiet::{QUIET_AFTER, Times, waiting_stages};
 use super::runner::RunError;
@@ -32,6 +35,15 @@ use super::upstream::Upstream;
 use crate::rights::{Needs, Rights};
 
 const POLL: Duration = Duration::from_millis(50);
+
+/// The wait of a query in which nothing depends on the time.
+const IDLE_POLL: Duration = Duration::from_millis(500);
+
+/// The most records of a poll.
+const RECORDS_MAX: usize = 500;
+
+/// The most bytes of records that wait for other partitions, before those with a backlog are paused.
+const QUEUED_BYTES_MAX: usize = 4 << 20;
 
 /// A row of the result.
 #[derive(Debug, Clone, PartialEq)]
@@ -46,6 +58,8 @@ pub(crate) struct PushRow {
 pub(crate) enum PushItem {
     Row(PushRow),
     Warning(String),
+    /// The query polls again once this is dropped, so a client that stalls holds the rows of one poll at most.
+    Barrier(oneshot::Sender<()>),
     /// The query has ended with this error.
     Failure(String),
 }
@@ -65,6 +79,7 @@ pub(crate) struct Push {
     pub(crate) from_latest: bool,
     /// The maximum size of its state.
     pub(crate) bytes_max: u64,
+    pub(crate) place: PushPlace,
     /// Whether the query ends at the end offsets that the topics have at its start.
     pub(crate) ends_at_latest: bool,
     /// If it ends, a timestamp before which it needs no records.
@@ -82,14 +97,16 @@ impl Push {
         }
     }
 
-    async fn send_rows(self, rows: &mpsc::Sender<PushItem>) -> Result<(), RunError> {
+    async fn send_rows(mut self, rows: &mpsc::Sender<PushItem>) -> Result<(), RunError> {
         let plan = Arc::new(self.planned.plan);
-        let mut consumer = self.login.consumer(&[
-            ("allow.auto.create.topics", "false"),
-            ("client.id", "ottla-sql-push"),
-            ("isolation.level", "read_committed"),
-            ("fetch.max.wait.ms", "100"),
-        ])?;
+        let mut consumer = self.login.reader(
+            ReaderKind::Client,
+            &[
+                ("allow.auto.create.topics", "false"),
+                ("client.id", "ottla-sql-push"),
+                ("isolation.level", "read_committed"),
+            ],
+        )?;
         let sizes = assign(&mut consumer, &self.admin, &plan, self.from_latest).await?;
         // Queries that were just created have yet to compute the versions. Later on, they are less behind than rows wait.
         let (obstacles, mut obstacle) = mpsc::unbounded_channel();
@@ -122,6 +139,8 @@ impl Push {
             repartitions,
             bytes_max: self.bytes_max as usize / sizes.into_iter().max().unwrap_or(1).max(1) as usize,
             results: VecDeque::new(),
+            stores: Vec::new(),
+            record_bytes: 1 << 10,
             problems: PushProblems::default(),
         };
         let topic = Some(self.planned.from.topic.clone()).filter(|_| inputs == 1);
@@ -130,20 +149,30 @@ impl Push {
             if self.ends_at_latest && ends.is_empty() {
                 break;
             }
+            tasks.limit_queues(&mut consumer, QUEUED_BYTES_MAX.min(self.place.fair_bytes() / 4))?;
+            let wait = if self.ends_at_latest || tasks.is_waiting() { POLL } else { IDLE_POLL };
             let records = tokio::select! {
-                records = consumer.poll(POLL) => records,
+                records = consumer.poll(wait) => records,
                 () = rows.closed() => break,
             };
             self.rights.require_needs(&self.needs)?;
             load_all(&tasks.plan.predictors).await.map_err(RunError::Query)?;
-            tasks.add(&records?, &self.schemas).await?;
+            let records = records?;
+            tasks.add(&records, &self.schemas).await?;
+            // The rows count in place of their records.
+            let _charge = records.charge().cloned();
+            drop(records);
+
             tasks.update_has_more(&consumer);
             tasks.run()?;
             tasks.check_quiet_partitions(Instant::now())?;
+            self.place.resize(tasks.bytes()).map_err(|limit| RunError::Query(limit.to_string()))?;
+
             // This comes before the rows, since a LIMIT may end the query among them.
             if let Some(warning) = tasks.problems.poll_warning(Instant::now()) {
                 let _ = rows.send(PushItem::Warning(warning)).await;
             }
+            let has_rows = !tasks.results.is_empty();
             while !tasks.results.is_empty() && !rows.is_closed() {
                 for row in tasks.next_results(&self.models, &asker).await? {
                     let Some(row) = push_row(row, self.planned.kind, &self.planned.key_columns) else {
@@ -154,6 +183,12 @@ impl Push {
                     }
                 }
             }
+            if has_rows {
+                let (barrier, passed) = oneshot::channel();
+                drop(rows.send(PushItem::Barrier(barrier)).await);
+                let _ = passed.await;
+            }
+
             for partition in ends.keys().cloned().collect::<Vec<_>>() {
                 if consumer.position(&partition).await? >= ends[&partition] {
                     ends.remove(&partition);
@@ -232,23 +267,29 @@ struct Tasks {
     /// The rows of the result that have not been sent yet.
     results: VecDeque<Row>,
     problems: PushProblems,
+    stores: Vec<Arc<Memory>>,
+    /// The mean size of the last records.
+    record_bytes: usize,
 }
 
 impl Tasks {
     fn task(&mut self, partition: i32) -> &mut Task {
         self.tasks.entry(partition).or_insert_with(|| {
             let partition = Partition { number: partition, count: self.partitions };
-            Task::new(
-                Arc::clone(&self.plan),
-                PlanOutput::Rows,
-                partition,
-                Arc::new(Memory::new(self.bytes_max)),
-            )
+            let store = Arc::new(Memory::new(self.bytes_max));
+            self.stores.push(Arc::clone(&store));
+            Task::new(Arc::clone(&self.plan), PlanOutput::Rows, partition, store)
         })
     }
 
     /// Adds records to the queues of their tasks.
     async fn add(&mut self, records: &ConsumerRecords, schemas: &SchemaStore) -> Result<(), RunError> {
+        let bytes: usize = records
+            .iter()
+            .map(|record| size_of::<QueuedRecord>() + record.value().map_or(0, <[u8]>::len))
+            .sum();
+        self.record_bytes = bytes.checked_div(records.count()).unwrap_or(self.record_bytes);
+
         for part in records.partitions() {
             let topic = &*part.partition().topic;
             let Some(input) = self.plan.readers(topic).first().copied() else { continue };
@@ -259,6 +300,38 @@ impl Tasks {
             }
         }
         Ok(())
+    }
+
+    /// The size of the state and of the queued records.
+    fn bytes(&self) -> usize {
+        let inputs = self.plan.inputs.len() + self.plan.repartitions.len();
+        let queued = self.tasks.values().flat_map(|task| (0..inputs).map(|input| task.queued_bytes(input)));
+        queued.chain(self.stores.iter().map(|store| store.bytes())).sum()
+    }
+
+    /// Whether rows may follow without a new record.
+    fn is_waiting(&self) -> bool {
+        self.quiet_check.is_some() || self.tasks.values().any(Task::has_records)
+    }
+
+    /// Keeps the queues near `bytes_max` if the plan merges partitions by time. One that is ahead would otherwise queue its backlog.
+    fn limit_queues(&self, consumer: &mut Consumer, bytes_max: usize) -> Result<(), RunError> {
+        if self.plan.inputs.len() == 1 && self.pace.lead.is_none() {
+            return Ok(());
+        }
+        let partitions = consumer.assignment();
+        let share = bytes_max / partitions.len().max(1);
+        consumer.set_max_poll_records((share / self.record_bytes).min(RECORDS_MAX));
+
+        let (ahead, others): (Vec<_>, Vec<_>) = partitions.into_iter().partition(|partition| {
+            let input = self.plan.readers(&partition.topic).first().copied();
+            let queue = self.tasks.get(&partition.partition).zip(input);
+            // The lag of a paused partition is not updated, so one without a lag would seem to have no more records.
+            queue.is_some_and(|(task, input)| task.queued_bytes(input) > share)
+                && consumer.current_lag(partition).is_some_and(|lag| lag > 0)
+        });
+        consumer.pause(&ahead)?;
+        Ok(consumer.resume(&others)?)
     }
 
     /// Tells each task which of its topics have more records to fetch.
@@ -275,7 +348,7 @@ impl Tasks {
     async fn next_results(&mut self, models: &Arc<Models>, asker: &Arc<Asker>) -> Result<Vec<Row>, RunError> {
         let calls = &self.plan.models;
         if calls.is_empty() {
-            return Ok(self.results.drain(..).collect());
+            return Ok(std::mem::take(&mut self.results).into());
         }
         let partition = self.results.front().map_or(0, |row| row.partition);
         let of_partition = self.results.iter().take_while(|row| row.partition == partition);

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use ottla_client::TopicPartition;
+use ottla_client::consumer::ReaderKind;
 use ottla_client::consumer::{Consumer, ConsumerRecord, ConsumerRecords};
 use ottla_record::Offset;
 use ottla_service::KafkaLogin;
@@ -44,15 +45,17 @@ impl Scan {
         login: &KafkaLogin,
         ranges: &BTreeMap<TopicPartition, Range<Offset>>,
     ) -> Result<Self, RunError> {
-        let mut consumer = login.consumer(&[
-            ("allow.auto.create.topics", "false"),
-            ("client.id", "ottla-sql-pull"),
-            ("isolation.level", "read_committed"),
-            ("fetch.max.wait.ms", "100"),
-            ("max.poll.records", "2000"),
-            // If retention overtakes the scan, its result would lack records.
-            ("auto.offset.reset", "none"),
-        ])?;
+        let mut consumer = login.reader(
+            ReaderKind::Job,
+            &[
+                ("allow.auto.create.topics", "false"),
+                ("client.id", "ottla-sql-pull"),
+                ("isolation.level", "read_committed"),
+                ("max.poll.records", "2000"),
+                // If retention overtakes the scan, its result would lack records.
+                ("auto.offset.reset", "none"),
+            ],
+        )?;
         let ranges = || ranges.iter().filter(|(_, range)| !range.is_empty());
         let ends: BTreeMap<_, _> =
             ranges().map(|(partition, range)| (partition.clone(), range.end)).collect();

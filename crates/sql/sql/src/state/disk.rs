@@ -251,6 +251,13 @@ impl StateDirectory {
         Self { path: path.into(), memory, opened: Mutex::default() }
     }
 
+    /// The size of the database's cache and write buffers. It never waits, and is 0 while the database is opened or rewritten.
+    pub fn memory_bytes(&self) -> u64 {
+        let Some(shared) = self.opened.try_lock().and_then(|opened| opened.clone()) else { return 0 };
+        let Some(files) = shared.files.try_read() else { return 0 };
+        files.as_ref().map_or(0, |files| files.database.cache_size() + files.database.write_buffer_size())
+    }
+
     /// The open database.
     fn shared(&self) -> Result<Arc<Shared>, StoreError> {
         let mut opened = self.opened.lock();

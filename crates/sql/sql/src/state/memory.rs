@@ -28,6 +28,11 @@ impl Memory {
     pub fn new(bytes_max: usize) -> Self {
         Self { entries: RwLock::default(), bytes_max }
     }
+
+    /// About how many bytes the entries use.
+    pub fn bytes(&self) -> usize {
+        self.entries.read().bytes
+    }
 }
 
 impl KeyValues for Memory {

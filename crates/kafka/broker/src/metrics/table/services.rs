@@ -40,6 +40,24 @@ family! { "Services":
     });
     WEBHOOK_EVENTS = Metric::counter("ottla_webhook_events", Unit::Number, "Events that a webhook has stored, dropped as repeats, or refused")
     .by(&["webhook", "outcome"]);
+    MEMORY_LIMIT = Metric::gauge("ottla_memory_limit_bytes", Unit::Bytes, "The memory from which the node derives the budgets of its services: ottla.memory");
+    MEMORY_RESIDENT = Metric::gauge("ottla_memory_resident_bytes", Unit::Bytes, "Resident memory of the node and of its process for queries, without mapped files")
+    .alert(Alert {
+        name: "OttlaMemoryNearLimit",
+        expression: "ottla_memory_resident_bytes / ottla_memory_limit_bytes",
+        limit: Limit::Above(0.9),
+        minutes: 5,
+        severity: Severity::Warning,
+        summary: "{{ $labels.instance }} uses more than 90 % of its memory.",
+        remedy: "ottla top shows the use by service. Give the node more memory, or spread its clients over more nodes.",
+    });
+    SERVICE_MEMORY = Metric::gauge("ottla_service_memory_bytes", Unit::Bytes, "Memory that counts for the budget of a service, or that the cache of their reads holds")
+    .by(&["service"]);
+    SERVICE_READERS = Metric::gauge("ottla_service_readers", Unit::Number, "Readers of topics that a service has open")
+    .by(&["service"]);
+    WAITING_READERS = Metric::gauge("ottla_service_waiting_readers", Unit::Number, "Readers that wait for memory for a large record")
+    .advice("If it stays above 0, raise `ottla.memory`.");
+    SERVICE_FETCHED = Metric::counter("ottla_service_fetched_bytes", Unit::Bytes, "Bytes that brokers have sent to the readers of this node's services");
     REST_CONSUMERS = Metric::gauge("ottla_rest_consumers", Unit::Number, "Consumers that the REST proxy keeps on this node");
     MQTT_CONNECTIONS = Metric::gauge("ottla_mqtt_connections", Unit::Number, "MQTT clients that are connected to this node");
     MQTT_MESSAGES = Metric::counter("ottla_mqtt_messages", Unit::Number, "Messages from and to MQTT clients")

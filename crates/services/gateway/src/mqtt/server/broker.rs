@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use ottla_client::ClientError;
+use ottla_client::consumer::MemoryAccount;
 use ottla_io::now_ms;
 use ottla_mqtt::connection::Position;
 use ottla_mqtt::topic::TopicMap;
@@ -28,8 +29,8 @@ use crate::shared::clients::{Clients, missing_topic};
 use crate::shared::log_limit::LogLimit;
 use crate::shared::{add_metrics, node_id};
 
-/// Clients that read the log by themselves at the same time; others wait.
-const CATCH_UPS_MAX: usize = 32;
+/// Returning clients whose positions are checked at the same time; others wait.
+const LOOKUPS_MAX: usize = 32;
 
 /// The pause between attempts to create the topics.
 const PAUSE: Duration = Duration::from_secs(5);
@@ -48,7 +49,11 @@ pub(super) struct Broker {
     pub(super) sessions: Sessions,
     pub(super) exactly_once: ExactlyOnce,
     pub(super) retention: Retention,
-    pub(super) catch_ups: Semaphore,
+    pub(super) lookups: Semaphore,
+    /// Counts the messages that wait for clients.
+    pub(super) memory: MemoryAccount,
+    /// The limit of the index of each Kafka topic.
+    pub(super) index_bytes_max: usize,
     /// Whether the topics of the configuration exist, or cannot be created.
     pub(super) has_topics: watch::Sender<bool>,
     /// Becomes true when the node stops.
@@ -101,6 +106,10 @@ impl Broker {
         let broker = Arc::new(Self {
             origins: Origins::new(&config.allowed_origins, access),
             logins: config.context.logins,
+            memory: config.context.cluster.client_memory(),
+            index_bytes_max: config.context.cluster.memory().service_bytes()
+                / 4
+                / config.topics.kafka_topics().count().max(1),
             cluster: config.context.cluster,
             sessions: Sessions::new(node_id, clients.followed(SESSIONS_TOPIC, true, READ_TIMEOUT)),
             retention: Retention::new(clients.followed(RETAINED_TOPIC, true, READ_TIMEOUT)),
@@ -109,7 +118,7 @@ impl Broker {
             offline_bytes_max: config.offline_bytes_max,
             hubs: Hubs::default(),
             exactly_once,
-            catch_ups: Semaphore::new(CATCH_UPS_MAX),
+            lookups: Semaphore::new(LOOKUPS_MAX),
             has_topics: watch::Sender::new(false),
             stopped,
             messages_in: AtomicU64::new(0),
@@ -124,6 +133,12 @@ impl Broker {
             warn_limit: Mutex::default(),
         });
         add_metrics(&config.context.metrics, &broker, Self::samples);
+        let measured = Arc::downgrade(&broker);
+        broker
+            .cluster
+            .memory()
+            .add_gauge("mqtt", move || measured.upgrade().map_or(0, |broker| broker.hubs.index_bytes()));
+
         tokio::spawn(Arc::clone(&broker).create_topics());
         tokio::spawn(Arc::clone(&broker).follow_sessions());
         tokio::spawn(Arc::clone(&broker).follow_retained());

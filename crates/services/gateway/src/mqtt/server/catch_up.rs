@@ -1,4 +1,4 @@
-//! Reads a Kafka topic for a single client that has fallen behind, or was away.
+//! Brings a client that has fallen behind, or was away, its earlier messages of a Kafka topic.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -7,27 +7,24 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ottla_client::admin::OffsetSpec;
+use ottla_client::consumer::MemoryGate;
 use ottla_client::consumer::{ConsumerError, ConsumerRecord};
 use ottla_mqtt::connection::Position;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::broker::Broker;
+use super::history::Page;
 use super::hub::Hub;
 use super::inbox::{BYTES_MAX, LogMessage, MESSAGES_MAX};
-use crate::shared::clients::{is_replaced, take_removed};
-use crate::shared::fanout::{Backlog, Positions, TopicPosition, carry, last_epochs};
+use crate::mqtt::read_queue::Search;
+use crate::shared::fanout::{Backlog, Positions, TopicPosition, carry};
 
-/// The longest wait for records.
-const POLL: Duration = Duration::from_secs(1);
+/// The wait for a hub that has not reached an unacknowledged message yet.
+const SHORT_PAUSE: Duration = Duration::from_millis(100);
 
-/// How long a reader keeps its place, and how long of that it waits for its client to take a batch.
-const TURN: Duration = Duration::from_secs(30);
-const PATIENCE: Duration = Duration::from_secs(1);
-
-/// The same while no place is free.
-const SHORT_TURN: Duration = Duration::from_secs(1);
-const SHORT_PATIENCE: Duration = Duration::from_millis(50);
+/// A client that reaches an earlier position of the hub within this time is near enough to become live.
+const LAST_LAP_MAX: Duration = Duration::from_millis(500);
 
 /// The pause after a failure.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -69,6 +66,9 @@ pub(super) fn start(
         backlog: None,
         batch: Batch::default(),
         batch_bytes: 0,
+        gate: broker.memory.gate(),
+        last_partition: -1,
+        lap: None,
         batches: sender,
     };
     tokio::spawn(reader.run());
@@ -81,13 +81,25 @@ struct Reader {
     client_id: Arc<str>,
     behind: Behind,
     backlog: Option<Backlog>,
-    /// What the client gets next. The channel has room for it as long as the reader has a place.
+    /// What the client gets next. The channel has room for it during a turn.
     batch: Batch,
     batch_bytes: usize,
+    gate: MemoryGate,
+    /// The next turn begins after it, so that no partition waits for the backlog of another.
+    last_partition: i32,
+    lap: Option<Lap>,
     batches: mpsc::Sender<Batch>,
 }
 
-/// Why a reader gives up its place.
+/// The way to a position of the hub. On a busy topic the hub has always moved on by then.
+struct Lap {
+    end: Positions,
+    began: Instant,
+    /// Whether the client's inbox gets the messages from `end` on.
+    is_last: bool,
+}
+
+/// Why a turn ends.
 #[derive(PartialEq, Eq)]
 enum Stop {
     CaughtUp,
@@ -96,7 +108,7 @@ enum Stop {
 
 impl Reader {
     async fn run(mut self) {
-        // A client that takes no messages is waited for without a place, so that it holds up no other.
+        // Nothing is read for a client that takes no messages, so it holds up no other.
         while self.batches.reserve().await.is_ok() {
             match self.turn().await {
                 Ok(Stop::CaughtUp) => return,
@@ -119,19 +131,42 @@ impl Reader {
         }
         let shared = self.behind.hub.position();
         if self.behind.returned_at.is_some() || self.behind.from.mark != shared.mark {
-            self.locate(shared).await?;
+            Box::pin(self.locate(shared)).await?;
             self.send_batch();
             return Ok(Stop::Later);
         }
-        if self.has_caught_up() {
-            self.batch.is_last = true;
-            self.send_batch();
+
+        let mut partitions: Vec<i32> = shared.offsets.iter().map(|(partition, _)| partition).collect();
+        let first = partitions.partition_point(|partition| *partition <= self.last_partition);
+        partitions.rotate_left(first);
+        for partition in partitions {
+            if !self.read(partition).await {
+                break;
+            }
+        }
+
+        let shared = self.behind.hub.position();
+        if shared.mark == self.behind.from.mark {
+            shared
+                .epochs
+                .iter()
+                .for_each(|(partition, epoch)| self.behind.from.raise_epoch(*partition, *epoch));
+        }
+        let has_caught_up = self.has_caught_up(&shared);
+        self.batch.is_last = has_caught_up;
+        self.send_batch();
+        if has_caught_up {
             return Ok(Stop::CaughtUp);
         }
-        let broker = Arc::clone(&self.broker);
-        // The semaphore is never closed.
-        let _place = broker.catch_ups.acquire().await;
-        self.read().await
+
+        if self.gate.is_waiting() {
+            self.gate.opened().await;
+        } else if self.behind.from.offsets.has_reached(&shared.offsets)
+            && self.behind.repeats.keys().all(|(partition, offset)| *offset >= shared.offsets.of(*partition))
+        {
+            sleep(SHORT_PAUSE).await;
+        }
+        Ok(Stop::Later)
     }
 
     /// Moves the client back to the first record that is new to it, if the hub's topic is another one or has lost records.
@@ -142,7 +177,7 @@ impl Reader {
         epochs.retain(|partition, epoch| shared.epochs.get(partition) != Some(epoch));
         match mark.zip(shared.mark) {
             Some((own, now)) if own.id != now.id => {
-                let place = broker.catch_ups.acquire().await;
+                let place = broker.lookups.acquire().await;
                 // The position may come from a node that has met the new topic before this hub.
                 let is_current = clients.identity(&hub.topic).await?.id == now.id;
                 drop(place);
@@ -155,7 +190,7 @@ impl Reader {
                 self.behind.from.epochs.clear();
             }
             Some(_) if !epochs.is_empty() => {
-                let _place = broker.catch_ups.acquire().await;
+                let _place = broker.lookups.acquire().await;
                 let ends = clients.epoch_ends(&hub.topic, &epochs).await?;
                 self.relocate(&|partition, offset| offset.min(ends.of(partition)));
                 self.behind.from.epochs.clear();
@@ -179,6 +214,7 @@ impl Reader {
 
     fn relocate(&mut self, to: &impl Fn(i32, i64) -> i64) {
         self.behind.from.offsets.relocate(to);
+        self.lap.iter_mut().for_each(|lap| lap.end.relocate(to));
         self.behind.hub.relocate(self.subscriber, to);
         self.drop_repeats(|partition, offset| to(partition, offset + 1) <= offset);
     }
@@ -203,87 +239,132 @@ impl Reader {
         from.offsets.advance(partition, removed.end);
     }
 
-    fn has_caught_up(&self) -> bool {
-        self.behind.repeats.is_empty() && self.behind.hub.catch_up(self.subscriber, &self.behind.from)
+    /// Begins the next lap if this one is done. True once the hub delivers all further messages.
+    fn has_caught_up(&mut self, shared: &TopicPosition) -> bool {
+        let Behind { hub, from, repeats, .. } = &self.behind;
+        if !repeats.is_empty() || from.mark != shared.mark {
+            return false;
+        }
+        let lap = self.lap.get_or_insert_with(|| Lap {
+            end: shared.offsets.clone(),
+            began: Instant::now(),
+            is_last: false,
+        });
+        // A truncation moves the hub back.
+        lap.end.relocate(&|partition, end| end.min(shared.offsets.of(partition)));
+        if !from.offsets.has_reached(&lap.end) {
+            return false;
+        }
+        if lap.is_last || hub.catch_up(self.subscriber, from) {
+            hub.set_finishing(self.subscriber, false);
+            return true;
+        }
+
+        let mut end = from.clone();
+        shared.offsets.iter().for_each(|(partition, offset)| end.offsets.advance(partition, offset));
+        let is_last = lap.began.elapsed() < LAST_LAP_MAX && hub.catch_up(self.subscriber, &end);
+        hub.set_finishing(self.subscriber, is_last);
+        *lap = Lap { end: end.offsets, began: Instant::now(), is_last };
+        false
     }
 
-    /// Reads for one turn.
-    async fn read(&mut self) -> Result<Stop, ConsumerError> {
-        let (topic, began) = (Arc::clone(&self.behind.hub.topic), Instant::now());
-        let earliest = self.broker.clients.edge(&topic, OffsetSpec::Earliest).await?;
-        let mut wanted = self.behind.from.offsets.clone();
-        self.behind.repeats.keys().for_each(|(partition, offset)| wanted.retreat(*partition, *offset));
-        // Records that are too old are gone, and partitions may be new.
-        let start: Positions =
-            earliest.iter().map(|(partition, first)| (partition, first.max(wanted.of(partition)))).collect();
-        let mut consumer = self.broker.clients.reader_at(&topic, &start).await?;
-        let mut removed: Vec<_> = earliest.iter().map(|(partition, first)| (partition, 0..first)).collect();
-        loop {
-            let records = consumer.poll(POLL).await?;
-            if is_replaced(&consumer, &topic, self.behind.from.mark) {
-                // The hub meets the new topic within this time.
-                sleep(PAUSE).await;
-                return Ok(Stop::Later);
-            }
-            removed.extend(take_removed(&mut consumer));
-            removed.drain(..).for_each(|(partition, offsets)| self.pass_removed(partition, offsets));
-            last_epochs(&records)
-                .for_each(|(partition, epoch)| self.behind.from.raise_epoch(partition, epoch));
-            for record in records.iter() {
-                self.take(&record);
-                if self.skip_if_exceeded() {
-                    self.send_batch();
-                    return Ok(Stop::Later);
-                }
-                let is_full = self.batch_bytes >= BYTES_MAX || self.batch.messages.len() >= MESSAGES_MAX;
-                if is_full && !self.hand_over().await {
-                    return Ok(Stop::Later);
-                }
-            }
-            for partition in consumer.assignment() {
-                let Some(next) = consumer.known_position(&partition) else { continue };
-                self.behind.from.offsets.advance(partition.partition, next.0);
-                self.drop_repeats(|of, offset| of == partition.partition && offset < next.0);
-            }
-            if self.has_caught_up() {
-                self.batch.is_last = true;
-                self.send_batch();
-                return Ok(Stop::CaughtUp);
-            }
-            let turn = if self.is_crowded() { SHORT_TURN } else { TURN };
-            let lacks_partitions = self.behind.hub.position().offsets.iter().count() > start.iter().count();
-            if !self.hand_over().await || lacks_partitions || began.elapsed() >= turn {
-                return Ok(Stop::Later);
+    /// Adds the client's messages of one page to the batch, and passes all offsets that have none. False if the turn must end.
+    async fn read(&mut self, partition: i32) -> bool {
+        let hub = Arc::clone(&self.behind.hub);
+        let Some((offsets, search)) = self.next_read(partition) else { return true };
+        // Messages must not wait for a long search.
+        if !self.batch.messages.is_empty() {
+            return false;
+        }
+
+        self.last_partition = partition;
+        let page = hub.read_page(&self.broker, (partition, offsets.start), search).await;
+        let Some(page) = page.filter(|page| page.mark == self.behind.from.mark) else { return true };
+        while let Some((offsets, _)) = self.next_read(partition)
+            && page.offsets.contains(&offsets.start)
+        {
+            if !self.take_all(&page, partition, offsets.start..offsets.end.min(page.offsets.end)) {
+                return false;
             }
         }
+        true
     }
 
-    fn take(&mut self, record: &ConsumerRecord<'_>) {
-        let (partition, offset) = (record.partition(), record.offset().0);
-        let bytes = record.value().map_or(0, <[u8]>::len);
+    /// Moves the client to its next possible message before the hub's position, and returns the offsets to read.
+    fn next_read(&mut self, partition: i32) -> Option<(Range<i64>, Option<Search>)> {
+        let Behind { hub, from, repeats, .. } = &mut self.behind;
+        if from.mark != hub.mark() {
+            return None;
+        }
+        let live_from =
+            self.lap.as_ref().filter(|lap| lap.is_last).map_or(i64::MAX, |lap| lap.end.of(partition));
+        let unread = from.offsets.of(partition)..hub.offset(partition).min(live_from);
+        let repeat = repeats
+            .range((partition, i64::MIN)..(partition, unread.end))
+            .next()
+            .map(|((_, offset), _)| *offset);
+        let unread = unread.start..repeat.unwrap_or(unread.end);
+
+        let mut next = None;
+        if !unread.is_empty() {
+            next = hub.next_read(
+                &self.broker,
+                &hub.narrowed_filters(self.subscriber),
+                partition,
+                unread.clone(),
+            );
+            from.offsets.advance(partition, next.as_ref().map_or(unread.end, |(offsets, _)| offsets.start));
+        }
+        next.or_else(|| repeat.map(|offset| (offset..offset + 1, None)))
+    }
+
+    /// Takes the client's messages within these offsets. False if the batch ends before.
+    fn take_all(&mut self, page: &Page, partition: i32, offsets: Range<i64>) -> bool {
+        if offsets.start < page.first_kept {
+            self.pass_removed(partition, offsets.start..offsets.end.min(page.first_kept));
+        }
+        for record in page.records(offsets.clone()) {
+            if !self.take(&record) || self.skip_if_exceeded() {
+                return false;
+            }
+        }
+
+        self.behind.from.offsets.advance(partition, offsets.end);
+        self.drop_repeats(|of, offset| of == partition && offset < offsets.end);
+        true
+    }
+
+    /// False if the record is a message for the client, and the batch has no room for it.
+    fn take(&mut self, record: &ConsumerRecord<'_>) -> bool {
+        let place @ (partition, offset) = (record.partition(), record.offset().0);
         let Behind { hub, from, repeats, .. } = &mut self.behind;
         let is_new = from.offsets.of(partition) <= offset;
-        if let Some(backlog) = self.backlog.as_mut().filter(|_| is_new) {
-            backlog.count(partition, offset, bytes);
-        }
-        let repeat = repeats.remove(&(partition, offset));
-        if repeat.is_some() || is_new && hub.wants(self.subscriber, record) {
+        if repeats.contains_key(&place) || is_new && hub.wants(self.subscriber, record) {
+            let bytes = LogMessage::bytes_of(record);
+            let is_full = self.batch_bytes + bytes > self.broker.memory.share().min(BYTES_MAX)
+                || self.batch.messages.len() >= MESSAGES_MAX;
+            if is_full && self.batch_bytes > 0 {
+                return false;
+            }
+            let Some(charge) = self.gate.admit(bytes) else { return false };
+
+            let repeat = repeats.remove(&place);
             match self.broker.message(&hub.topic, from.mark, record) {
                 Some(message) => {
+                    if let Some(backlog) = self.backlog.as_mut().filter(|_| is_new) {
+                        backlog.count(partition, offset, message.message.payload.len());
+                    }
                     // The connection knows a repeat by its position before a restore.
                     let position = repeat.unwrap_or(message.position);
-                    self.batch.messages.push_back(Arc::new(LogMessage { position, ..message }));
+                    self.batch.messages.push_back(Arc::new(LogMessage { position, charge, ..message }));
+                    self.batch_bytes += bytes;
                 }
                 // It has expired.
                 None => self.batch.gone.extend(repeat),
             }
-            self.batch_bytes += bytes;
         }
         from.offsets.advance(partition, offset + 1);
-    }
-
-    fn is_crowded(&self) -> bool {
-        self.broker.catch_ups.available_permits() == 0
+        true
     }
 
     fn send_batch(&mut self) {
@@ -291,13 +372,6 @@ impl Reader {
         let batch = Batch { next: self.behind.from.clone(), ..std::mem::take(&mut self.batch) };
         // The client may be gone.
         let _ = self.batches.try_send(batch);
-    }
-
-    /// Sends the batch. Returns whether there is room for the next one in time.
-    async fn hand_over(&mut self) -> bool {
-        self.send_batch();
-        let patience = if self.is_crowded() { SHORT_PATIENCE } else { PATIENCE };
-        matches!(timeout(patience, self.batches.reserve()).await, Ok(Ok(_)))
     }
 
     /// Goes on with what was written since the client's return, if it was away for too long.
@@ -309,7 +383,7 @@ impl Reader {
             client_id = &*self.client_id,
             topic,
             skipped,
-            "an MQTT client was away for longer than ottla.mqtt.offline.bytes; records are skipped"
+            "the messages for an MQTT client that was away exceed ottla.mqtt.offline.bytes; records are skipped"
         );
         self.drop_repeats(|_, _| true);
         true

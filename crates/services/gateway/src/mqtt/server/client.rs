@@ -13,6 +13,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use ottla_client::producer::SendOrder;
 use ottla_http::server as http_server;
+use ottla_http::server::MemoryPressure;
 use ottla_http::server::{ClientCertificate, PlaceKey};
 use ottla_io::now_ms;
 use ottla_mqtt::Message;
@@ -31,6 +32,7 @@ use super::device::Device;
 use super::fence::WriteFence;
 use super::hub::Hub;
 use super::offers::{Next, Offer, Offers};
+use super::output_memory::OutputMemory;
 use super::publishing::{NotStored, TRY_AGAIN};
 use super::sessions::ClaimId;
 use super::share::Share;
@@ -79,6 +81,9 @@ pub(super) struct Client {
     /// Numbers of earlier sessions, which this one replaces once it is stored.
     pub(super) former: Vec<i64>,
     pub(super) offers: Offers,
+    output: OutputMemory,
+    /// Since when a message waits for the client to acknowledge earlier ones.
+    blocked_since: Option<Instant>,
     pub(super) hubs: Vec<Arc<Hub>>,
     pub(super) shares: BTreeMap<Filter, Share>,
     /// Messages of shared subscriptions that the client has not acknowledged. Two subscriptions may bring the same one.
@@ -127,6 +132,8 @@ impl Client {
             login_end: Box::pin(pending()),
             former: Vec::new(),
             offers: Offers::new(&broker),
+            output: OutputMemory::new(broker.memory.gate()),
+            blocked_since: None,
             hubs: Vec::new(),
             shares: BTreeMap::new(),
             shared: Vec::new(),
@@ -318,6 +325,13 @@ impl Client {
         // The member of a shared subscription has checked its own messages.
         let is_meant = matches!(offer.source, Source::Shared(_))
             || self.device.as_mut().is_some_and(|device| device.may_receive(&self.broker, message));
+        if !is_meant {
+            self.output.gate.cancel();
+        } else if !self.output.admit(message) {
+            self.offers.hold(offer);
+            return false;
+        }
+
         let delivery = if is_meant {
             self.state.handle_message(&message.message, position, &offer.source)
         } else {
@@ -325,6 +339,8 @@ impl Client {
             Delivery::Done
         };
         let bytes = message.message.topic.len() + message.message.payload.len();
+        let is_blocked = matches!(delivery, Delivery::Full);
+        self.blocked_since = is_blocked.then(|| self.blocked_since.unwrap_or_else(Instant::now));
         match delivery {
             Delivery::Full => {
                 self.offers.hold(offer);
@@ -357,6 +373,19 @@ impl Client {
     /// Waits until something happens.
     async fn wait(&mut self, socket: &mut Socket) {
         self.store_if_due().await;
+        if socket.is_drained() {
+            self.output.release();
+        }
+        if self.blocked_since.take_if(|since| since.elapsed() >= MemoryPressure::STALL_MAX).is_some() {
+            if self.broker.cluster.memory().reads().is_exhausted() {
+                self.state.disconnect(
+                    Reason::ServerBusy,
+                    "the client acknowledges nothing while others wait for memory",
+                );
+            }
+            return;
+        }
+
         let now = Instant::now();
         self.produce_paused_until = self.produce_paused_until.filter(|until| now < *until);
         if self.fetch_paused_until.take_if(|until| *until <= now).is_some() {
@@ -367,7 +396,8 @@ impl Client {
         let silence_ends =
             self.state.next_deadline().filter(|_| listens).map(|deadline| self.started + deadline);
         let store_at = self.keeps_session.then_some(self.store_at);
-        let times = [silence_ends, self.produce_paused_until, self.fetch_paused_until, store_at];
+        let stall_ends = self.blocked_since.map(|since| since + MemoryPressure::STALL_MAX);
+        let times = [silence_ends, stall_ends, self.produce_paused_until, self.fetch_paused_until, store_at];
         let next_time = times.into_iter().flatten().min();
         let has_room = socket.has_room();
         let reads = self.state.wants_bytes() && has_room && listens;
@@ -414,6 +444,7 @@ impl Client {
                 }
             },
             () = self.offers.changed(), if takes => {}
+            () = self.output.gate.opened() => {}
             () = sleep_until(next_time.unwrap_or(now)), if next_time.is_some() => {
                 if listens {
                     let now = self.now();

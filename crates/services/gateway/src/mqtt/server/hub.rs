@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_client::consumer::ReaderKind;
 use ottla_client::consumer::{ConsumerError, ConsumerRecord};
 use ottla_io::now_ms;
 use ottla_mqtt::Message;
@@ -16,6 +17,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use super::broker::Broker;
+use super::history::History;
 use super::inbox::{Inbox, LogMessage};
 use crate::mqtt::read_record;
 use crate::shared::clients::{is_replaced, take_removed};
@@ -44,6 +46,7 @@ pub(super) struct Hubs(Mutex<HashMap<Arc<str>, Arc<Hub>>>);
 pub(super) struct Hub {
     pub(super) topic: Arc<str>,
     subscribers: Mutex<Subscribers>,
+    pub(super) history: History,
     /// Whether the reader has a position. Whatever comes after that is delivered.
     is_ready: watch::Sender<bool>,
 }
@@ -75,6 +78,13 @@ impl Subscribers {
     }
 }
 
+impl Hubs {
+    /// The memory of their indexes.
+    pub(super) fn index_bytes(&self) -> usize {
+        self.0.lock().values().map(|hub| hub.history.bytes()).sum()
+    }
+}
+
 impl Broker {
     /// Subscribes a client to the messages of a Kafka topic that match a filter. One that was away gives the filter's `start`, and reads
     /// the earlier messages by itself first.
@@ -91,6 +101,7 @@ impl Broker {
             let hub = Arc::new(Hub {
                 topic: Arc::clone(&topic),
                 subscribers: Mutex::default(),
+                history: History::default(),
                 is_ready: watch::Sender::new(false),
             });
             hubs.insert(topic, Arc::clone(&hub));
@@ -128,7 +139,8 @@ impl Broker {
         let message = Message::from_record(&read_record(record)?, now_ms())?;
         let partition = record.partition();
         let position = self.position(topic, mark, partition, record.offset().0);
-        Some(LogMessage { topic: Arc::clone(topic), mark, partition, position, message })
+        let charge = self.memory.charge(LogMessage::bytes_of(record));
+        Some(LogMessage { topic: Arc::clone(topic), mark, partition, position, message, charge })
     }
 }
 
@@ -162,6 +174,11 @@ impl Hub {
         is_live
     }
 
+    /// See [`Audience::set_finishing`].
+    pub(super) fn set_finishing(&self, subscriber: u64, is_finishing: bool) {
+        self.subscribers.lock().audience.set_finishing(subscriber, is_finishing);
+    }
+
     /// See [`Audience::relocate`].
     pub(super) fn relocate(&self, subscriber: u64, to: &impl Fn(i32, i64) -> i64) {
         self.subscribers.lock().audience.relocate(subscriber, to);
@@ -170,7 +187,32 @@ impl Hub {
     /// Whether a subscriber that reads by itself gets this record.
     pub(super) fn wants(&self, subscriber: u64, record: &ConsumerRecord<'_>) -> bool {
         let Some(name) = record.key().and_then(|key| str::from_utf8(key).ok()) else { return false };
-        self.subscribers.lock().audience.wants(subscriber, record.partition(), record.offset().0, name)
+        let subscribers = self.subscribers.lock();
+        subscribers.audience.wants(subscriber, record.partition(), record.offset().0, name)
+            && subscribers.inboxes.get(&subscriber).is_some_and(|inbox| inbox.accepts(&self.topic, name))
+    }
+
+    /// Filters that match all messages of this topic for a subscriber, and few others.
+    pub(super) fn narrowed_filters(&self, subscriber: u64) -> Vec<String> {
+        let subscribers = self.subscribers.lock();
+        let Some(topics) = subscribers.inboxes.get(&subscriber).and_then(|inbox| inbox.topics.get()) else {
+            return Vec::new();
+        };
+        subscribers
+            .audience
+            .filters(subscriber)
+            .flat_map(|filter| topics.narrowed(filter, &self.topic))
+            .collect()
+    }
+
+    /// The topic that the shared reader's offsets belong to.
+    pub(super) fn mark(&self) -> Option<TopicMark> {
+        self.subscribers.lock().mark()
+    }
+
+    /// How far the shared reader has read a partition.
+    pub(super) fn offset(&self, partition: i32) -> i64 {
+        self.subscribers.lock().audience.positions().of(partition)
     }
 
     /// The filters of a subscriber that begin behind these positions, and where.
@@ -223,6 +265,7 @@ impl Hub {
         }
         (subscribers.identity, subscribers.epochs) = (Some(identity), end.epochs);
         drop(subscribers);
+        self.history.clear();
         self.is_ready.send_replace(true);
     }
 
@@ -233,6 +276,7 @@ impl Hub {
         let mut subscribers = self.subscribers.lock();
         if offset < subscribers.audience.positions().of(partition) {
             subscribers.audience.go_back(partition, offset);
+            self.history.clear();
         }
         let recipients = name.map(|name| subscribers.audience.recipients(partition, offset, name));
         let recipients = recipients.unwrap_or_default();
@@ -241,7 +285,15 @@ impl Hub {
         {
             for (subscriber, qos) in recipients {
                 let Some(inbox) = subscribers.inboxes.get(&subscriber).cloned() else { continue };
-                if inbox.push(Arc::clone(&message)) || qos.min(message.message.qos) == Qos::AtMostOnce {
+                if !inbox.accepts(&self.topic, &message.message.topic) {
+                    continue;
+                }
+                // A message that may not be dropped is read again later, so it need not wait in scarce memory.
+                let may_drop = qos.min(message.message.qos) == Qos::AtMostOnce;
+                let has_memory = may_drop
+                    || broker.memory.free_bytes() > 0
+                    || inbox.bytes() + message.message.payload.len() <= broker.memory.share();
+                if has_memory && inbox.push(Arc::clone(&message)) || may_drop {
                     continue;
                 }
                 let from = subscribers.audience.fall_behind(subscriber);
@@ -256,6 +308,7 @@ impl Hub {
         let audience = &mut self.subscribers.lock().audience;
         if next < audience.positions().of(partition) {
             audience.go_back(partition, next);
+            self.history.clear();
         } else {
             audience.advance(partition, next);
         }
@@ -301,14 +354,16 @@ async fn read(broker: &Broker, hub: &Arc<Hub>) -> Result<Stop, ConsumerError> {
     }
     // New partitions are read from their start.
     (0..).take(count).for_each(|partition| hub.subscribers.lock().audience.advance(partition, 0));
-    let mut consumer = broker.clients.reader_at(topic, &hub.position().offsets).await?;
+    let mut consumer = broker.clients.reader_at(ReaderKind::Job, topic, &hub.position().offsets).await?;
     let mut used = Instant::now();
     loop {
         let records = consumer.poll(POLL).await?;
         if is_replaced(&consumer, topic, Some(mark)) {
             return Ok(Stop::TopicChanged);
         }
+        let mut indexed_from = hub.history.retain_index().then(|| hub.position().offsets);
         for (partition, offsets) in take_removed(&mut consumer) {
+            indexed_from.iter_mut().for_each(|from| from.advance(partition, offsets.end));
             broker.report_removed("each connected subscriber", topic, partition, &offsets);
         }
         hub.subscribers.lock().raise_epochs(last_epochs(&records));
@@ -318,7 +373,11 @@ async fn read(broker: &Broker, hub: &Arc<Hub>) -> Result<Stop, ConsumerError> {
                 hub.settle(partition.partition, next.0);
             }
         }
-        if !hub.subscribers.lock().audience.is_empty() {
+        if let Some(from) = &indexed_from {
+            hub.history.add_live(from, &hub.position().offsets, &records);
+        }
+
+        if indexed_from.is_some() || !hub.subscribers.lock().audience.is_empty() {
             used = Instant::now();
         } else if used.elapsed() >= UNUSED_TIME && broker.end_unused(hub) {
             return Ok(Stop::Unused);

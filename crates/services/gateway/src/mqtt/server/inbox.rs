@@ -2,9 +2,12 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::OnceLock;
 
+use ottla_client::consumer::{ConsumerRecord, MemoryCharge};
 use ottla_mqtt::Message;
 use ottla_mqtt::connection::Position;
+use ottla_mqtt::topic::CallerTopics;
 use ottla_service::{TopicIdentity, TopicMark};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -24,9 +27,15 @@ pub(super) struct LogMessage {
     pub(super) partition: i32,
     pub(super) position: Position,
     pub(super) message: Message,
+    pub(super) charge: MemoryCharge,
 }
 
 impl LogMessage {
+    /// The memory of the message of a record.
+    pub(super) fn bytes_of(record: &ConsumerRecord<'_>) -> usize {
+        size_of::<Self>() + record.key().map_or(0, <[u8]>::len) + record.value().map_or(0, <[u8]>::len)
+    }
+
     /// Moves positions in the topic `now` back to this message.
     pub(super) fn retreat(&self, now: &TopicIdentity, positions: &mut Positions) {
         positions.retreat(self.partition, carry(now, self.mark, self.partition, self.position.offset));
@@ -45,6 +54,8 @@ pub(super) enum Entry {
 pub(super) struct Inbox {
     entries: Mutex<Entries>,
     changed: Notify,
+    /// The names that `ottla.mqtt.topics` opens to the client, once it has logged in.
+    pub(super) topics: OnceLock<CallerTopics>,
 }
 
 #[derive(Default)]
@@ -54,6 +65,15 @@ struct Entries {
 }
 
 impl Inbox {
+    /// Whether a record with this name in this Kafka topic is open to the client. Other devices' messages must not take its room.
+    pub(super) fn accepts(&self, kafka_topic: &str, name: &str) -> bool {
+        self.topics.get().is_some_and(|topics| topics.kafka_topic(name) == Some(kafka_topic))
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.entries.lock().bytes
+    }
+
     /// Adds a message. False if there is no room.
     pub(super) fn push(&self, message: Arc<LogMessage>) -> bool {
         let mut entries = self.entries.lock();

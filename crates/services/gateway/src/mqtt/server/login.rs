@@ -46,6 +46,7 @@ impl Client {
         let name = credentials.name(&caller, logins.rules()).to_owned();
         let mut device = Device::new(&self.broker, caller, &name, &connect.client_id);
         self.offers.client_id = Arc::clone(&device.client_id);
+        self.offers.inbox.topics.get_or_init(|| device.topics.clone());
         let will = match &connect.will {
             None => None,
             Some(will) => {

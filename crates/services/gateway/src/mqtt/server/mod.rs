@@ -1,7 +1,7 @@
 //! The MQTT listener: devices publish to Kafka's topics and subscribe to them.
 //!
 //! Start at `client.rs`, which runs one connection. What a client publishes goes to Kafka by `publishing.rs`. What it gets comes from
-//! `hub.rs`, which reads each Kafka topic once for all clients; `catch_up.rs` reads for a client that has fallen behind.
+//! `hub.rs`, which reads each Kafka topic once for all clients; `catch_up.rs` brings a client that is behind its messages from `history.rs`.
 
 mod broker;
 mod catch_up;
@@ -10,10 +10,12 @@ mod credentials;
 mod device;
 mod exactly_once;
 mod fence;
+mod history;
 mod hub;
 mod inbox;
 mod login;
 mod offers;
+mod output_memory;
 mod publishing;
 mod retained_region;
 mod retention;
@@ -49,7 +51,7 @@ pub struct MqttConfig {
     pub allowed_origins: String,
     /// Connections at the same time. Further clients are refused.
     pub connections_max: usize,
-    /// Bytes that a client that was away reads of each Kafka topic at most.
+    /// The most bytes of its own messages that a client gets from each Kafka topic after it was away.
     pub offline_bytes_max: usize,
 }
 
@@ -63,6 +65,7 @@ impl Service for MqttConfig {
             // MQTT has its own time limits.
             exchange_max: None,
             keepalive: true,
+            memory_pressure: Some(self.context.cluster.memory().pressure()),
         }
     }
 

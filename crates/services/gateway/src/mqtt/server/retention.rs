@@ -164,7 +164,14 @@ impl Broker {
         let message = Message::from_record(&retained.record, now_ms())?;
         let topic: Arc<str> = RETAINED_TOPIC.into();
         let position = self.position(&topic, None, 0, retained.offset);
-        Some(Arc::new(LogMessage { topic, mark: None, partition: 0, position, message }))
+        Some(Arc::new(LogMessage {
+            topic,
+            mark: None,
+            partition: 0,
+            position,
+            message,
+            charge: self.memory.charge(size_of::<LogMessage>()),
+        }))
     }
 }
 

@@ -54,6 +54,11 @@ impl Socket {
         self.output.len() < OUTPUT_MAX
     }
 
+    /// Whether all that was sent is written.
+    pub(super) fn is_drained(&self) -> bool {
+        self.output.is_empty()
+    }
+
     pub(super) fn send(&mut self, packet: &Packet, version: Version) {
         self.transport.send(packet, version, &mut self.output);
     }
@@ -92,12 +97,15 @@ impl Socket {
     fn poll_write(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.output.is_empty() {
             ready!(Pin::new(&mut self.connection).poll_flush(context))?;
-            // Gives the memory back.
-            (self.output, self.needs_flush) = (BytesMut::new(), false);
+            self.needs_flush = false;
         } else {
             let written = ready!(Pin::new(&mut self.connection).poll_write(context, &self.output))?;
             self.output.advance(written);
             self.needs_flush = true;
+            if self.output.is_empty() {
+                // Gives the memory back.
+                self.output = BytesMut::new();
+            }
         }
         Poll::Ready(Ok(()))
     }

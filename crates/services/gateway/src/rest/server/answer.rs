@@ -8,6 +8,7 @@ use axum::extract::{Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use ottla_client::consumer::MemoryAccount;
 use ottla_http::HttpResponse;
 use ottla_http::server::WebPage;
 use ottla_service::LoginRules;
@@ -15,7 +16,7 @@ use serde_json::Value;
 
 use super::instances::{Instance, Name};
 use super::proxy::Proxy;
-use super::reader::{Held, HeldBytes};
+use super::reader::Held;
 use super::{instance_calls, peers, produce, stream, tickets, topics};
 use crate::rest::pages::PageRequest;
 use crate::rest::{Accepted, Call, FORWARDED, RestError, accepted, route, written_format};
@@ -107,7 +108,7 @@ pub(super) fn json(accepted: &Accepted, body: impl Into<Body>) -> Response {
 }
 
 /// What another node has answered.
-pub(super) fn relayed(answer: HttpResponse, accepted: &Accepted, held: &HeldBytes) -> Response {
+pub(super) fn relayed(answer: HttpResponse, accepted: &Accepted, held: &MemoryAccount) -> Response {
     let status = StatusCode::from_u16(answer.status).unwrap_or(StatusCode::BAD_GATEWAY);
     if answer.body.is_empty() {
         return status.into_response();

@@ -1,11 +1,15 @@
 //! One reader at the end of a topic for all its streams. A thousand browsers cost one fetch, and each record becomes JSON once.
 
+use std::collections::VecDeque;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::Weak;
 use std::time::Duration;
 
+use ottla_client::consumer::ReaderKind;
 use ottla_client::consumer::{Consumer, ConsumerError, ConsumerRecords};
+use ottla_record::Offset;
 use ottla_service::Caller;
 use ottla_wire::ErrorCode;
 use parking_lot::Mutex;
@@ -24,6 +28,9 @@ use crate::shared::fanout::{Next, Positions, TopicPosition};
 /// Chunks that a stream may lie behind before it reads by itself.
 const CHUNKS: usize = 16;
 
+/// How long they are kept. Streams refer to them weakly, so one that stalls keeps none in memory.
+const CHUNK_LIFETIME: Duration = Duration::from_secs(1);
+
 /// The longest wait for records.
 const POLL: Duration = Duration::from_secs(5);
 
@@ -39,8 +46,7 @@ pub(super) struct Feeds(Mutex<HashMap<String, Feed>>);
 
 /// The reader at the end of a topic, which all streams of the topic share. It ends after the last of them.
 pub(super) struct Feed {
-    /// Receives nothing itself; new streams are made from it.
-    chunks: broadcast::Receiver<Arc<Chunk>>,
+    chunks: broadcast::Sender<Weak<Chunk>>,
     ends: watch::Receiver<Option<TopicPosition>>,
 }
 
@@ -90,7 +96,10 @@ impl Chunk {
         let (mut read, mut has_gone_back) = (BTreeMap::new(), false);
         for partition in consumer.assignment() {
             let start = positions.of(partition.partition);
-            let end = consumer.position(&partition).await?.0;
+            let Offset(end) = match consumer.known_position(&partition) {
+                Some(end) => end,
+                None => consumer.position(&partition).await?,
+            };
             positions.set(partition.partition, end);
             has_gone_back |= end < start;
             if end != start {
@@ -149,15 +158,15 @@ impl Proxy {
     pub(super) fn follow(
         self: &Arc<Self>,
         topic: &str,
-    ) -> (broadcast::Receiver<Arc<Chunk>>, watch::Receiver<Option<TopicPosition>>) {
+    ) -> (broadcast::Receiver<Weak<Chunk>>, watch::Receiver<Option<TopicPosition>>) {
         let mut feeds = self.feeds.0.lock();
         if let Some(feed) = feeds.get(topic) {
-            return (feed.chunks.resubscribe(), feed.ends.clone());
+            return (feed.chunks.subscribe(), feed.ends.clone());
         }
         let (sender, chunks) = broadcast::channel(CHUNKS);
         let (ends_sender, ends) = watch::channel(None);
-        let stream = (chunks.resubscribe(), ends.clone());
-        feeds.insert(topic.to_owned(), Feed { chunks, ends });
+        let stream = (chunks, ends.clone());
+        feeds.insert(topic.to_owned(), Feed { chunks: sender.clone(), ends });
         drop(feeds);
         let (proxy, topic) = (Arc::clone(self), topic.to_owned());
         tokio::spawn(async move {
@@ -170,10 +179,9 @@ impl Proxy {
     }
 
     /// Removes a feed that has no streams.
-    fn end_unused(&self, topic: &str, chunks: &broadcast::Sender<Arc<Chunk>>) -> bool {
+    fn end_unused(&self, topic: &str, chunks: &broadcast::Sender<Weak<Chunk>>) -> bool {
         let mut feeds = self.feeds.0.lock();
-        // The table has a receiver, too.
-        let is_unused = chunks.receiver_count() <= 1;
+        let is_unused = chunks.receiver_count() == 0;
         if is_unused {
             feeds.remove(topic);
         }
@@ -185,25 +193,34 @@ impl Proxy {
 async fn feed(
     proxy: &Proxy,
     topic: &str,
-    chunks: &broadcast::Sender<Arc<Chunk>>,
+    chunks: &broadcast::Sender<Weak<Chunk>>,
     ends: &watch::Sender<Option<TopicPosition>>,
 ) -> Result<(), ConsumerError> {
     let mut position = proxy.clients.end(topic, &proxy.clients.identity(topic).await?).await?;
-    let mut consumer = proxy.clients.reader_at(topic, &position.offsets).await?;
+    let mut consumer = proxy.clients.reader_at(ReaderKind::Job, topic, &position.offsets).await?;
     ends.send_replace(Some(position.clone()));
     let (mut looked_up, mut used) = (Instant::now(), Instant::now());
+    let memory = proxy.context.cluster.memory().reads().account("rest", ReaderKind::Job);
+    let mut recent = VecDeque::<(Instant, Arc<Chunk>)>::new();
     loop {
-        let chunk = Chunk::poll(&mut consumer, topic, &mut position, POLL).await?;
+        let count_max = if memory.free_bytes() > 0 { CHUNKS } else { 1 };
+        recent.drain(..recent.len().saturating_sub(count_max));
+        recent.retain(|(read_at, _)| read_at.elapsed() < CHUNK_LIFETIME);
+
+        let wait = if recent.is_empty() { POLL } else { CHUNK_LIFETIME };
+        let chunk = Chunk::poll(&mut consumer, topic, &mut position, wait).await?;
         if chunk.has_gone_back {
             // Each stream finds its new position by itself when its browser comes back.
             return Err(ConsumerError::Closed);
         }
         if !chunk.read.is_empty() {
             ends.send_replace(Some(position.clone()));
+            let chunk = Arc::new(chunk);
             // An error means that no stream is open at the moment.
-            let _ = chunks.send(Arc::new(chunk));
+            let _ = chunks.send(Arc::downgrade(&chunk));
+            recent.push_back((Instant::now(), chunk));
         }
-        if chunks.receiver_count() > 1 {
+        if chunks.receiver_count() > 0 {
             used = Instant::now();
         } else if used.elapsed() >= UNUSED_TIME && proxy.end_unused(topic, chunks) {
             return Ok(());
@@ -215,7 +232,7 @@ async fn feed(
                 for partition in 0..i32::try_from(count).unwrap_or(i32::MAX) {
                     position.offsets.advance(partition, 0);
                 }
-                consumer = proxy.clients.reader_at(topic, &position.offsets).await?;
+                consumer = proxy.clients.reader_at(ReaderKind::Job, topic, &position.offsets).await?;
             }
         }
     }

@@ -12,6 +12,7 @@ use fancy_regex::Regex;
 use futures_util::{StreamExt as _, stream};
 use ottla_client::TopicPartition;
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
+use ottla_client::consumer::ReaderKind;
 use ottla_client::consumer::{ConsumerError, OffsetAndMetadata, Offsets};
 use ottla_record::{Offset, Timestamp};
 use ottla_service::{AclOperation, Caller, QuotaKind, random_text};
@@ -57,6 +58,7 @@ pub(super) async fn create(
     let settings = InstanceSettings::read(body)?;
     let instance = settings.name.clone().unwrap_or_else(|| format!("rest-consumer-{}", random_text::<16>()));
     let consumer = proxy.clients.consumer(
+        ReaderKind::Client,
         &instance,
         &[
             ("group.id", &group),
@@ -348,7 +350,7 @@ async fn hand_out(
         let _ = sender.send(Err(Instance::missing()));
         return;
     };
-    let mut batch = Batch::new(&proxy.held_bytes);
+    let mut batch = Batch::new(&proxy.memory);
     let read = async {
         prepare(&proxy, caller, reader, instance.settings.auto_commit).await?;
         // The user's other instances may have used up its quota.

@@ -145,7 +145,8 @@ async fn look_after(instances: Weak<Instances>, instance: Weak<Instance>, cluste
         let may_stay =
             cluster.allows(&instance.owner, AclOperation::Read, ResourceType::Group, &instance.name.group);
         if may_stay && !instance.is_unused() {
-            open.tend().await;
+            let absence = instance.used.lock().elapsed();
+            open.tend(absence).await;
             continue;
         }
         drop(reader);

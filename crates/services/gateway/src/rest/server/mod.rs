@@ -54,6 +54,7 @@ impl Service for RestConfig {
             tls: self.context.tls.clone(),
             exchange_max: Some(EXCHANGE_MAX),
             keepalive: true,
+            memory_pressure: Some(self.context.cluster.memory().pressure()),
         }
     }
 

@@ -305,7 +305,7 @@ pub(super) async fn forward(
             // It was deleted there, and may have been created again elsewhere.
             Some(error) if error.code() == RestError::INSTANCE && is_known => is_known = false,
             Some(error) => return Err(error),
-            None => return Ok(relayed(answer, accepted, &proxy.held_bytes)),
+            None => return Ok(relayed(answer, accepted, &proxy.memory)),
         }
     }
 }

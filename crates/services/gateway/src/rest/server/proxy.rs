@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::request::Parts;
+use ottla_client::consumer::MemoryAccount;
 use ottla_service::{AclOperation, Caller, LoginError, QuotaKind, ResourceType, ServiceContext};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -12,7 +13,6 @@ use super::codec::Codecs;
 use super::feed::Feeds;
 use super::instances::Instances;
 use super::peers::Peers;
-use super::reader::HeldBytes;
 use super::topics::KnownTopics;
 use crate::rest::pages::Pages;
 use crate::rest::{RestError, Stars, Tickets};
@@ -37,7 +37,8 @@ pub(super) struct Proxy {
     pub(super) instances: Arc<Instances>,
     pub(super) peers: Peers,
     pub(super) tickets: Mutex<Tickets>,
-    pub(super) held_bytes: HeldBytes,
+    /// Counts the answers that wait for their callers.
+    pub(super) memory: MemoryAccount,
     pub(super) feeds: Arc<Feeds>,
     pub(super) streams: Arc<Semaphore>,
 }
@@ -54,7 +55,7 @@ impl Proxy {
             instances: Arc::default(),
             peers: Peers::new(node_id(&context.cluster), context.peer_tls.clone()),
             tickets: Mutex::default(),
-            held_bytes: HeldBytes::default(),
+            memory: context.cluster.client_memory(),
             feeds: Arc::default(),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
             context,

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use fancy_regex::Regex;
 use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerRecord, ConsumerRecords, PartitionRecords};
+use ottla_client::consumer::{MemoryAccount, MemoryCharge};
 use ottla_record::Offset;
 use ottla_service::{AclOperation, Caller, Cluster, ResourceType};
 use tokio::time::{Instant, sleep_until};
@@ -15,46 +15,37 @@ use tokio::time::{Instant, sleep_until};
 use super::codec::Codec;
 use crate::rest::{Format, RestError, Shown, write_record};
 
-/// The most bytes of all answers that are being written. When there are more, each ends with the records that it has.
-const HELD_BYTES_MAX: usize = 256 << 20;
+/// An answer ends once it has this fraction of the free memory, so that slow callers leave room for others.
+const FREE_SHARES: usize = 4;
+
+/// After this time without a request, an instance gives up its place in the queue for memory.
+const ABSENCE_MAX: Duration = Duration::from_secs(1);
 
 /// Records that follow within this time are part of the same answer.
 const LULL: Duration = Duration::from_millis(100);
 
-/// The bytes of all answers that are being written or sent.
-pub(super) type HeldBytes = Arc<AtomicUsize>;
-
 /// A part of an answer that counts as long as it is in memory: slow callers must not fill it.
 pub(super) struct Held<T> {
     part: T,
-    bytes: usize,
-    all: HeldBytes,
+    charge: MemoryCharge,
+    /// The memory that was granted for a large record in it.
+    large_record: Option<Arc<MemoryCharge>>,
 }
 
 impl<T: AsRef<[u8]>> Held<T> {
-    pub(super) fn new(part: T, all: &HeldBytes) -> Self {
-        let mut held = Self { part, bytes: 0, all: Arc::clone(all) };
-        held.count();
-        held
+    pub(super) fn new(part: T, memory: &MemoryAccount) -> Self {
+        Self { charge: memory.charge(part.as_ref().len()), part, large_record: None }
     }
 
     /// Counts what was added to the part.
     fn count(&mut self) {
-        let length = self.part.as_ref().len();
-        self.all.fetch_add(length - self.bytes, Ordering::Relaxed);
-        self.bytes = length;
+        self.charge.resize(self.part.as_ref().len());
     }
 }
 
 impl<T: AsRef<[u8]>> AsRef<[u8]> for Held<T> {
     fn as_ref(&self) -> &[u8] {
         self.part.as_ref()
-    }
-}
-
-impl<T> Drop for Held<T> {
-    fn drop(&mut self) {
-        self.all.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
@@ -94,6 +85,7 @@ pub(super) struct Limits {
 pub(super) struct Batch {
     /// The beginning of a JSON array.
     text: Held<String>,
+    memory: MemoryAccount,
     /// The bytes of keys and values.
     pub(super) bytes: usize,
     /// Where each partition goes on if the caller does not get the answer.
@@ -101,8 +93,13 @@ pub(super) struct Batch {
 }
 
 impl Batch {
-    pub(super) fn new(held: &HeldBytes) -> Self {
-        Self { text: Held::new("[".to_owned(), held), bytes: 0, starts: BTreeMap::new() }
+    pub(super) fn new(memory: &MemoryAccount) -> Self {
+        Self {
+            text: Held::new("[".to_owned(), memory),
+            memory: memory.clone(),
+            bytes: 0,
+            starts: BTreeMap::new(),
+        }
     }
 
     /// Whether it has no records yet.
@@ -112,9 +109,12 @@ impl Batch {
 
     /// Whether a record of this length may be added. The first one always may.
     fn has_room(&self, length: usize, limits: &Limits) -> bool {
-        let is_free = self.text.all.load(Ordering::Relaxed) <= HELD_BYTES_MAX;
-        self.is_empty()
-            || is_free && self.bytes + length <= limits.bytes_max && self.text.part.len() < limits.text_max
+        self.is_empty() || self.bytes + length <= limits.bytes_max && self.text.part.len() < limits.text_max
+    }
+
+    /// Whether the answer has its part of the memory, so that no further poll may add to it.
+    fn is_full(&self) -> bool {
+        !self.is_empty() && self.text.part.len() >= self.memory.free_bytes() / FREE_SHARES
     }
 
     fn add(&mut self, partition: &TopicPartition, record: &ConsumerRecord<'_>, shown: &Shown, length: usize) {
@@ -129,7 +129,7 @@ impl Batch {
 
     /// The whole JSON array. The batch still knows where to go back to.
     pub(super) fn take_text(&mut self) -> Held<String> {
-        let nothing = Held::new(String::new(), &self.text.all);
+        let nothing = Held::new(String::new(), &self.memory);
         let mut text = std::mem::replace(&mut self.text, nothing);
         text.part.push(']');
         text.count();
@@ -177,7 +177,8 @@ impl Reader {
                 Err(_) => return Ok(()),
             };
             let is_complete = self.take(&polled, recipient, limits, batch).await?;
-            if is_complete || polled.is_empty() && is_enough || Instant::now() >= deadline {
+            if is_complete || batch.is_full() || polled.is_empty() && is_enough || Instant::now() >= deadline
+            {
                 return Ok(());
             }
         }
@@ -217,6 +218,10 @@ impl Reader {
                 break;
             }
         }
+        if let Some(charge) = polled.charge().filter(|charge| charge.is_large() && rest.is_empty()) {
+            batch.text.large_record = Some(Arc::clone(charge));
+        }
+
         let is_complete = !rest.is_empty();
         self.go_back(rest);
         match failure {
@@ -228,7 +233,7 @@ impl Reader {
     fn go_back(&mut self, offsets: BTreeMap<TopicPartition, Offset>) {
         for (partition, offset) in offsets {
             // Another member may have the partition by now.
-            let _ = self.consumer.seek(&partition, offset);
+            let _ = self.consumer.rewind(&partition, offset);
         }
     }
 
@@ -238,7 +243,10 @@ impl Reader {
     }
 
     /// Takes part in a rebalance without reading.
-    pub(super) async fn tend(&mut self) {
+    pub(super) async fn tend(&mut self, absence: Duration) {
+        if absence >= ABSENCE_MAX {
+            self.consumer.stop_waiting();
+        }
         if self.consumer.subscription().is_empty() {
             return;
         }

@@ -1,14 +1,16 @@
 //! Records of a topic as server-sent events.
 
-use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::Weak;
 use std::time::Duration;
 
-use axum::body::{Body, Bytes};
+use axum::body::Body;
 use axum::http::{HeaderName, header};
 use axum::response::{IntoResponse, Response};
 use ottla_client::admin::OffsetSpec;
 use ottla_client::consumer::{Consumer, ConsumerError};
+use ottla_client::consumer::{MemoryCharge, MemoryGate, ReaderKind};
+use ottla_http::server::paced_body;
 use ottla_io::now_ms;
 use ottla_record::Timestamp;
 use ottla_service::{AclOperation, Caller, QuotaKind, TopicMark};
@@ -30,7 +32,7 @@ const HEARTBEAT: Duration = Duration::from_secs(15);
 const RETRY: &str = "retry: 1000\n";
 
 /// Events are handed to the connection in parts of about this length. It takes the next one when the browser has read the last.
-const PART_BYTES: usize = 64 << 10;
+const PART_BYTES: usize = 32 << 10;
 
 /// The time limit for finding the end of the topic.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
@@ -54,12 +56,17 @@ struct Stream {
     /// The topic that the positions belong to.
     mark: Option<TopicMark>,
     has_failed: bool,
-    chunks: broadcast::Receiver<Arc<Chunk>>,
+    chunks: broadcast::Receiver<Weak<Chunk>>,
     ends: watch::Receiver<Option<TopicPosition>>,
     /// A reader of its own, while the stream is behind the others.
     own: Option<OwnReader>,
     /// Records that are not written yet, from this index on.
-    current: Option<(Arc<Chunk>, usize)>,
+    current: Option<(Weak<Chunk>, usize)>,
+    /// Keeps these records if the stream has read them by itself.
+    own_chunk: Option<Arc<Chunk>>,
+    gate: MemoryGate,
+    /// The memory of the events that the browser has not read yet.
+    unsent: Option<Arc<MemoryCharge>>,
     heartbeat: Instant,
     _place: OwnedSemaphorePermit,
 }
@@ -93,16 +100,13 @@ pub(super) async fn open(
     let body = match begun {
         Ok(stream) => {
             let first = format!("{RETRY}{}", position_text(&stream.positions));
-            Body::from_stream(futures_util::stream::unfold(
-                (Some(first), stream),
-                async |(first, mut stream)| {
-                    let text = match first {
-                        Some(first) => first,
-                        None => stream.next().await?,
-                    };
-                    Some((Ok::<_, Infallible>(Bytes::from(text)), (None, stream)))
-                },
-            ))
+            paced_body(futures_util::stream::unfold((Some(first), stream), async |(first, mut stream)| {
+                let text = match first {
+                    Some(first) => first,
+                    None => stream.next().await?,
+                };
+                Some((text, (None, stream)))
+            }))
         }
         // After any other status than 200 a browser does not come back, though the node may have just started.
         Err(error) if last_event_id.is_some() && error.code() == RestError::KAFKA_RETRIABLE => {
@@ -157,6 +161,9 @@ async fn begin(
         ends,
         own: None,
         current: None,
+        own_chunk: None,
+        gate: proxy.memory.gate(),
+        unsent: None,
         heartbeat: Instant::now() + HEARTBEAT,
         _place: place,
     };
@@ -170,9 +177,15 @@ impl Stream {
     /// The next events; none if the stream ends, after which a browser connects again.
     async fn next(&mut self) -> Option<String> {
         while !self.has_failed {
-            if let Some((chunk, index)) = self.current.take() {
+            self.unsent = None;
+            if let Some((chunk, index)) =
+                self.current.as_ref().and_then(|(chunk, index)| Some((chunk.upgrade()?, *index)))
+            {
                 self.check_right()?;
-                let text = self.write(&chunk, index).await;
+                let Some(text) = self.write(chunk, index).await else {
+                    self.gate.opened().await;
+                    continue;
+                };
                 if !text.is_empty() {
                     self.proxy.charge(&self.caller, QuotaKind::Fetch, text.len()).await;
                     return Some(text);
@@ -207,6 +220,12 @@ impl Stream {
 
     /// Waits for records of the shared reader or of the stream's own.
     async fn read(&mut self) -> Result<(), ConsumerError> {
+        if self.current.take().is_some() {
+            // The shared reader has dropped the records before the browser took them.
+            self.gate.cancel();
+            return self.read_alone().await;
+        }
+
         if let Some(own) = &mut self.own {
             let mut position = TopicPosition {
                 offsets: self.positions.clone(),
@@ -227,12 +246,14 @@ impl Stream {
                     self.positions.set(partition, first.offset().0.min(self.positions.of(partition)));
                 }
             }
+            // The shared reader publishes its end before its records, so no chunk after this end is lost.
+            self.chunks = self.chunks.resubscribe();
             let is_at_end =
                 self.ends.borrow().as_ref().is_some_and(|ends| positions.has_reached(&ends.offsets));
             if chunk.records.is_empty() && chunk.removed.is_empty() {
                 self.positions = positions;
             } else {
-                self.current = Some((Arc::new(chunk), 0));
+                self.current = Some((Arc::downgrade(self.own_chunk.insert(Arc::new(chunk))), 0));
             }
             if is_at_end && own.since.elapsed() >= CATCH_UP_POLL {
                 self.own = None;
@@ -240,7 +261,9 @@ impl Stream {
             return Ok(());
         }
         match timeout_at(self.heartbeat, self.chunks.recv()).await {
-            Ok(Ok(chunk)) if chunk.follows(&self.positions) => self.current = Some((chunk, 0)),
+            Ok(Ok(chunk)) if chunk.upgrade().is_some_and(|chunk| chunk.follows(&self.positions)) => {
+                self.current = Some((chunk, 0))
+            }
             // The browser reads more slowly than the records come.
             Ok(Ok(_) | Err(RecvError::Lagged(_))) => self.read_alone().await?,
             Ok(Err(RecvError::Closed)) => return Err(ConsumerError::Closed),
@@ -250,14 +273,22 @@ impl Stream {
     }
 
     async fn read_alone(&mut self) -> Result<(), ConsumerError> {
-        let consumer = self.proxy.clients.reader_at(&self.topic, &self.positions).await?;
+        let consumer = self.proxy.clients.reader_at(ReaderKind::Client, &self.topic, &self.positions).await?;
         self.own = Some(OwnReader { consumer, since: Instant::now() });
         Ok(())
     }
 
-    /// Writes the wanted records of a chunk, as many as fit into a part.
-    async fn write(&mut self, chunk: &Arc<Chunk>, index: usize) -> String {
+    /// Writes the wanted records of a chunk, as many as fit into a part. None if a large record must wait for memory.
+    async fn write(&mut self, chunk: Arc<Chunk>, index: usize) -> Option<String> {
         let shown = chunk.shown(&self.settings, &self.codec).await;
+        self.unsent = match &self.own_chunk {
+            Some(own) => own.records.charge().cloned(),
+            None => Some(Arc::new(
+                self.gate
+                    .admit(shown.iter().skip(index).map(|shown| shown.record.len()).max().unwrap_or(0))?,
+            )),
+        };
+
         let mut text = String::new();
         for (partition, removed) in &chunk.removed {
             let missed = removed.start.max(self.positions.of(*partition))..removed.end;
@@ -275,14 +306,16 @@ impl Stream {
             if is_wanted {
                 text.push_str(&event_text(&self.positions, &shown.record));
             }
-            if text.len() >= PART_BYTES {
-                self.current = Some((Arc::clone(chunk), at + 1));
-                return text;
+            if text.len() >= PART_BYTES && at + 1 < chunk.records.count() {
+                self.current = Some((Arc::downgrade(&chunk), at + 1));
+                return Some(text);
             }
         }
         for (partition, read) in &chunk.read {
             self.positions.advance(*partition, read.end);
         }
-        text
+        self.current = None;
+        self.own_chunk = None;
+        Some(text)
     }
 }

@@ -22,6 +22,8 @@ pub struct Audience {
 struct Member {
     filters: BTreeMap<Filter, Subscribed>,
     is_live: bool,
+    /// Whether it still reads records by itself that are older than its live ones.
+    is_finishing: bool,
     /// Where it goes on. The shared reader may still be on the way there.
     from: Positions,
 }
@@ -46,7 +48,7 @@ impl Audience {
         let start = self.position_of(subscriber);
         let member =
             self.members.entry(subscriber).or_insert_with(|| Member { is_live: true, ..Member::default() });
-        let start = if member.is_live { Positions::default() } else { start };
+        let start = if member.is_live && !member.is_finishing { Positions::default() } else { start };
         member.filters.entry(filter.clone()).or_insert(Subscribed { qos, start }).qos = qos;
         if member.is_live {
             self.live.insert(filter.topics(), subscriber, qos);
@@ -63,6 +65,11 @@ impl Audience {
         let filters = self.members.get(&subscriber).into_iter().flat_map(|member| &member.filters);
         let later = filters.filter(|(_, subscribed)| !positions.has_reached(&subscribed.start));
         later.map(|(filter, subscribed)| (filter.clone(), subscribed.start.clone())).collect()
+    }
+
+    /// The filters of a subscriber.
+    pub fn filters(&self, subscriber: u64) -> impl Iterator<Item = &Filter> {
+        self.members.get(&subscriber).into_iter().flat_map(|member| member.filters.keys())
     }
 
     /// Takes a filter away from a subscriber, and the subscriber with its last one.
@@ -103,7 +110,9 @@ impl Audience {
 
     /// Whether a subscriber that reads by itself gets the record with this name.
     pub fn wants(&self, subscriber: u64, partition: i32, offset: i64, name: &str) -> bool {
-        let Some(member) = self.members.get(&subscriber).filter(|member| !member.is_live) else {
+        let Some(member) =
+            self.members.get(&subscriber).filter(|member| !member.is_live || member.is_finishing)
+        else {
             return false;
         };
         member
@@ -174,6 +183,11 @@ impl Audience {
             }
         }
         member.is_live
+    }
+
+    /// Notes whether a subscriber that has become live early still reads the records before that by itself.
+    pub fn set_finishing(&mut self, subscriber: u64, is_finishing: bool) {
+        self.members.entry(subscriber).and_modify(|member| member.is_finishing = is_finishing);
     }
 
     fn fall_silent(&mut self, subscriber: u64) {

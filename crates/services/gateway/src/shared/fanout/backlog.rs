@@ -15,7 +15,7 @@ impl Backlog {
         Self { end, bytes_left: Some(bytes_max) }
     }
 
-    /// Counts a record that the subscriber has read.
+    /// Counts a message for the subscriber.
     pub fn count(&mut self, partition: i32, offset: i64, bytes: usize) {
         if offset < self.end.of(partition) {
             self.bytes_left = self.bytes_left.and_then(|left| left.checked_sub(bytes));

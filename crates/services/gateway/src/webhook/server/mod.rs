@@ -49,6 +49,7 @@ impl Service for WebhookConfig {
 
     fn connections(&self) -> ConnectionOptions {
         ConnectionOptions {
+            memory_pressure: None,
             count_max: Some(CONNECTIONS_MAX),
             tls: self.context.tls.clone(),
             exchange_max: Some(EXCHANGE_MAX),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ottla_client::TopicPartition;
 use ottla_client::admin::OffsetSpec;
+use ottla_client::consumer::ReaderKind;
 use ottla_client::consumer::{Consumer, ConsumerError, ConsumerRecord};
 use ottla_io::now_ms;
 use ottla_record::Offset;
@@ -43,7 +44,7 @@ fn is_missing(error: &ConsumerError) -> bool {
 
 async fn read(webhooks: &Webhooks, endpoint: &Endpoint) -> Result<(), ConsumerError> {
     let topic = endpoint.settings.topic.as_str();
-    let mut consumer = webhooks.clients.reader(&[("max.poll.records", "5000")])?;
+    let mut consumer = webhooks.clients.reader(ReaderKind::Job, &[("max.poll.records", "5000")])?;
     let count = webhooks.clients.partition_count(topic).await?;
     let partitions: Vec<TopicPartition> =
         (0..).take(count).map(|partition| TopicPartition::new(topic, partition)).collect();

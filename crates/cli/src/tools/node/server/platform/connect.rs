@@ -27,7 +27,8 @@ pub(super) fn open(
         _ => address.to_string(),
     };
     settings.set("listeners", &format!("{}://{worker_id}", context.scheme()));
-    settings.set("ottla.connect.memory", &keys.connect_memory.to_string());
+    settings
+        .set("ottla.connect.memory", &site.budget("ottla.connect.memory", keys.connect_memory).to_string());
     let legacy = keys.legacy.join(",");
     if !legacy.is_empty() {
         settings.set(Legacy::KEY, &legacy);

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use ottla_broker::LocalAccess;
 use ottla_broker::{LocalLogs, Monitor};
 use ottla_cli_frame::{ClientProperties, Service};
 use ottla_client::TopicPartition;
 use ottla_config::{Endpoint, Legacy, Origin, SecurityProtocol, ServerConfig};
 use ottla_console::server::{
     AclDefaults, ClusterConfig, HostNode, Listener, MapTiles, Masks, NodeService, OidcConfig, OtherCluster,
-    Roles, ServerConfig as ConsoleConfig, ServicePort, ServicePorts, SignIn, Standby,
+    ReadSamples, Roles, ServerConfig as ConsoleConfig, ServicePort, ServicePorts, SignIn, Standby,
 };
 use ottla_record::Offset;
 use ottla_service::{LoginRules, ServiceClient, ServiceContext};
@@ -24,6 +25,7 @@ const MECHANISMS: [&str; 3] = ["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"];
 
 /// The node, for the console's metrics and searches.
 struct RunningNode {
+    id: i32,
     monitor: Monitor,
     logs: LocalLogs,
     acl_defaults: AclDefaults,
@@ -56,6 +58,20 @@ impl HostNode for RunningNode {
     fn acl_defaults(&self) -> AclDefaults {
         self.acl_defaults.clone()
     }
+
+    fn id(&self) -> i32 {
+        self.id
+    }
+
+    fn share_samples(&self, read: ReadSamples) {
+        if let Some(broker) = self.monitor.broker() {
+            broker.service_reports.console_samples.get_or_init(|| read);
+        }
+    }
+
+    fn samples_request_prefix(&self) -> &'static [u8] {
+        LocalAccess::CONSOLE_SAMPLES_REQUEST
+    }
 }
 
 /// It also starts once clients send records, since its graphs show the traffic before a visit.
@@ -72,6 +88,7 @@ pub(super) fn open(
     let map_tiles = map_url.map(|url| MapTiles::new(url, keys.console_map_attribution.as_deref()));
     let map_tiles = map_tiles.transpose().map_err(|error| format!("ottla.console.map.url: {error}"))?;
     let node = RunningNode {
+        id: config.node_id,
         monitor: site.node.monitor(),
         logs: site.node.local_logs(),
         acl_defaults: acl_defaults(config),

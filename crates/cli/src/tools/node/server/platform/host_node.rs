@@ -9,6 +9,7 @@ use ottla_broker_server::{BoundListener, Node};
 use ottla_config::{Endpoint, SecurityProtocol, ServerConfig};
 use ottla_console::server::{Masks, Roles};
 use ottla_security::{AuditEvent, Authorizer, BearerIdentity, PasswordError};
+use ottla_service::memory::NodeMemory;
 use ottla_service::{AclOperation, Caller, Cluster, HostNode, KafkaLogin, QuotaKind, ResourceType};
 
 struct RunningNode {
@@ -46,7 +47,7 @@ fn advertised_address(config: &ServerConfig, listener: &Endpoint) -> Option<IpAd
 }
 
 /// The cluster of a node that is a broker.
-pub(super) fn cluster(node: &Node, config: &ServerConfig) -> Result<Cluster, String> {
+pub(super) fn cluster(node: &Node, config: &ServerConfig, memory: &NodeMemory) -> Result<Cluster, String> {
     let (access, bound) = (node.local_access(), node.listeners());
     let inter_broker = config
         .listeners
@@ -79,6 +80,7 @@ pub(super) fn cluster(node: &Node, config: &ServerConfig) -> Result<Cluster, Str
         }),
         own,
         open,
+        memory.clone(),
     ))
 }
 

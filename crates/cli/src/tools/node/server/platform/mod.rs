@@ -9,6 +9,7 @@ mod connect;
 mod console;
 mod group_lag;
 mod host_node;
+mod memory;
 mod mqtt;
 mod query;
 mod registry;
@@ -32,6 +33,7 @@ use ottla_connect::java::setup::JavaSetup;
 use ottla_connect::runtime::{ConnectMetrics, ProtectedFiles, SqlPeer};
 use ottla_console::Questions;
 use ottla_http::server::{Listener, Standby};
+use ottla_service::memory::NodeMemory;
 use ottla_service::{Cluster, Keys, Peer, ServiceContext};
 use ottla_wire::service_ports::{ServicePort, ServicePorts};
 
@@ -154,6 +156,7 @@ struct Site<'a> {
     config: &'a ServerConfig,
     written: &'a Written,
     stores: Stores<'a>,
+    memory: NodeMemory,
     /// Files that connectors must neither read nor write.
     protected: ProtectedFiles,
     java: Option<JavaSetup>,
@@ -181,6 +184,7 @@ pub(super) struct Platform {
     /// Names the sinks for the lag of groups.
     connect: ConnectMetrics,
     audit: Option<AuditWriter>,
+    memory: NodeMemory,
 }
 
 impl Site<'_> {
@@ -248,6 +252,7 @@ impl Platform {
             config,
             written,
             stores: Stores::new(written),
+            memory: memory::open(node, config),
             protected,
             java,
             peers: Vec::new(),
@@ -257,8 +262,13 @@ impl Platform {
             connect: ConnectMetrics::default(),
             keys,
         };
-        let mut platform = Self { services: Vec::new(), connect: site.connect.clone(), audit: None };
-        let cluster = host_node::cluster(node, config);
+        let mut platform = Self {
+            services: Vec::new(),
+            connect: site.connect.clone(),
+            audit: None,
+            memory: site.memory.clone(),
+        };
+        let cluster = host_node::cluster(node, config, &site.memory);
         if let Ok(cluster) = &cluster {
             platform.audit = AuditWriter::new(node, config, cluster);
             node.check_contracts_by(Arc::new(ottla_registry::SchemaCopy::new(cluster.own().clone())));
@@ -282,6 +292,9 @@ impl Platform {
                 Err(reason) => tracing::warn!("no {title} at {address}: {reason}"),
             }
         }
+        if !platform.services.is_empty() {
+            platform.memory.reads().start();
+        }
         platform.services.reverse();
 
         if let Some(broker) = node.monitor().broker() {
@@ -304,8 +317,12 @@ impl Platform {
     /// Starts each service when it is needed, measures the lag of groups, and balances the cluster if it asks for that.
     pub(super) async fn serve(&mut self, node: &Node) -> Infallible {
         let services = join_all(self.services.iter_mut().map(|open| open.start_when_needed(node)));
-        let admin =
-            || host_node::cluster(node, &node.config())?.own().admin(&[]).map_err(|error| error.to_string());
+        let admin = || {
+            host_node::cluster(node, &node.config(), &self.memory)?
+                .own()
+                .admin(&[])
+                .map_err(|error| error.to_string())
+        };
         let lag = Box::pin(group_lag::keep_measuring(node, admin, &self.connect));
         let audit = join_all(self.audit.iter_mut().map(|audit| Box::pin(audit.keep_writing())));
         tokio::join!(services, lag, audit, Box::pin(balance::keep_balanced(node, admin))).1

@@ -34,7 +34,11 @@ pub(super) fn open(
     let beside_data =
         || site.config.log_dirs.first().map(|data| format!("{}-query", data.trim_end_matches('/')));
     let bytes = |value: i64| usize::try_from(value).unwrap_or(usize::MAX);
-    let memory = MemoryLimits::new(bytes(keys.query_memory), keys.query_process_memory.map(bytes));
+    let memory = MemoryLimits::new(
+        bytes(keys.query_memory),
+        keys.query_process_memory.map(bytes),
+        keys.memory.map(bytes),
+    );
     let limits = Limits {
         memory_bytes: memory.pool_bytes,
         spill_directory: keys.query_spill_dir.clone().or_else(beside_data).map(Into::into),

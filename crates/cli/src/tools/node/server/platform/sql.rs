@@ -27,7 +27,7 @@ pub(super) fn open(
     if let Some(directory) = state_dir(site.config) {
         sql.state_dir = directory;
     }
-    sql.memory = site.config.keys.platform.sql_memory.unsigned_abs();
+    sql.memory = site.budget("ottla.sql.memory", site.config.keys.platform.sql_memory);
     sql.is_named_by_machine = site.config.keeps(Legacy::SqlServerName);
     if site.config.keeps(Legacy::StreamTypes) {
         sql.properties.insert(Legacy::KEY.to_owned(), Legacy::StreamTypes.name().to_owned());

@@ -1,0 +1,38 @@
+//! The memory of the messages in a client's socket buffer. Each client has a copy, so a large message for a whole fleet goes to a few
+//! clients at a time.
+
+use std::sync::Arc;
+
+use ottla_client::consumer::{MemoryCharge, MemoryGate};
+
+use super::inbox::LogMessage;
+
+pub(super) struct OutputMemory {
+    pub(super) gate: MemoryGate,
+    /// Only the last message can be large, since none follows while the buffer is full.
+    granted: Option<MemoryCharge>,
+    /// The last message, if it was granted its memory when it was read.
+    message: Option<Arc<LogMessage>>,
+}
+
+impl OutputMemory {
+    pub(super) const fn new(gate: MemoryGate) -> Self {
+        Self { gate, granted: None, message: None }
+    }
+
+    /// Whether a message may be copied to the buffer now. If not, the gate opens later.
+    pub(super) fn admit(&mut self, message: &Arc<LogMessage>) -> bool {
+        self.release();
+        if message.charge.is_large() {
+            self.message = Some(Arc::clone(message));
+            return true;
+        }
+        self.gate.admit(message.message.payload.len()).map(|charge| self.granted = Some(charge)).is_some()
+    }
+
+    /// The buffer is written.
+    pub(super) fn release(&mut self) {
+        self.granted = None;
+        self.message = None;
+    }
+}
