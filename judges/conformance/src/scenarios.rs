@@ -20,6 +20,7 @@ mod features;
 mod flights;
 mod forget;
 mod groups;
+mod growth;
 mod hostile;
 mod iceberg;
 mod kcat;
@@ -147,6 +148,10 @@ pub(crate) const SCENARIOS: &[Entry] = &[
     entry(console::SCENARIO, Changed(&[Services]), &[Kcat], 180),
     entry(console::RIGHTS, Changed(&[Services]), &[Kcat], 60),
     entry(mcp::SCENARIO, Changed(&[Services]), &[], 90),
+    entry(growth::SCALE, Changed(&[Services]), &[Python], 200),
+    entry(growth::CHURN, Changed(&[Services]), &[Python], 300),
+    entry(growth::CROWD, Changed(&[Services]), &[Python], 300),
+    entry(growth::FLEET, Changed(&[Services]), &[Python], 60),
     entry(teams::SCENARIO, Changed(&[Services, Kafka]), &[Python], 150),
     entry(teams::KERBEROS, Changed(&[Base, Protocol]), &[Java, Python], 100),
     entry(test_server::SCENARIO, Changed(&[Node, Cli]), &[KafkaJs], 60),
