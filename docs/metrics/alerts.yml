@@ -218,6 +218,14 @@ groups:
         annotations:
           summary: "The query {{ $labels.query }} on {{ $labels.instance }} has skipped records."
           description: "SHOW QUERIES has the last cause."
+      - alert: OttlaMemoryNearLimit
+        expr: "ottla_memory_resident_bytes / ottla_memory_limit_bytes > 0.9"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} uses more than 90 % of its memory."
+          description: "ottla top shows the use by service. Give the node more memory, or spread its clients over more nodes."
       - alert: OttlaMqttSkipsRecords
         expr: "((ottla_mqtt_skipped_records_total unless ottla_mqtt_skipped_records_total offset 15m) or increase(ottla_mqtt_skipped_records_total[15m])) > 0"
         for: 0m

@@ -59,6 +59,8 @@ pub(crate) struct LaggingGroup {
 pub(crate) struct TopicLag {
     /// The topic.
     pub(crate) topic: KafkaString,
+    /// Whether its lag in this topic has grown for minutes.
+    pub(crate) is_growing: bool,
     /// The records that the group has not read.
     pub(crate) lag: i64,
 }
@@ -80,6 +82,9 @@ impl LaggingGroup {
     /// The group for a user who sees only some topics. None if it has no lag in these.
     pub(crate) fn health(&self, sees: impl Fn(&str) -> bool) -> Option<GroupHealth> {
         let lag = self.topics.iter().filter(|part| sees(&part.topic)).map(|part| part.lag).sum();
+        let sees_all = self.topics.iter().all(|part| sees(&part.topic));
+        let is_growing = self.is_growing
+            && self.topics.iter().any(|part| sees_all || part.is_growing && sees(&part.topic));
         let warning = self.stuck.iter().find(|warning| warning.topics.iter().all(|topic| sees(topic)));
         let stuck = warning.map(|warning| Concern {
             is_urgent: warning.is_urgent,
@@ -89,7 +94,7 @@ impl LaggingGroup {
             id: self.id.to_string(),
             lag,
             is_empty: self.is_empty,
-            is_growing: self.is_growing,
+            is_growing,
             stuck,
         })
     }
@@ -208,9 +213,10 @@ mod tests {
         };
         let group = LaggingGroup {
             topics: [("orders", 5), ("salaries", 70)]
-                .map(|(topic, lag)| TopicLag { topic: topic.into(), lag })
+                .map(|(topic, lag)| TopicLag { topic: topic.into(), lag, is_growing: lag > 10 })
                 .into(),
             stuck: vec![warning(&["orders", "salaries"]), warning(&["salaries"]), warning(&["orders"])],
+            is_growing: true,
             ..LaggingGroup::default()
         };
         let seen = |sees: fn(&str) -> bool| {
@@ -219,6 +225,10 @@ mod tests {
         assert_eq!(seen(|_| true), Some((75, "orders salaries".to_owned())));
         assert_eq!(seen(|topic| topic == "orders"), Some((5, "orders".to_owned())));
         assert_eq!(seen(|_| false), None);
+        assert!(
+            group.health(|_| true).unwrap().is_growing
+                && !group.health(|topic| topic == "orders").unwrap().is_growing
+        );
     }
 
     /// Whether the lag counts as growing after these seconds, in each of which 100 messages are produced.

@@ -14,8 +14,8 @@ use super::traffic::TrafficMeter;
 /// Milliseconds between the values of the last hour.
 pub(crate) const STEP_MS: i64 = 10_000;
 
-/// The maximum number of series of the node and of partitions. With 1,080 values of 8 bytes each they take 5 MiB.
-const SERIES_MAX: usize = 600;
+/// The maximum number of series of partitions, with those of the node. With 1,080 values of 8 bytes each they take 16 MiB.
+const SERIES_MAX: usize = 2000;
 
 /// The maximum number of series of groups, which have one for each topic. With 360 values of 8 bytes each they take 14 MiB.
 const LAGS_MAX: usize = 5000;
@@ -173,7 +173,9 @@ impl History {
     /// Whether the series exists, or there is room for it.
     pub(crate) fn has_place(&self, number: &Number) -> bool {
         let class = number.class();
-        self.counts[class as usize] < class.limit() || self.series.contains_key(number)
+        matches!(number, Number::Node(_) | Number::Written(None, _))
+            || self.counts[class as usize] < class.limit()
+            || self.series.contains_key(number)
     }
 
     /// Removes series without a value in the last day.
@@ -314,7 +316,7 @@ mod tests {
         }
         let points = history.points(&Number::lag("g", "t"), Period::Hour).unwrap();
         assert_eq!((bits(&points), points.step_ms), (vec![Some(2), Some(5), Some(6)], 30_000));
-        (0..600).for_each(|index| history.put(Number::End(partition(index)), START, 1.0));
+        (0..10_000).for_each(|index| history.put(Number::End(partition(index)), START, 1.0));
         (0..2 * LAGS_MAX).for_each(|index| history.put(Number::lag(&index.to_string(), "t"), START, 1.0));
         assert_eq!(history.series.len(), SERIES_MAX + LAGS_MAX);
     }

@@ -81,13 +81,14 @@ impl ClusterAccess {
         cluster: &ClusterConfig,
         ports: &ServicePorts,
         login: Vec<(String, String)>,
-        sampler: Option<Arc<Sampler>>,
+        history: Arc<Mutex<History>>,
     ) -> Result<Self, ConfigError> {
         let (kafka, is_user) = (KafkaLogin::plain(&*cluster.bootstrap_servers), !login.is_empty());
         let settings = [cluster.settings.clone(), login].concat();
         let security = kafka.admin_config(&with(&settings, &[]))?.security;
         let ports =
             UserPorts::new(ports, if is_user { Identity::Password(&security) } else { Identity::Console });
+        let sampler = Sampler::new(admin(&kafka, &settings)?, None, history);
         Self::open(kafka, settings, ports, sampler)
     }
 
@@ -103,8 +104,7 @@ impl ClusterAccess {
         sampler: &Arc<Sampler>,
     ) -> Result<Self, ConfigError> {
         let ports = UserPorts::new(ports, Identity::Caller(caller));
-        let mut access =
-            Self::open(cluster.acting_for(caller), Vec::new(), ports, Some(Arc::clone(sampler)))?;
+        let mut access = Self::open(cluster.acting_for(caller), Vec::new(), ports, Arc::clone(sampler))?;
         access.visibility = Visibility::Of(cluster.clone(), caller.clone());
         access.caller = Some(caller.clone());
         Ok(access)
@@ -117,20 +117,15 @@ impl ClusterAccess {
     /// A setting is wrong.
     pub(super) fn of_node(login: &KafkaLogin) -> Result<Self, ConfigError> {
         let ports = UserPorts::new(&ServicePorts::default(), Identity::Console);
-        Self::open(login.clone(), Vec::new(), ports, None)
+        Self::open(login.clone(), Vec::new(), ports, Sampler::new(admin(login, &[])?, None, Arc::default()))
     }
 
-    /// Without a sampler, it gets one with the same login.
     fn open(
         kafka: KafkaLogin,
         settings: Vec<(String, String)>,
         ports: UserPorts,
-        sampler: Option<Arc<Sampler>>,
+        sampler: Arc<Sampler>,
     ) -> Result<Self, ConfigError> {
-        let sampler = match sampler {
-            Some(sampler) => sampler,
-            None => Sampler::new(admin(&kafka, &settings)?, None),
-        };
         Ok(Self {
             admin: admin(&kafka, &settings)?,
             kafka,

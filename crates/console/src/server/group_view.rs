@@ -74,7 +74,7 @@ pub(crate) async fn look(admin: &Admin, history: &Mutex<History>, now_ms: i64) -
             let id = group.group_id.as_str();
             let lag = records_behind(offsets, &ends);
             let mut history = history.lock();
-            let topics = topic_lags(offsets, &ends);
+            let mut topics = topic_lags(offsets, &ends);
             if known_lag(offsets, &ends).is_some() {
                 topics
                     .iter()
@@ -89,7 +89,13 @@ pub(crate) async fn look(admin: &Admin, history: &Mutex<History>, now_ms: i64) -
                     history.put(Number::End(own), now_ms, *end as f64);
                 }
             }
-            let is_growing = lag > 0 && is_growing(&history, id, offsets, now_ms);
+            let grows = |offsets: &Offsets| is_growing(&history, id, offsets, now_ms);
+            let is_growing = lag > 0 && grows(offsets);
+            for part in topics.iter_mut().filter(|_| is_growing) {
+                let own = offsets.iter().filter(|(partition, _)| partition.topic == part.topic);
+                part.is_growing =
+                    grows(&own.map(|(partition, offset)| (partition.clone(), *offset)).collect());
+            }
             if lag > 0 && (is_empty(group) || is_growing || history.progress.is_late(id, now_ms)) {
                 let health = LaggingGroup {
                     id: id.into(),
@@ -129,7 +135,7 @@ fn topic_lags(committed: &Offsets, ends: &HashMap<TopicPartition, i64>) -> Vec<T
         *lags.entry(&partition.topic).or_default() +=
             ends.get(partition).map_or(0, |end| (end - offset).max(0));
     }
-    lags.into_iter().map(|(topic, lag)| TopicLag { topic: topic.detach(), lag }).collect()
+    lags.into_iter().map(|(topic, lag)| TopicLag { topic: topic.detach(), lag, is_growing: false }).collect()
 }
 
 /// See [`LaggingGroup::stuck`].

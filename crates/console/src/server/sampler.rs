@@ -48,8 +48,11 @@ pub(super) async fn run(sessions: Arc<Sessions>, node: Option<Arc<dyn HostNode>>
 
 impl Sampler {
     /// `node` is the surrounding node, if `admin` has its login.
-    pub(super) fn new(admin: Admin, node: Option<&Arc<dyn HostNode>>) -> Arc<Self> {
-        let history = Arc::<Mutex<History>>::default();
+    pub(super) fn new(
+        admin: Admin,
+        node: Option<&Arc<dyn HostNode>>,
+        history: Arc<Mutex<History>>,
+    ) -> Arc<Self> {
         Arc::new(Self {
             peers: node
                 .map(|node| SamplePeers::new(admin.client().clone(), Arc::clone(node), Arc::clone(&history))),

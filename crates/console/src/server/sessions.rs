@@ -26,6 +26,7 @@ use super::config::{ClusterConfig, ServerConfig, ServicePorts, SignIn};
 use super::error::ApiError;
 use super::oidc::{Grant, OidcConfig};
 use super::sampler::Sampler;
+use crate::core::history::History;
 
 /// The maximum number of sessions of one user, and of callers with clients. A new one replaces the one that was idle for longest.
 const SESSIONS_MAX: usize = 64;
@@ -104,13 +105,13 @@ impl Sessions {
     pub(super) fn new(config: &ServerConfig) -> Result<Self, ConfigError> {
         let ServerConfig { cluster, ports, sign_in, context: node, oidc, .. } = config.clone();
         let admin = node.as_ref().map(|node| super::access::admin(node.cluster.own(), &[])).transpose()?;
-        let node_sampler = admin.map(|admin| Sampler::new(admin, config.node.as_ref()));
+        let node_sampler = admin.map(|admin| Sampler::new(admin, config.node.as_ref(), Arc::default()));
         let open = match (&sign_in, node.as_ref().zip(node_sampler.as_ref())) {
             (SignIn::Sasl(_), _) => None,
             (SignIn::None, Some((node, sampler))) => {
                 Some(ClusterAccess::acting_for(&node.cluster, &ports, &Caller::local_anonymous(), sampler)?)
             }
-            (SignIn::None, None) => Some(ClusterAccess::new(&cluster, &ports, Vec::new(), None)?),
+            (SignIn::None, None) => Some(ClusterAccess::new(&cluster, &ports, Vec::new(), Arc::default())?),
         };
         Ok(Self {
             cluster,
@@ -299,7 +300,7 @@ impl Sessions {
         let mut refusal = ApiError::new(403, "the node has no SASL mechanism for names and passwords");
         for mechanism in mechanisms {
             let login = login(mechanism, user, password);
-            let access = ClusterAccess::new(&self.cluster, &self.ports, login, self.sampler_of(user))?;
+            let access = ClusterAccess::new(&self.cluster, &self.ports, login, self.history_of(user))?;
             match access.admin.describe_cluster(DescribeClusterOptions::default()).await {
                 Ok(_) => return Ok(self.begin(user, SessionLogin::Clients(Arc::new(access)))),
                 // The user may exist for another mechanism.
@@ -311,10 +312,10 @@ impl Sessions {
     }
 
     /// The graphs of the user's other session, if there is one.
-    fn sampler_of(&self, user: &str) -> Option<Arc<Sampler>> {
+    fn history_of(&self, user: &str) -> Arc<Mutex<History>> {
         let sessions = self.by_token.lock();
         let known = sessions.values().find(|session| session.user == user).and_then(Session::clients);
-        known.map(|access| access.sampler.clone())
+        known.map_or_else(Arc::default, |access| Arc::clone(&access.sampler.history))
     }
 
     fn begin(&self, user: &str, login: SessionLogin) -> String {
@@ -388,7 +389,7 @@ impl Sessions {
     /// Begins a session without a login.
     pub(super) fn begin_for_test(&self, user: &str) -> String {
         let access =
-            ClusterAccess::new(&self.cluster, &self.ports, Vec::new(), self.sampler_of(user)).unwrap();
+            ClusterAccess::new(&self.cluster, &self.ports, Vec::new(), self.history_of(user)).unwrap();
         self.begin(user, SessionLogin::Clients(Arc::new(access)))
     }
 }

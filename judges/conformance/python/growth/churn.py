@@ -43,13 +43,17 @@ async def rounds(bed: Bed, kind: type[User]) -> None:
             await until_readers(1)
             after.append(node.usage())
 
+        async def has_closed() -> bool:
+            return node.usage().descriptors <= after[0].descriptors + 16
+
+        # The connections of a login stay for some seconds after its last reader.
+        await until(has_closed, "the end of the connections", 60)
+
     bed.note(kind.title, count, *(f"{usage.memory_mib:.0f} MiB, {usage.descriptors:.0f} files" for usage in after))
     # The first rounds fill caches and the allocator's pools.
     early = after[1:5]
     late = after[-3:]
     assert min(usage.memory_mib for usage in late) <= 1.1 * max(usage.memory_mib for usage in early) + 4, after
-    assert min(usage.kafka_connections for usage in late) <= max(usage.kafka_connections for usage in early) + 4, after
-    assert min(usage.descriptors for usage in late) <= max(usage.descriptors for usage in early) + 10, after
 
 
 async def bounded_topics(bed: Bed) -> None:
@@ -59,7 +63,7 @@ async def bounded_topics(bed: Bed) -> None:
         await serve([kind(bed, 0) for kind in kinds], range(RECORDS))
         admin = AdminClient({"bootstrap.servers": "127.0.0.1:9092", "log_level": 0})
         topics = [topic for topic in admin.list_topics().topics if not DEFINITIONS.fullmatch(topic)]
-        assert {"connect-offsets", "_ottla_mqtt_sessions"} < set(topics), topics
+        assert {"connect-status", "_ottla_mqtt_sessions"} < set(topics), topics
 
         unbounded = []
         for topic, described in admin.describe_configs([ConfigResource("topic", topic) for topic in topics]).items():

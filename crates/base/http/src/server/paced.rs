@@ -13,22 +13,22 @@ const UNSENT_BYTES_MAX: usize = 16 << 10;
 
 /// A part that returns its permits once the connection has written it.
 struct Unsent {
-    text: String,
+    text: Bytes,
     _permits: OwnedSemaphorePermit,
 }
 
 impl AsRef<[u8]> for Unsent {
     fn as_ref(&self) -> &[u8] {
-        self.text.as_bytes()
+        &self.text
     }
 }
 
 /// A body that asks for a part only when the connection has written nearly all earlier ones.
-pub fn paced_body(parts: impl Stream<Item = String> + Send + 'static) -> Body {
+pub fn paced_body(parts: impl Stream<Item = impl Into<Bytes>> + Send + 'static) -> Body {
     let room = Arc::new(Semaphore::new(UNSENT_BYTES_MAX));
     Body::from_stream(stream::unfold((Box::pin(parts), room), async |(mut parts, room)| {
         drop(room.acquire().await);
-        let text = parts.next().await?;
+        let text: Bytes = parts.next().await?.into();
 
         let count = text.len().min(UNSENT_BYTES_MAX) as u32;
         let permits = Arc::clone(&room).acquire_many_owned(count).await.ok()?;

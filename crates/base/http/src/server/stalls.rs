@@ -36,12 +36,15 @@ impl StallWatch {
     }
 
     /// Returns the result of a write, or an error if the connection must end.
+    ///
+    /// A write of one byte never ends it. That is how a server ends a response which counts as delivered, and it holds no memory.
     pub(super) fn check(
         &mut self,
         context: &mut Context<'_>,
+        bytes: usize,
         written: Poll<io::Result<usize>>,
     ) -> Poll<io::Result<usize>> {
-        let Some(pressure) = self.pressure.as_ref().filter(|_| written.is_pending()) else {
+        let Some(pressure) = self.pressure.as_ref().filter(|_| written.is_pending() && bytes > 1) else {
             self.timer = None;
             return written;
         };
@@ -70,11 +73,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn blocked_write_fails_only_under_pressure() {
-        for is_short in [false, true] {
+        for (is_short, bytes, fails) in [(false, 9, false), (true, 9, true), (true, 1, false)] {
             let mut watch = StallWatch::new(Some(MemoryPressure(Arc::new(move || is_short))));
-            let mut write = poll_fn(|context| watch.check(context, Poll::Pending));
+            let mut write = poll_fn(|context| watch.check(context, bytes, Poll::Pending));
             assert!(timeout(MemoryPressure::STALL_MAX / 2, &mut write).await.is_err());
-            assert_eq!(timeout(MemoryPressure::STALL_MAX * 9, write).await.is_ok(), is_short);
+            assert_eq!(timeout(MemoryPressure::STALL_MAX * 9, write).await.is_ok(), fails);
         }
     }
 }

@@ -330,6 +330,16 @@ impl Consumer {
         Ok(())
     }
 
+    /// Whether [`SharedReads`](super::SharedReads) is fetching existing records for this consumer. They expire unless a poll follows soon.
+    pub fn is_fetching_backlog(&self) -> bool {
+        self.fetcher.is_fetching_backlog()
+    }
+
+    /// Whether the next record is there, but [`SharedReads`](super::SharedReads) had no memory for it.
+    pub fn is_waiting_for_memory(&self) -> bool {
+        self.fetcher.is_waiting_for_memory()
+    }
+
     /// Tells [`SharedReads`](super::SharedReads) that no poll follows soon, so that it reserves no memory for this consumer.
     pub fn stop_waiting(&mut self) {
         self.fetcher.stop_waiting();

@@ -347,9 +347,25 @@ impl<'a> ConsumerRecord<'a> {
 
     /// The record alone, with a copy of its bytes: it can be kept without the rest of the response.
     pub fn detached(&self) -> PartitionRecords {
-        let index = self.partition.records.element_offset(self.data).expect("the record is in its partition");
+        let mut bytes = Vec::new();
+        let mut copy = |span| match self.bytes(span) {
+            None => Span::NULL,
+            Some(part) => {
+                let start = bytes.len() as u32;
+                bytes.extend_from_slice(part);
+                Span::new(start, part.len() as u32)
+            }
+        };
+        let (first, count) = self.data.headers;
+        let headers = &self.partition.headers[first as usize..(first + count) as usize];
+        let (key, value) = (copy(self.data.key), copy(self.data.value));
+        let headers: Vec<HeaderData> = headers
+            .iter()
+            .map(|header| HeaderData { key: copy(header.key), value: copy(header.value) })
+            .collect();
+        let record = RecordData { key, value, headers: (0, count), ..*self.data };
         let mut alone = PartitionRecords::new(self.partition.partition.clone());
-        alone.copy_from(self.partition, index..index + 1);
+        alone.extend(BatchData { bytes: bytes.into(), ..self.batch().clone() }, &[record], &headers);
         alone
     }
 

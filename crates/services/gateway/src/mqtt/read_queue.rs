@@ -62,6 +62,11 @@ impl<T> ReadQueue<T> {
         self.order.values().next().copied()
     }
 
+    /// The middle one of the offsets.
+    pub(super) fn median(&self) -> Option<i64> {
+        self.groups.keys().nth(self.groups.len() / 2).copied()
+    }
+
     /// Whether a client within these offsets searches.
     pub(super) fn has_search(&self, offsets: Range<i64>) -> bool {
         self.groups.range(offsets).any(|(_, group)| !group.searchers.is_empty())

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use datafusion::arrow::array::{Array, ArrayRef, AsArray};
 use ottla_client::consumer::{SharedReads, Sharing};
+use ottla_http::server::MemoryPressure;
 use ottla_service::handover;
 use ottla_service::memory::QUERY_SERVICE;
 use ottla_service::{ReadAccess, SharingRule};
@@ -20,6 +21,7 @@ use tokio::net::{UnixListener, UnixStream};
 use super::memory;
 use super::messages::{self, FRAME_BYTES, Start, Tag};
 use super::watchdog::{self, Watchdog};
+use crate::Answer;
 use crate::cells::Cell;
 use crate::engine::{Engine, Limits};
 use crate::error::{QueryError, Result, code};
@@ -162,12 +164,12 @@ impl Server {
                 let body = (!is_split).then(|| messages::rows(&piece)).transpose()?;
                 match body {
                     Some(body) if body.len() <= FRAME_BYTES && !has_many_items => {
-                        send(out, Tag::Rows, &body).await?
+                        answer = self.send_rows(out, &body, answer, question.is_endless()).await?
                     }
                     Some(mut body) if count == 1 && body.len() + item_bytes <= self.row_bytes_max => {
                         // The node makes room by the length of a message, and needs it for the items, too.
                         body.resize(body.len() + item_bytes, 0);
-                        send(out, Tag::Rows, &body).await?;
+                        answer = self.send_rows(out, &body, answer, question.is_endless()).await?;
                     }
                     Some(_) if count == 1 => {
                         let message = format!(
@@ -183,6 +185,31 @@ impl Server {
                 }
             }
         }
+    }
+
+    /// Returns the answer, unless it is a subscription that is not read while others wait for the memory that it holds.
+    async fn send_rows(
+        &self,
+        out: &mut WriteHalf<'_>,
+        body: &[u8],
+        answer: Answer,
+        is_subscription: bool,
+    ) -> Result<Answer> {
+        let mut sending = Box::pin(send(out, Tag::Rows, body));
+        loop {
+            match tokio::time::timeout(MemoryPressure::STALL_MAX, &mut sending).await {
+                Ok(sent) => return sent.map(|()| answer),
+                Err(_) if is_subscription && self.reads.is_exhausted() => break,
+                Err(_) => {}
+            }
+        }
+
+        drop(answer);
+        sending.await?;
+        Err(QueryError::new(
+            code::MEMORY,
+            "the subscription was not read while others waited for memory; subscribe again, or raise ottla.query.process.memory",
+        ))
     }
 
     fn cluster(&self, logins: &Value, user: &str) -> Result<Arc<Cluster>> {

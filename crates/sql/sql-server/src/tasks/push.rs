@@ -164,6 +164,9 @@ impl Push {
             drop(records);
 
             tasks.update_has_more(&consumer);
+            if consumer.is_waiting_for_memory() {
+                tasks.restart_pace();
+            }
             tasks.run()?;
             tasks.check_quiet_partitions(Instant::now())?;
             self.place.resize(tasks.bytes()).map_err(|limit| RunError::Query(limit.to_string()))?;
@@ -187,6 +190,7 @@ impl Push {
                 let (barrier, passed) = oneshot::channel();
                 drop(rows.send(PushItem::Barrier(barrier)).await);
                 let _ = passed.await;
+                tasks.restart_pace();
             }
 
             for partition in ends.keys().cloned().collect::<Vec<_>>() {
@@ -307,6 +311,11 @@ impl Tasks {
         let inputs = self.plan.inputs.len() + self.plan.repartitions.len();
         let queued = self.tasks.values().flat_map(|task| (0..inputs).map(|input| task.queued_bytes(input)));
         queued.chain(self.stores.iter().map(|store| store.bytes())).sum()
+    }
+
+    /// A wait for the client or for memory must not make a partition count as stuck, whose rows would then be late.
+    fn restart_pace(&self) {
+        self.pace.remove(0);
     }
 
     /// Whether rows may follow without a new record.

@@ -20,7 +20,10 @@ use super::inbox::{BYTES_MAX, LogMessage, MESSAGES_MAX};
 use crate::mqtt::read_queue::Search;
 use crate::shared::fanout::{Backlog, Positions, TopicPosition, carry};
 
-/// The wait for a hub that has not reached an unacknowledged message yet.
+/// A partition that could not be read is left out for this many times as long as the attempt took, while the others continue.
+const RETRY_FACTOR: u32 = 3;
+
+/// The wait after a turn that had nothing to read.
 const SHORT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A client that reaches an earlier position of the hub within this time is near enough to become live.
@@ -69,6 +72,8 @@ pub(super) fn start(
         gate: broker.memory.gate(),
         last_partition: -1,
         lap: None,
+        retries: BTreeMap::new(),
+        has_read: false,
         batches: sender,
     };
     tokio::spawn(reader.run());
@@ -88,6 +93,10 @@ struct Reader {
     /// The next turn begins after it, so that no partition waits for the backlog of another.
     last_partition: i32,
     lap: Option<Lap>,
+    /// When the partitions that could not be read are tried again.
+    retries: BTreeMap<i32, Instant>,
+    /// Whether this turn has asked for a page.
+    has_read: bool,
     batches: mpsc::Sender<Batch>,
 }
 
@@ -139,6 +148,9 @@ impl Reader {
         let mut partitions: Vec<i32> = shared.offsets.iter().map(|(partition, _)| partition).collect();
         let first = partitions.partition_point(|partition| *partition <= self.last_partition);
         partitions.rotate_left(first);
+        self.retries.retain(|_, due| Instant::now() < *due);
+        partitions.retain(|partition| !self.retries.contains_key(partition));
+        self.has_read = false;
         for partition in partitions {
             if !self.read(partition).await {
                 break;
@@ -161,9 +173,8 @@ impl Reader {
 
         if self.gate.is_waiting() {
             self.gate.opened().await;
-        } else if self.behind.from.offsets.has_reached(&shared.offsets)
-            && self.behind.repeats.keys().all(|(partition, offset)| *offset >= shared.offsets.of(*partition))
-        {
+        } else if !self.has_read {
+            self.gate.cancel();
             sleep(SHORT_PAUSE).await;
         }
         Ok(Stop::Later)
@@ -278,8 +289,14 @@ impl Reader {
         }
 
         self.last_partition = partition;
+        self.has_read = true;
+        let asked = Instant::now();
         let page = hub.read_page(&self.broker, (partition, offsets.start), search).await;
-        let Some(page) = page.filter(|page| page.mark == self.behind.from.mark) else { return true };
+        let Some(page) = page.filter(|page| page.mark == self.behind.from.mark) else {
+            self.retries.insert(partition, Instant::now() + asked.elapsed().min(2 * PAUSE) * RETRY_FACTOR);
+            return true;
+        };
+
         while let Some((offsets, _)) = self.next_read(partition)
             && page.offsets.contains(&offsets.start)
         {
@@ -356,7 +373,11 @@ impl Reader {
                     }
                     // The connection knows a repeat by its position before a restore.
                     let position = repeat.unwrap_or(message.position);
-                    self.batch.messages.push_back(Arc::new(LogMessage { position, charge, ..message }));
+                    self.batch.messages.push_back(Arc::new(LogMessage {
+                        position,
+                        _charge: charge,
+                        ..message
+                    }));
                     self.batch_bytes += bytes;
                 }
                 // It has expired.

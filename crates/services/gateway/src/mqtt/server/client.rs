@@ -327,7 +327,8 @@ impl Client {
             || self.device.as_mut().is_some_and(|device| device.may_receive(&self.broker, message));
         if !is_meant {
             self.output.gate.cancel();
-        } else if !self.output.admit(message) {
+        } else if !self.output.admit(message, self.offers.is_catching_up()) {
+            self.blocked_since = None;
             self.offers.hold(offer);
             return false;
         }

@@ -1,4 +1,6 @@
 //! Reads the earlier records of a Kafka topic for all clients of this node that are behind: one reader for each partition, and one index.
+//!
+//! Offsets whose records do not arrive, such as those in an object store that is down, move to a second reader of their partition.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -38,8 +40,12 @@ const REUSE_MAX: Duration = Duration::from_secs(1);
 /// A poll does not end when the position only passes markers.
 const POLL: Duration = Duration::from_millis(20);
 
-/// After this time without records, the next offset has its turn.
-const TURN_MAX: Duration = Duration::from_secs(1);
+/// How long the first and the second reader wait for records.
+const TURN_MAX: Duration = Duration::from_millis(500);
+const SLOW_TURN_MAX: Duration = Duration::from_secs(2);
+
+/// The second reader outlasts the pauses of its clients, since its end makes the offsets count as fast again.
+const SLOW_IDLE_MAX: Duration = Duration::from_secs(30);
 
 /// The pause after a failure.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -48,8 +54,23 @@ const PAUSE: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(super) struct History {
     index: Mutex<Option<Index>>,
-    /// The partitions that have a reader.
-    queues: Mutex<HashMap<i32, Arc<Queue>>>,
+    readers: Mutex<Readers>,
+}
+
+#[derive(Default)]
+struct Readers {
+    /// By partition, and whether the reader is the one for slow offsets.
+    queues: HashMap<(i32, bool), Arc<Queue>>,
+    /// By partition, the highest offset that was slow.
+    slow_offsets: HashMap<i32, i64>,
+}
+
+/// The result of a turn.
+enum Turn {
+    Read(Page),
+    /// An open transaction keeps the records back.
+    NotStable,
+    Stalled,
 }
 
 struct Index {
@@ -84,6 +105,7 @@ struct PartitionReader {
     /// With the topic that it was opened for.
     consumer: Option<(Consumer, Option<TopicMark>)>,
     last_seek: Instant,
+    is_slow: bool,
 }
 
 impl Page {
@@ -200,7 +222,7 @@ impl Hub {
         (partition, offset): (i32, i64),
         search: Option<Search>,
     ) -> Option<Arc<Page>> {
-        let start = || {
+        let start = |&(_, is_slow): &(i32, bool)| {
             let queue = Arc::<Queue>::default();
             let reader = Box::new(PartitionReader {
                 broker: Arc::clone(broker),
@@ -209,6 +231,7 @@ impl Hub {
                 queue: Arc::clone(&queue),
                 consumer: None,
                 last_seek: Instant::now(),
+                is_slow,
             });
             tokio::spawn(reader.run());
             queue
@@ -217,8 +240,9 @@ impl Hub {
         let (sender, page) = oneshot::channel();
         {
             // With the table locked, the reader cannot end meanwhile.
-            let mut queues = self.history.queues.lock();
-            let queue = queues.entry(partition).or_insert_with(start);
+            let mut readers = self.history.readers.lock();
+            let is_slow = readers.slow_offsets.get(&partition).is_some_and(|slow| offset <= *slow);
+            let queue = readers.queues.entry((partition, is_slow)).or_insert_with_key(start);
             queue.clients.lock().push(offset, search, sender);
             queue.added.notify_one();
         }
@@ -229,15 +253,20 @@ impl Hub {
 impl PartitionReader {
     async fn run(mut self: Box<Self>) {
         let mut is_stalled = false;
-        while let Some(offset) = self.next_offset().await {
+        while let Some(offset) = self.next_offset(is_stalled).await {
             let read = Box::pin(self.read(offset, is_stalled)).await;
-            is_stalled = matches!(read, Ok(None));
+            is_stalled = matches!(read, Ok(Turn::Stalled));
             let failed = match read {
-                Ok(Some(page)) => {
+                Ok(Turn::Read(page)) => {
                     self.deliver(&Arc::new(page));
                     continue;
                 }
-                Ok(None) => offset..offset + 1,
+                Ok(Turn::NotStable) => offset..i64::MAX,
+                Ok(Turn::Stalled) if self.is_slow => 0..i64::MAX,
+                Ok(Turn::Stalled) => {
+                    self.hub.history.readers.lock().slow_offsets.insert(self.partition.partition, offset);
+                    0..offset + 1
+                }
                 Err(error) => {
                     self.broker.warn(&format_args!(
                         "clients wait for their earlier messages of {}: {error}",
@@ -253,27 +282,34 @@ impl PartitionReader {
         }
     }
 
-    /// None once the reader has had no work for a while, and is removed.
-    async fn next_offset(&mut self) -> Option<i64> {
+    /// None once the reader has had no work for a while, and is removed. After a stall, it halves the offsets that may be slow.
+    async fn next_offset(&mut self, is_stalled: bool) -> Option<i64> {
         let mut is_idle = false;
         loop {
             {
-                let mut queues = self.hub.history.queues.lock();
-                let first = self.queue.clients.lock().first();
+                let mut readers = self.hub.history.readers.lock();
+                let clients = self.queue.clients.lock();
+                let first = if is_stalled { clients.median() } else { clients.first() };
                 if first.is_some() {
                     return first;
                 }
                 if is_idle {
-                    queues.remove(&self.partition.partition);
+                    readers.queues.remove(&(self.partition.partition, self.is_slow));
+                    if self.is_slow {
+                        readers.slow_offsets.remove(&self.partition.partition);
+                    }
                     return None;
                 }
             }
-            is_idle = timeout(REUSE_MAX, self.queue.added.notified()).await.is_err();
+            is_idle =
+                timeout(if self.is_slow { SLOW_IDLE_MAX } else { REUSE_MAX }, self.queue.added.notified())
+                    .await
+                    .is_err();
         }
     }
 
-    /// None if nothing arrives within the turn. `is_stalled` says so of the last turn, whose fetch a seek would discard.
-    async fn read(&mut self, offset: i64, is_stalled: bool) -> Result<Option<Page>, ConsumerError> {
+    /// `is_stalled` says that the last turn has left a fetch in flight, which a seek would discard.
+    async fn read(&mut self, offset: i64, is_stalled: bool) -> Result<Turn, ConsumerError> {
         let mark = self.hub.mark();
         let partition = &self.partition;
         let consumer = match &mut self.consumer {
@@ -294,9 +330,14 @@ impl PartitionReader {
             self.last_seek = start;
         }
 
-        while start.elapsed() < TURN_MAX {
+        while start.elapsed() < if self.is_slow { SLOW_TURN_MAX } else { TURN_MAX } {
             let records = consumer.poll(POLL).await?;
             let Some(Offset(end)) = consumer.known_position(partition).filter(|next| next.0 != offset) else {
+                if !consumer.is_fetching_backlog()
+                    && consumer.current_lag(partition).is_some_and(|lag| lag <= 0)
+                {
+                    return Ok(Turn::NotStable);
+                }
                 continue;
             };
             if end < offset || is_replaced(consumer, &partition.topic, mark) || mark != self.hub.mark() {
@@ -307,9 +348,9 @@ impl PartitionReader {
             let first_kept =
                 take_removed(consumer).last().map(|(_, removed)| removed.end).filter(|first| *first > offset);
             let offsets = if first_kept.is_some() { 0..end } else { offset..end };
-            return Ok(Some(Page { mark, offsets, first_kept: first_kept.unwrap_or(0), records }));
+            return Ok(Turn::Read(Page { mark, offsets, first_kept: first_kept.unwrap_or(0), records }));
         }
-        Ok(None)
+        Ok(Turn::Stalled)
     }
 
     fn deliver(&self, page: &Arc<Page>) {

@@ -140,7 +140,7 @@ impl Broker {
         let partition = record.partition();
         let position = self.position(topic, mark, partition, record.offset().0);
         let charge = self.memory.charge(LogMessage::bytes_of(record));
-        Some(LogMessage { topic: Arc::clone(topic), mark, partition, position, message, charge })
+        Some(LogMessage { topic: Arc::clone(topic), mark, partition, position, message, _charge: charge })
     }
 }
 

@@ -27,7 +27,7 @@ pub(super) struct LogMessage {
     pub(super) partition: i32,
     pub(super) position: Position,
     pub(super) message: Message,
-    pub(super) charge: MemoryCharge,
+    pub(super) _charge: MemoryCharge,
 }
 
 impl LogMessage {

@@ -90,6 +90,11 @@ impl Offers {
         self.held = Some(offer);
     }
 
+    /// Whether earlier messages are being read for the client.
+    pub(super) const fn is_catching_up(&self) -> bool {
+        self.catching_up.is_some()
+    }
+
     /// Whether the client could not take the last offer.
     pub(super) fn is_held(&self) -> bool {
         self.held.is_some()

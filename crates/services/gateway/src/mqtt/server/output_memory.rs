@@ -21,9 +21,11 @@ impl OutputMemory {
     }
 
     /// Whether a message may be copied to the buffer now. If not, the gate opens later.
-    pub(super) fn admit(&mut self, message: &Arc<LogMessage>) -> bool {
+    ///
+    /// A client that catches up never waits here, since its later messages may hold the memory that it would wait for.
+    pub(super) fn admit(&mut self, message: &Arc<LogMessage>, is_catching_up: bool) -> bool {
         self.release();
-        if message.charge.is_large() {
+        if is_catching_up {
             self.message = Some(Arc::clone(message));
             return true;
         }

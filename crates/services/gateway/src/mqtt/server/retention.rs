@@ -170,7 +170,7 @@ impl Broker {
             partition: 0,
             position,
             message,
-            charge: self.memory.charge(size_of::<LogMessage>()),
+            _charge: self.memory.charge(size_of::<LogMessage>()),
         }))
     }
 }

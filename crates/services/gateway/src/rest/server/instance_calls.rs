@@ -1,6 +1,5 @@
 //! The calls of a consumer instance.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +13,7 @@ use ottla_client::TopicPartition;
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::consumer::ReaderKind;
 use ottla_client::consumer::{ConsumerError, OffsetAndMetadata, Offsets};
+use ottla_http::server::paced_body;
 use ottla_record::{Offset, Timestamp};
 use ottla_service::{AclOperation, Caller, QuotaKind, random_text};
 use serde_json::{Value, json};
@@ -374,15 +374,16 @@ async fn hand_out(
     instance.touch();
 }
 
-/// A body that signals when the connection takes its last byte, which it does once it has room after the others.
+/// A body that signals when the connection takes its last byte, which it does once it has written the others.
 fn watched_body(mut text: Bytes, written: oneshot::Sender<()>) -> Body {
-    let last = text.split_off(text.len().saturating_sub(1));
+    // A copy, so that the memory of the answer is free while its last byte waits.
+    let last = Bytes::copy_from_slice(&text.split_off(text.len().saturating_sub(1)));
     let last = stream::once(async move {
         // The receiver is gone only if the node stops.
         let _ = written.send(());
         last
     });
-    Body::from_stream(stream::iter([text]).chain(last).map(Ok::<_, Infallible>))
+    paced_body(stream::iter([text]).chain(last))
 }
 
 /// Checks the caller's rights, commits what the last request returned, and looks for new topics of a pattern.
@@ -441,6 +442,19 @@ mod tests {
             "https://rest.example"
         );
         assert_eq!(url(&[host, ("x-forwarded-proto", "javascript")]), "http://10.0.0.7:8082");
+    }
+
+    #[test]
+    fn answer_in_the_buffer_of_the_connection_is_not_written() {
+        use futures_util::FutureExt;
+
+        let (written, mut is_written) = oneshot::channel();
+        let mut body = watched_body(vec![b' '; 300_000].into(), written).into_data_stream();
+        let buffered = body.next().now_or_never();
+        assert!(body.next().now_or_never().is_none() && is_written.try_recv().is_err());
+
+        drop(buffered);
+        assert!(body.next().now_or_never().is_some() && is_written.try_recv().is_ok());
     }
 
     #[tokio::test]

@@ -21,6 +21,10 @@ const FREE_SHARES: usize = 4;
 /// After this time without a request, an instance gives up its place in the queue for memory.
 const ABSENCE_MAX: Duration = Duration::from_secs(1);
 
+/// How long an empty answer waits beyond its timeout for a fetch in flight, whose records may expire before the next request.
+const OVERTIME_MAX: Duration = Duration::from_millis(500);
+const OVERTIME_POLL: Duration = Duration::from_millis(2);
+
 /// Records that follow within this time are part of the same answer.
 const LULL: Duration = Duration::from_millis(100);
 
@@ -167,8 +171,9 @@ impl Reader {
         if self.paused_until > Instant::now() {
             sleep_until(self.paused_until).await;
         }
+        let mut wait_min = Duration::ZERO;
         loop {
-            let left = deadline.saturating_duration_since(Instant::now());
+            let left = deadline.saturating_duration_since(Instant::now()).max(wait_min);
             let is_enough = !batch.is_empty() && batch.bytes >= limits.bytes_min;
             let polled = match self.consumer.poll(if is_enough { left.min(LULL) } else { left }).await {
                 Ok(polled) => polled,
@@ -177,10 +182,12 @@ impl Reader {
                 Err(_) => return Ok(()),
             };
             let is_complete = self.take(&polled, recipient, limits, batch).await?;
-            if is_complete || batch.is_full() || polled.is_empty() && is_enough || Instant::now() >= deadline
-            {
+            let has_overtime = batch.is_empty() && self.consumer.is_fetching_backlog();
+            let end = if has_overtime { deadline + OVERTIME_MAX } else { deadline };
+            if is_complete || batch.is_full() || polled.is_empty() && is_enough || Instant::now() >= end {
                 return Ok(());
             }
+            wait_min = OVERTIME_POLL;
         }
     }
 

@@ -68,6 +68,8 @@ struct Stream {
     /// The memory of the events that the browser has not read yet.
     unsent: Option<Arc<MemoryCharge>>,
     heartbeat: Instant,
+    /// When the caller is within its quota again.
+    paused_until: Instant,
     _place: OwnedSemaphorePermit,
 }
 
@@ -148,6 +150,8 @@ async fn begin(
             end.iter().map(|(partition, _)| (partition, positions.of(partition))).collect()
         }
     };
+    // A caller must not escape its pause by opening another stream.
+    let paused_until = Instant::now() + proxy.pause(&caller, QuotaKind::Fetch, 0);
     let mut stream = Stream {
         proxy: Arc::clone(proxy),
         codec: proxy.codecs.of(&caller),
@@ -165,6 +169,7 @@ async fn begin(
         gate: proxy.memory.gate(),
         unsent: None,
         heartbeat: Instant::now() + HEARTBEAT,
+        paused_until,
         _place: place,
     };
     if stream.positions != end {
@@ -177,7 +182,12 @@ impl Stream {
     /// The next events; none if the stream ends, after which a browser connects again.
     async fn next(&mut self) -> Option<String> {
         while !self.has_failed {
+            // The pause of a quota holds no memory that others wait for.
             self.unsent = None;
+            if Instant::now() < self.paused_until {
+                tokio::time::sleep_until(self.paused_until).await;
+            }
+
             if let Some((chunk, index)) =
                 self.current.as_ref().and_then(|(chunk, index)| Some((chunk.upgrade()?, *index)))
             {
@@ -187,7 +197,8 @@ impl Stream {
                     continue;
                 };
                 if !text.is_empty() {
-                    self.proxy.charge(&self.caller, QuotaKind::Fetch, text.len()).await;
+                    self.paused_until =
+                        Instant::now() + self.proxy.pause(&self.caller, QuotaKind::Fetch, text.len());
                     return Some(text);
                 }
             }

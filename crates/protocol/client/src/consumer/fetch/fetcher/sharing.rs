@@ -26,6 +26,14 @@ impl Fetcher {
         }
     }
 
+    pub(crate) fn is_fetching_backlog(&self) -> bool {
+        self.shared.as_ref().is_some_and(|shared| shared.is_fetching())
+    }
+
+    pub(crate) fn is_waiting_for_memory(&self) -> bool {
+        self.shared.as_ref().is_some_and(|shared| shared.is_waiting_for_memory())
+    }
+
     pub(crate) fn stop_waiting(&mut self) {
         self.shared.iter_mut().for_each(|shared| shared.stop_waiting());
     }

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use ottla_wire::api::fetch::PartitionData;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, oneshot};
-use tokio::time::{Duration, Instant, timeout};
+use tokio::time::{Duration, Instant, timeout, timeout_at};
 
 use super::super::fetched::Reading;
 use super::super::fetcher::brokers;
@@ -99,7 +99,9 @@ impl BacklogFetch {
         let lease = self.connections.lease(self.queue).await?;
         let connection = self.connections.connect(&lease.link, self.queue.node).await?;
         let slot = self.broker_slots().acquire_owned().await;
-        let mut memory = Some(self.layer.budget.responses.acquire(self.expected_bytes).await);
+        // Most slow fetches bring nothing, and their slots limit the others.
+        let bytes = if self.queue.is_slow { 0 } else { self.expected_bytes };
+        let mut memory = Some(self.layer.budget.responses.acquire(bytes).await);
         let Some(in_flight) = self.begin().await else {
             self.deliver(Outcome::default());
             return Ok(());
@@ -147,7 +149,7 @@ impl BacklogFetch {
     /// Waits for an equal fetch in flight. None if another reader has fetched the first partition meanwhile.
     async fn begin(&self) -> Option<InFlight<'_>> {
         let Missing { cursor, is_admitted, .. } = self.missing[0];
-        let mut may_wait = is_admitted;
+        let deadline = Instant::now() + RESERVATION_MAX;
         loop {
             let ended = self.layer.fetch_ended.notified();
             {
@@ -155,12 +157,12 @@ impl BacklogFetch {
                 if is_admitted && cache.block(cursor).is_some() {
                     return None;
                 }
-                if !may_wait || !cache.is_fetching(cursor) {
+                if !is_admitted || Instant::now() >= deadline || !cache.is_fetching(cursor) {
                     cache.set_fetching(cursor, true);
                     return Some(InFlight { layer: &self.layer, cursor, fetch: cache.begin_fetch() });
                 }
             }
-            may_wait = timeout(RESERVATION_MAX, ended).await.is_ok();
+            let _ = timeout_at(deadline, ended).await;
         }
     }
 

@@ -146,7 +146,7 @@ impl<'a> BlockBuilder<'a> {
 
 #[cfg(test)]
 mod tests {
-    use ottla_record::{BatchSettings, ProducerId};
+    use ottla_record::{BatchBuilder, BatchSettings, Compressor, Header, NewRecord, ProducerId, Timestamp};
     use ottla_wire::api::fetch::AbortedTransaction;
 
     use super::*;
@@ -197,6 +197,43 @@ mod tests {
         let blocks = split(0, &[aborted(0), at(1, &[&"a".repeat(BYTES)]), aborted(2)]).unwrap();
         assert_eq!(blocks.iter().map(offsets).collect::<Vec<_>>(), [vec![1], vec![]]);
         assert_eq!(blocks[1].offsets, 2..3);
+    }
+
+    #[test]
+    fn copies_have_the_keys_values_and_headers_of_their_records() {
+        let mut builder = BatchBuilder::new(BatchSettings::default());
+        let headers = [Header { key: b"h", value: Some(b"1") }, Header { key: b"null", value: None }];
+        for (key, value, count) in
+            [(Some("k"), Some("v"), 2), (None, None, 0), (Some(""), None, 1), (None, Some("w"), 0)]
+        {
+            let record = NewRecord {
+                timestamp: Timestamp(0),
+                key: key.map(str::as_bytes),
+                value: value.map(str::as_bytes),
+                headers: &headers[..count],
+            };
+            builder.append(&record).unwrap();
+        }
+        let blocks = split(0, &[builder.build(&mut Compressor::new()).unwrap(), at(4, &["x"])]).unwrap();
+        assert_eq!(offsets(&blocks[0]), [0, 1, 2, 3, 4]);
+
+        let all = &blocks[0].decoded().unwrap().records;
+        let texts = |records: &PartitionRecords| -> Vec<String> {
+            records
+                .iter()
+                .map(|record| {
+                    format!(
+                        "{:?}",
+                        (record.offset(), record.key(), record.value(), Vec::from_iter(record.headers()))
+                    )
+                })
+                .collect()
+        };
+        for range in (0..5).flat_map(|start| (start..=5).map(move |end| start..end)) {
+            let mut copy = PartitionRecords::new(all.partition().clone());
+            copy.copy_from(all, range.clone());
+            assert_eq!(texts(&copy), texts(all)[range]);
+        }
     }
 
     #[test]

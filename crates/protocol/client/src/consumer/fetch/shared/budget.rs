@@ -252,6 +252,11 @@ impl MemoryGate {
         self.request.is_some() && self.opened().now_or_never().is_none()
     }
 
+    /// Whether the last record was refused, also if its memory has been granted since.
+    pub const fn has_refused(&self) -> bool {
+        self.request.is_some() || self.granted.is_some()
+    }
+
     /// Ends when the refused record has its memory, and never if none was refused. Dropping the call keeps the place in the queue.
     pub async fn opened(&mut self) {
         let Some(request) = &mut self.request else { return pending().await };

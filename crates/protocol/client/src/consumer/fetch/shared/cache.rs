@@ -101,7 +101,9 @@ pub(super) struct Cache {
 struct Usage {
     bytes: usize,
     bytes_max: usize,
-    by_expiry: BTreeSet<(Instant, LogId, i64)>,
+    /// The log and the end of each entry, by its expiry and its number. With a coarse clock, the newest must still go last.
+    by_expiry: BTreeMap<(Instant, u64), (LogId, i64)>,
+    next_number: u64,
 }
 
 #[derive(Debug)]
@@ -128,6 +130,7 @@ struct Entry {
     fetch: u64,
     bytes: usize,
     expires: Instant,
+    number: u64,
 }
 
 #[derive(Debug)]
@@ -180,7 +183,7 @@ impl Cache {
             ids: HashMap::new(),
             logs: HashMap::new(),
             tails: HashMap::new(),
-            usage: Usage { bytes: 0, bytes_max, by_expiry: BTreeSet::new() },
+            usage: Usage { bytes: 0, bytes_max, by_expiry: BTreeMap::new(), next_number: 0 },
             next_log: 0,
             next_fetch: 0,
         }
@@ -299,14 +302,17 @@ impl Cache {
             log.clear(&offsets, &mut self.usage);
             log.wake(offsets.clone());
             let expires = now + UNREAD_LIFETIME;
-            log.add(Entry { offsets, block: Arc::new(block), fetch, bytes: 0, expires }, &mut self.usage);
+            log.add(
+                Entry { offsets, block: Arc::new(block), fetch, bytes: 0, expires, number: 0 },
+                &mut self.usage,
+            );
         }
         self.expire(now);
     }
 
     /// Evicts the blocks that have expired or exceed the limit.
     pub(super) fn expire(&mut self, now: Instant) {
-        while let Some(&(expires, id, end)) = self.usage.by_expiry.first()
+        while let Some((&(expires, _), &(id, end))) = self.usage.by_expiry.first_key_value()
             && (expires <= now || self.usage.bytes > self.usage.bytes_max)
         {
             let removed = self.logs.get_mut(&id).and_then(|log| log.remove(end, &mut self.usage));
@@ -413,14 +419,16 @@ impl Log {
         // A batch that is larger than the cache must still stay until it is read.
         entry.bytes = entry.block.bytes().min(usage.bytes_max / 4 * 3);
         usage.bytes += entry.bytes;
-        usage.by_expiry.insert((entry.expires, self.id, entry.offsets.end));
+        entry.number = usage.next_number;
+        usage.next_number += 1;
+        usage.by_expiry.insert((entry.expires, entry.number), (self.id, entry.offsets.end));
         self.entries.insert(entry.offsets.end, entry);
     }
 
     fn remove(&mut self, end: i64, usage: &mut Usage) -> Option<Entry> {
         let entry = self.entries.remove(&end)?;
         usage.bytes -= entry.bytes;
-        usage.by_expiry.remove(&(entry.expires, self.id, end));
+        usage.by_expiry.remove(&(entry.expires, entry.number));
         Some(entry)
     }
 

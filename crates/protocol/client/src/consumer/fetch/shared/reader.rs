@@ -30,6 +30,9 @@ const WINDOW_MAX: usize = 4 << 20;
 /// A window doubles if its reader needs the next fetch within this time, and else shrinks, so that it is read before it expires.
 const WINDOW_TIME: Duration = Duration::from_secs(1);
 
+/// The most admitted partitions in a fetch. A broker looks up each one, although the first may fill the response.
+const PARTITIONS_MAX: usize = 128;
+
 /// The size of a batch that a first fetch must expect: Kafka's default limit.
 const BATCH_BYTES: usize = 1 << 20;
 
@@ -57,7 +60,7 @@ struct OpenPartition {
     cursor: Cursor,
     /// Whether a broker has answered this reader's own fetch.
     is_admitted: bool,
-    /// The number of the last fetch that brought records.
+    /// The number of the last fetch in which it had its turn.
     last_fetch: Option<u64>,
 }
 
@@ -129,6 +132,14 @@ impl SharedReader {
         }
     }
 
+    pub(in super::super) fn is_fetching(&self) -> bool {
+        self.windows.values().any(|window| window.is_in_flight)
+    }
+
+    pub(in super::super) fn is_waiting_for_memory(&self) -> bool {
+        self.gate.has_refused()
+    }
+
     pub(in super::super) fn stop_waiting(&mut self) {
         self.gate.cancel();
         self.mailbox.is_waiting.store(false, Ordering::Relaxed);
@@ -162,7 +173,7 @@ impl SharedReader {
                 let Some(open) = self.partitions.get_mut(partition) else { continue };
                 // A seek since the request has made another cursor.
                 open.is_admitted |= open.cursor.first_fetch == cursor.first_fetch;
-                if *has_records {
+                if *has_records || outcome.bytes == 0 {
                     open.last_fetch = Some(outcome.fetch);
                 }
             }
@@ -179,7 +190,10 @@ impl SharedReader {
         now: Instant,
     ) -> Result<ConsumerRecords, ConsumerError> {
         let mut ready = self.locate(wanted, subscription);
-        if wanted.is_empty() {
+        // The record that was refused may be paused, revoked or removed by now.
+        let is_at_end =
+            |partition| subscription.lag(partition, self.mode.read_committed).is_some_and(|lag| lag <= 0);
+        if self.gate.has_refused() && wanted.values().flat_map(BTreeMap::keys).all(is_at_end) {
             self.gate.cancel();
         }
         ready.sort_unstable();
@@ -362,6 +376,8 @@ impl SharedReader {
         missing.sort_by_cached_key(|missing| {
             (missing.is_admitted, self.partitions[&missing.key.partition].last_fetch)
         });
+
+        missing.truncate(missing.partition_point(|missing| !missing.is_admitted) + PARTITIONS_MAX);
 
         let bytes_max = self.window_max();
         let window = self.windows.entry(node).or_default();

@@ -181,7 +181,6 @@ async fn stalled_readers_delay_no_other_and_lose_nothing() {
         while read.len() < all.len() {
             read.extend(next(reader).await);
             assert!(start.elapsed() < SECOND / 4);
-            tokio::time::advance(Duration::from_micros(10)).await;
         }
         assert_eq!(read, all);
     }
