@@ -331,6 +331,18 @@ fn failed_flush_fails_concurrent_ones() {
 }
 
 #[test]
+fn roll_of_a_flushed_log_makes_one_flush_due() {
+    let mut rig = Rig::new(LogConfig::default());
+    rig.append(&TestBatch::of(2)).expect("appends");
+    rig.log.flush(NOW).expect("flushes");
+
+    rig.log.roll(NOW).expect("rolls");
+    assert!(rig.log.is_flush_due(NOW), "only a flush closes the files of the roll");
+    rig.log.flush(NOW).expect("flushes");
+    assert!(!rig.log.is_flush_due(NOW));
+}
+
+#[test]
 fn flush_is_due_by_messages_and_time() {
     let mut rig = Rig::new(LogConfig { flush_messages: 3, flush_ms: 1000, ..LogConfig::default() });
     assert!(!rig.log.is_flush_due(Timestamp(NOW.0 + 5000)), "nothing to flush");

@@ -187,11 +187,12 @@ impl Log {
     /// Whether the log should be flushed: segments were rolled, `flush.messages` records are unflushed, or `flush.ms`
     /// have passed since the last flush.
     pub fn is_flush_due(&self, now: Timestamp) -> bool {
-        self.log_end_offset > self.recovery_point
-            && (self.unsynced.rolled
-                || self.copy_waits_for_flush()
-                || self.reached_flush_messages()
-                || now.0.saturating_sub(self.last_flush.0) >= self.config.flush_ms)
+        // Also without unflushed records: the files of a roll stay open until a flush, and an idle log would keep them.
+        self.unsynced.rolled
+            || self.log_end_offset > self.recovery_point
+                && (self.copy_waits_for_flush()
+                    || self.reached_flush_messages()
+                    || now.0.saturating_sub(self.last_flush.0) >= self.config.flush_ms)
     }
 
     pub(super) fn reached_flush_messages(&self) -> bool {
