@@ -153,6 +153,12 @@ fn start(
     let client = config.client();
     let mut settings = config::pairs(&client);
     let admin = config.own().admin(&settings)?;
+    tokio::spawn(ottla_service::limit_segments(
+        admin.clone(),
+        vec![config.offsets().name],
+        topic_log::SEGMENT_BYTES,
+    ));
+
     settings.extend([("acks", "all"), ("linger.ms", "0")]);
     let producer = config.own().producer(&settings)?;
     let follow = |topic, replay| {

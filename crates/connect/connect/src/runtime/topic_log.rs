@@ -60,7 +60,7 @@ async fn unsealed(keys: Option<&Keys>, key: &[u8], value: &[u8], problem: &Mutex
 
 /// The settings of new internal topics. Each start reads them whole, so compaction must soon reach their records.
 pub(super) const CONFIGS: &[(&str, &str)] = &[("cleanup.policy", "compact"), ("segment.bytes", "16777216")];
-const SEGMENT_BYTES: u32 = 16 << 20;
+pub(super) const SEGMENT_BYTES: u32 = 16 << 20;
 
 impl TopicLog {
     /// Creates the topic unless it exists, and follows it until `stopped`.
