@@ -5,10 +5,12 @@ import time
 from collections.abc import Iterator, Sequence
 from functools import partial
 
+from . import lagging
 from .node import MEMORY_MIB, Bed, Server, Step, until
-from .users import MqttSubscriber, PushQuery, RestConsumer, Sink, Stream, Subscription, User, fill, for_each, prepare
+from .users import MqttSubscriber, PushQuery, RestConsumer, Sink, Stream, Subscription, User, fill, for_each, metric, prepare
 
-CROWD: dict[type[User], int] = {RestConsumer: 240, Stream: 240, PushQuery: 240, MqttSubscriber: 200, Subscription: 60, Sink: 20}
+# The REST proxy closes a connection that takes nothing for 90 s, so its clients come last.
+CROWD: dict[type[User], int] = {Sink: 20, Subscription: 60, MqttSubscriber: 200, PushQuery: 240, Stream: 240, RestConsumer: 240}
 
 # These can begin a backlog at any time.
 PROBES: list[type[User]] = [RestConsumer, Stream, PushQuery, MqttSubscriber]
@@ -86,6 +88,33 @@ async def large_records(bed: Bed) -> None:
     assert max(memory) < MEMORY_MIB, f"the crowd takes {max(memory):.0f} MiB"
 
 
+async def stalled_on_large_records(bed: Bed) -> None:
+    """Each kind alone has more readers than the memory for large records admits."""
+    numbers = range(3)
+    with bed.node() as node, node.watched(resident(bed)) as memory:
+        await prepare(bed, PROBES)
+        crowd = [kind(bed, number) for kind in reversed(PROBES) for number in range(25 if bed.is_quick else 250)]
+        probes = [kind(bed, 1000) for kind in PROBES]
+        await for_each(crowd + probes, lambda user: user.register())
+        fill(numbers, 900_000)
+        await for_each(crowd, lambda user: user.open())
+        await until_quiet(node)
+
+        beside = await read_times(probes, numbers)
+        # A reader that was disconnected for the sake of the probes fails here.
+        await asyncio.gather(*(user.finish(numbers) for user in crowd))
+        await for_each(crowd, lambda user: user.remove())
+
+        async def has_no_files() -> bool:
+            return await metric("ottla_service_spilled_bytes") == 0
+
+        await until(has_no_files, "the end of the temporary files")
+    bed.note(f"{len(crowd)} stalled readers of 900 kB records", f"peak {max(memory):.0f} MiB", f"seconds of others {beside}")
+    assert max(memory) < MEMORY_MIB, f"the crowd takes {max(memory):.0f} MiB"
+
+
 def steps(bed: Bed) -> Iterator[Step]:
     yield "1,000 stalled readers of six kinds stay within the memory, block no other, and finish", partial(stalled_crowd, bed)
     yield "readers of large records take turns within the memory", partial(large_records, bed)
+    yield "readers that stall on large records block no other, and finish", partial(stalled_on_large_records, bed)
+    yield from lagging.steps(bed)

@@ -4,7 +4,7 @@ use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use axum::extract::connect_info::Connected;
@@ -12,6 +12,7 @@ use axum::serve::{IncomingStream, Listener};
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, Sleep, sleep, timeout};
 use tokio_rustls::rustls::pki_types::CertificateDer;
@@ -40,7 +41,7 @@ pub struct ConnectionOptions {
     /// Closes a connection on which no request comes for this time, or whose request takes longer from its first byte to the
     /// response. Slow clients can't hold all places then.
     pub exchange_max: Option<Duration>,
-    /// For a server that streams records: under this pressure, it closes the connections that are not read.
+    /// For a server that streams records: under this pressure, it frees the memory that slow clients hold.
     pub memory_pressure: Option<MemoryPressure>,
 }
 
@@ -58,12 +59,14 @@ pub(super) struct Accepted {
     pub(super) client: SocketAddr,
     pub(super) place: Option<PlaceKey>,
     pub(super) certificate: Option<ClientCertificate>,
+    pub(super) has_spills: Option<watch::Receiver<bool>>,
 }
 
 impl Connected<IncomingStream<'_, Connections>> for Accepted {
     fn connect_info(stream: IncomingStream<'_, Connections>) -> Self {
         let place = stream.io().place.as_ref().map(|place| place.key.clone());
-        Self { client: *stream.remote_addr(), place, certificate: stream.io().certificate() }
+        let has_spills = stream.io().stalls.as_ref().map(StallWatch::has_spills);
+        Self { client: *stream.remote_addr(), place, certificate: stream.io().certificate(), has_spills }
     }
 }
 
@@ -85,7 +88,7 @@ pub(super) struct Connections {
 pub struct Connection {
     stream: Stream,
     exchange: Option<Exchange>,
-    stalls: StallWatch,
+    stalls: Option<StallWatch>,
     place: Option<Place>,
 }
 
@@ -99,6 +102,26 @@ impl Connection {
     /// Its place, if the server has a limited number of them.
     pub fn place(&self) -> Option<PlaceKey> {
         self.place.as_ref().map(|place| place.key.clone())
+    }
+
+    /// The bytes that count as written, but reach the socket only with later writes or a flush.
+    pub fn spilled_bytes(&self) -> usize {
+        self.stalls.as_ref().map_or(0, StallWatch::spilled_bytes)
+    }
+
+    fn poll_drain(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let Some(stalls) = &mut self.stalls else { return Poll::Ready(Ok(())) };
+        let spilled = stalls.spilled_bytes();
+        let drained = stalls.poll_drain(self.stream.writer(), context);
+        if stalls.spilled_bytes() < spilled {
+            self.note_progress();
+        }
+        drained
+    }
+
+    /// A client that reads its response gets more time.
+    fn note_progress(&mut self) {
+        self.exchange.iter_mut().for_each(|exchange| exchange.restart(true));
     }
 }
 
@@ -144,7 +167,7 @@ impl Connections {
     fn connection(&self, stream: Stream, place: Option<Place>) -> Connection {
         Connection {
             stream,
-            stalls: StallWatch::new(self.memory_pressure.clone()),
+            stalls: self.memory_pressure.clone().map(StallWatch::new),
             exchange: self.exchange_max.map(Exchange::new),
             place,
         }
@@ -253,17 +276,8 @@ impl AsyncRead for Connection {
 }
 
 impl AsyncWrite for Connection {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        self.exchange.iter_mut().for_each(|exchange| exchange.restart(true));
-        let written = match &mut self.stream {
-            Stream::Plain(stream) => Pin::new(stream).poll_write(context, bytes),
-            Stream::Tls(stream) => Pin::new(stream).poll_write(context, bytes),
-        };
-        self.stalls.check(context, bytes.len(), written)
+    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(context, &[IoSlice::new(bytes)])
     }
 
     fn poll_write_vectored(
@@ -271,32 +285,39 @@ impl AsyncWrite for Connection {
         context: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.exchange.iter_mut().for_each(|exchange| exchange.restart(true));
-        let written = match &mut self.stream {
-            Stream::Plain(stream) => Pin::new(stream).poll_write_vectored(context, parts),
-            Stream::Tls(stream) => Pin::new(stream).poll_write_vectored(context, parts),
+        let spilled = self.spilled_bytes();
+        let Self { stream, stalls, .. } = &mut *self;
+        let written = match stalls {
+            Some(stalls) => stalls.poll_write(stream.writer(), context, parts),
+            None => stream.writer().poll_write_vectored(context, parts),
         };
-        self.stalls.check(context, parts.iter().map(|part| part.len()).sum(), written)
+
+        if written.is_ready() || self.spilled_bytes() < spilled {
+            self.note_progress();
+        }
+        written
     }
 
     fn is_write_vectored(&self) -> bool {
-        match &self.stream {
-            Stream::Plain(stream) => stream.is_write_vectored(),
-            Stream::Tls(stream) => stream.is_write_vectored(),
-        }
+        true
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match &mut self.stream {
-            Stream::Plain(stream) => Pin::new(stream).poll_flush(context),
-            Stream::Tls(stream) => Pin::new(stream).poll_flush(context),
-        }
+        ready!(self.poll_drain(context))?;
+        self.stream.writer().poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match &mut self.stream {
-            Stream::Plain(stream) => Pin::new(stream).poll_shutdown(context),
-            Stream::Tls(stream) => Pin::new(stream).poll_shutdown(context),
+        ready!(self.poll_drain(context))?;
+        self.stream.writer().poll_shutdown(context)
+    }
+}
+
+impl Stream {
+    fn writer(&mut self) -> Pin<&mut (dyn AsyncWrite + Unpin)> {
+        match self {
+            Self::Plain(stream) => Pin::new(stream),
+            Self::Tls(stream) => Pin::new(stream),
         }
     }
 }
@@ -306,7 +327,6 @@ mod tests {
     use axum::Router;
     use axum::extract::ConnectInfo;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    use tokio::sync::watch;
 
     use super::*;
 

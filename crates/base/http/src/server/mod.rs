@@ -12,6 +12,7 @@ mod own_page;
 mod paced;
 mod places;
 mod shutdown;
+mod spill;
 mod stalls;
 mod standby;
 
@@ -32,10 +33,11 @@ pub use connections::{ClientAddress, ClientCertificate, Connection, ConnectionOp
 use guard::PortGuard;
 pub use guard::{ALLOW_HOSTS, AllowedOrigins, Guard, WebPage};
 pub use own_page::{is_own_origin, is_this_machine};
-pub use paced::paced_body;
+pub use paced::{holding, paced_body};
 pub use places::PlaceKey;
 pub use shutdown::shut_down;
-pub use stalls::MemoryPressure;
+pub use spill::SpillSpace;
+pub use stalls::{MemoryPressure, MemoryState};
 pub use standby::Standby;
 
 /// An open socket, before anything is served on it.

@@ -21,6 +21,7 @@ use tokio::time::{Instant, timeout};
 
 use super::connections::{Accepted, ClientAddress};
 use super::idle::IdleConnections;
+use super::paced::HAS_SPILLS;
 
 /// How long a connection may wait for its request and keep its place.
 const GRACE: Duration = Duration::from_secs(1);
@@ -189,12 +190,12 @@ pub(super) async fn note_exchange(
     mut request: Request,
     next: Next,
 ) -> Response {
-    let Accepted { client, place, certificate } = accepted;
+    let Accepted { client, place, certificate, has_spills } = accepted;
     if let Some(certificate) = certificate {
         request.extensions_mut().insert(certificate);
     }
     request.extensions_mut().insert(ConnectInfo(ClientAddress(client)));
-    let Some(place) = place else { return next.run(request).await };
+    let Some(place) = place else { return HAS_SPILLS.scope(has_spills, next.run(request)).await };
     if request.body().is_end_stream() {
         place.begin();
     } else {
@@ -202,7 +203,8 @@ pub(super) async fn note_exchange(
         request = request.map(|body| Body::new(NotedRequest { body, is_complete: false, place }));
     }
     let answer = Answer(place);
-    next.run(request).await.map(|body| Body::new(NotedResponse { body, _answer: answer }))
+    let response = HAS_SPILLS.scope(has_spills, next.run(request)).await;
+    response.map(|body| Body::new(NotedResponse { body, _answer: answer }))
 }
 
 /// The response has been sent when this is dropped.

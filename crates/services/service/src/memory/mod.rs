@@ -4,10 +4,11 @@ mod system;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use ottla_client::consumer::SharedReads;
-use ottla_http::server::MemoryPressure;
+use ottla_http::server::{MemoryPressure, MemoryState, SpillSpace};
 use ottla_wire::memory_report::{MemoryReport, ServiceMemory};
 use parking_lot::Mutex;
 
@@ -23,6 +24,10 @@ const SERVICE_BYTES_MIN: usize = 16 << 20;
 /// The node's memory for each reader that a service admits.
 const BYTES_PER_READER: usize = 512 << 10;
 
+/// The files for slow clients may have this many times the node's memory, up to a limit.
+const SPILL_FACTOR: usize = 4;
+const SPILL_BYTES_MAX: usize = 4 << 30;
+
 type Gauge = Box<dyn Fn() -> usize + Send + Sync>;
 
 /// The memory of a process with services. Cheap to clone.
@@ -30,14 +35,22 @@ type Gauge = Box<dyn Fn() -> usize + Send + Sync>;
 pub struct NodeMemory {
     bytes: usize,
     reads: SharedReads,
+    spill: Arc<SpillSpace>,
     gauges: Arc<Mutex<Vec<(&'static str, Gauge)>>>,
 }
 
 impl NodeMemory {
     /// `bytes` is `ottla.memory`. Without it, the limit of the container applies, or the memory of the machine.
     pub fn new(bytes: Option<usize>) -> Self {
+        Self::with_spill_directory(bytes, std::env::temp_dir())
+    }
+
+    /// The same, with the directory whose disk takes the output of slow clients.
+    pub fn with_spill_directory(bytes: Option<usize>, directory: PathBuf) -> Self {
         let bytes = bytes.unwrap_or_else(available_bytes).min(i64::MAX as usize);
-        Self { bytes, reads: SharedReads::new(bytes / 4), gauges: Arc::default() }
+        let spill =
+            Arc::new(SpillSpace::new(directory, bytes.saturating_mul(SPILL_FACTOR).min(SPILL_BYTES_MAX)));
+        Self { bytes, reads: SharedReads::new(bytes / 4), spill, gauges: Arc::default() }
     }
 
     /// The read layer of all services.
@@ -55,10 +68,19 @@ impl NodeMemory {
         self.bytes / BYTES_PER_READER
     }
 
-    /// Tells a port when it must close the connections that are not read.
+    /// Tells a port when it must free the memory that slow clients hold.
     pub fn pressure(&self) -> MemoryPressure {
         let reads = self.reads.clone();
-        MemoryPressure(Arc::new(move || reads.is_exhausted()))
+        let state = move || {
+            if reads.is_exhausted() {
+                MemoryState::Exhausted
+            } else if reads.is_short() {
+                MemoryState::Short
+            } else {
+                MemoryState::Ample
+            }
+        };
+        MemoryPressure { state: Arc::new(state), spill: Arc::clone(&self.spill) }
     }
 
     /// Reports memory that a service has outside the read layer. `bytes` runs on other threads, and should hold the service weakly.
@@ -97,6 +119,7 @@ impl NodeMemory {
             ("ottla_memory_limit_bytes", Vec::new(), report.limit_bytes as f64),
             ("ottla_memory_resident_bytes", Vec::new(), report.resident_bytes as f64),
             ("ottla_service_waiting_readers", Vec::new(), report.waiting_readers.into()),
+            ("ottla_service_spilled_bytes", Vec::new(), self.spill.used_bytes() as f64),
             ("ottla_service_fetched_bytes_total", Vec::new(), self.reads.usage().fetched_bytes as f64),
         ];
         for service in report.services {

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
+use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream;
 use ottla_client::TopicPartition;
-use ottla_client::consumer::{Consumer, ConsumerRecord};
-use ottla_client::consumer::{ConsumerRecords, ReaderKind};
-use ottla_http::server::paced_body;
+use ottla_client::consumer::{Consumer, ConsumerError, ConsumerRecord, ReaderKind};
+use ottla_http::server::{holding, paced_body};
 use ottla_sql::parser::ast::Print;
 use ottla_sql::types::timestamp_text;
 
@@ -18,6 +18,7 @@ use super::error::ApiError;
 use super::start::topic_size;
 use crate::rights::Rights;
 use crate::tasks::push_memory::PushPlace;
+use crate::tasks::source_watch::{self, SourceError, SourceWatch};
 
 const POLL: Duration = Duration::from_secs(5);
 
@@ -25,22 +26,16 @@ const POLL: Duration = Duration::from_secs(5);
 pub(super) async fn print(engine: &Engine, rights: &Rights, print: &Print) -> Result<Response, ApiError> {
     let place = engine.push_memory.admit()?;
     let (partitions, _) = topic_size(&engine.clients.admin(rights.caller())?, &print.topic).await?;
-    let mut consumer = engine.clients.login(rights.caller()).reader(
-        ReaderKind::Client,
-        &[
-            ("allow.auto.create.topics", "false"),
-            ("client.id", "ottla-sql-print"),
-            ("isolation.level", "read_committed"),
-            ("auto.offset.reset", if print.from_beginning { "earliest" } else { "latest" }),
-        ],
-    )?;
-    let partitions = (0..partitions).map(|number| TopicPartition::new(print.topic.as_str(), number));
-    consumer.assign(partitions).await.map_err(|error| ApiError::failed(error.to_string()))?;
+    let settings = [&source_watch::SETTINGS[..], &[("client.id", "ottla-sql-print")]].concat();
+    let mut consumer = engine.clients.login(rights.caller()).reader(ReaderKind::Client, &settings)?;
+    let sources = assign(&mut consumer, print, partitions)
+        .await
+        .map_err(|error| ApiError::failed(error.to_string()))?;
 
     let printer = Box::new(Printer {
         consumer,
         print: print.clone(),
-        records: ConsumerRecords::default(),
+        sources,
         seen: 0,
         left: print.limit.unwrap_or(u64::MAX),
         _place: place,
@@ -50,11 +45,27 @@ pub(super) async fn print(engine: &Engine, rights: &Rights, print: &Print) -> Re
         .into_response())
 }
 
+async fn assign(
+    consumer: &mut Consumer,
+    print: &Print,
+    partitions: i32,
+) -> Result<SourceWatch, ConsumerError> {
+    let partitions: Vec<_> =
+        (0..partitions).map(|number| TopicPartition::new(print.topic.as_str(), number)).collect();
+    consumer.assign(partitions.clone()).await?;
+    if !print.from_beginning {
+        consumer.seek_to_end(&partitions)?;
+    }
+
+    let mut sources = SourceWatch::default();
+    sources.add(consumer, &print.topic, false).await?;
+    Ok(sources)
+}
+
 struct Printer {
     consumer: Consumer,
     print: Print,
-    /// The records of the last lines. They count as the memory of these lines until the client has read them.
-    records: ConsumerRecords,
+    sources: SourceWatch,
     seen: u64,
     /// The lines until the limit.
     left: u64,
@@ -62,28 +73,32 @@ struct Printer {
 }
 
 impl Printer {
-    /// The next lines; none after the limit or an error.
-    async fn next(&mut self) -> Option<Vec<String>> {
-        let mut lines = Vec::new();
-        while self.left > 0 && lines.is_empty() {
-            self.records = ConsumerRecords::default();
-            match self.consumer.poll(POLL).await {
-                Ok(records) => self.records = records,
-                Err(error) => {
-                    self.left = 0;
-                    return Some(vec![format!("{error}\n")]);
-                }
-            }
-
-            for record in self.records.iter() {
-                if self.left > 0 && self.seen.is_multiple_of(self.print.interval) {
-                    self.left -= 1;
-                    lines.push(line(&record));
-                }
-                self.seen += 1;
-            }
+    /// The lines of the next poll; `None` after the limit or an error.
+    async fn next(&mut self) -> Option<Vec<Bytes>> {
+        if self.left == 0 {
+            return None;
         }
-        (!lines.is_empty()).then_some(lines)
+        let lines = self.poll().await;
+        Some(lines.unwrap_or_else(|error| {
+            self.left = 0;
+            vec![format!("{error}\n").into()]
+        }))
+    }
+
+    async fn poll(&mut self) -> Result<Vec<Bytes>, SourceError> {
+        let records = self.consumer.poll(POLL).await?;
+        let warnings = self.sources.check(&mut self.consumer).await?;
+        let mut lines: Vec<Bytes> =
+            warnings.iter().map(|warning| format!("Warning: {warning}\n").into()).collect();
+
+        for record in records.iter() {
+            if self.left > 0 && self.seen.is_multiple_of(self.print.interval) {
+                self.left -= 1;
+                lines.push(holding(line(&record), records.charge().cloned()));
+            }
+            self.seen += 1;
+        }
+        Ok(lines)
     }
 }
 

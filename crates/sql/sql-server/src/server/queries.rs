@@ -7,14 +7,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
 use futures_util::{FutureExt as _, stream};
-use ottla_http::server::paced_body;
+use ottla_client::consumer::MemoryCharge;
+use ottla_http::server::{holding, paced_body};
 use ottla_sql::formats::{Column, json_text};
 use ottla_sql::parser::ast::{Emit, Query, SourceKind, Statement};
 use ottla_sql::parser::parse_all;
 use ottla_sql::plan::{TimeRange, at_time, division_warning, is_summary, plan_transient};
 use ottla_sql::types::Value;
 use serde_json::json;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use super::engine::Engine;
 use super::error::ApiError;
@@ -233,12 +234,14 @@ fn respond(answer: Answer, format: ResponseFormat, request: &Request) -> Respons
         has_inline_warnings: is_set(INLINE_WARNINGS),
         shares_chunks: is_set(SHARED_CHUNKS),
         head: Some(head),
+        memory: None,
+        barrier: None,
         count: 0,
         is_done: false,
     };
     let body = stream::unfold(start, |mut writer| async move {
         let chunk = writer.next_chunk().await?;
-        Some((chunk, writer))
+        Some((holding(chunk, writer.memory.take()), writer))
     });
     let media_type = match format {
         ResponseFormat::Array => "application/vnd.ksql.v1+json",
@@ -255,6 +258,10 @@ struct ResponseWriter {
     has_inline_warnings: bool,
     shares_chunks: bool,
     head: Option<String>,
+    /// The memory of the last row, until its chunk takes it.
+    memory: Option<Arc<MemoryCharge>>,
+    /// Holds the query back until the connection asks for the next chunk.
+    barrier: Option<oneshot::Sender<()>>,
     count: u64,
     is_done: bool,
 }
@@ -262,6 +269,7 @@ struct ResponseWriter {
 impl ResponseWriter {
     /// Never waits for a second row.
     async fn next_chunk(&mut self) -> Option<String> {
+        self.barrier = None;
         let is_shared = self.shares_chunks && self.head.is_none();
         let mut chunk = self.next().await?;
         while is_shared && chunk.len() < CHUNK_BYTES {
@@ -284,12 +292,13 @@ impl ResponseWriter {
         let row = match &mut self.answer.rows {
             Rows::Pulled(rows) => rows.next().map(|columns| Ok((columns, false))),
             Rows::Pushed(rows) => match rows.recv().await {
-                Some(PushItem::Row(row)) => {
+                Some(PushItem::Row(row, memory)) => {
+                    self.memory = memory;
                     Some(Ok((row_text(&row.values, &self.answer.columns), row.is_tombstone)))
                 }
                 Some(PushItem::Warning(message)) => return Some(self.warning(&message)),
                 Some(PushItem::Barrier(barrier)) => {
-                    let _ = barrier.send(());
+                    self.barrier = Some(barrier);
                     return Some(String::new());
                 }
                 Some(PushItem::Failure(message)) => Some(Err(message)),

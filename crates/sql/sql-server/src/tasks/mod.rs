@@ -32,6 +32,7 @@ mod search_tests;
 #[cfg(test)]
 mod size_tests;
 mod sorted_rows;
+pub(crate) mod source_watch;
 #[cfg(test)]
 mod standing_tests;
 mod status;

@@ -6,8 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ottla_client::admin::OffsetSpec;
-use ottla_client::consumer::ReaderKind;
-use ottla_client::consumer::{Consumer, ConsumerRecords};
+use ottla_client::consumer::{Consumer, ConsumerRecords, MemoryCharge, ReaderKind};
 use ottla_client::partitioner::partition_of_key;
 use ottla_client::{Admin, TopicPartition};
 use ottla_service::KafkaLogin;
@@ -30,6 +29,7 @@ use super::push_problems::PushProblems;
 use super::quiet::{QUIET_AFTER, Times, waiting_stages};
 use super::runner::RunError;
 use super::schemas::SchemaStore;
+use super::source_watch::{self, SourceWatch};
 use super::task::{Destination, OutputRecord, Partition, PlanOutput, QueuedRecord, Task};
 use super::upstream::Upstream;
 use crate::rights::{Needs, Rights};
@@ -56,7 +56,8 @@ pub(crate) struct PushRow {
 /// What a push query sends to its client.
 #[derive(Debug)]
 pub(crate) enum PushItem {
-    Row(PushRow),
+    /// With the memory of its record, which counts until the row has left the node.
+    Row(PushRow, Option<Arc<MemoryCharge>>),
     Warning(String),
     /// The query polls again once this is dropped, so a client that stalls holds the rows of one poll at most.
     Barrier(oneshot::Sender<()>),
@@ -99,15 +100,16 @@ impl Push {
 
     async fn send_rows(mut self, rows: &mpsc::Sender<PushItem>) -> Result<(), RunError> {
         let plan = Arc::new(self.planned.plan);
-        let mut consumer = self.login.reader(
-            ReaderKind::Client,
-            &[
-                ("allow.auto.create.topics", "false"),
-                ("client.id", "ottla-sql-push"),
-                ("isolation.level", "read_committed"),
-            ],
-        )?;
+        let settings = [&source_watch::SETTINGS[..], &[("client.id", "ottla-sql-push")]].concat();
+        let mut consumer = self.login.reader(ReaderKind::Client, &settings)?;
         let sizes = assign(&mut consumer, &self.admin, &plan, self.from_latest).await?;
+        let mut sources = SourceWatch::default();
+        for (number, input) in plan.inputs.iter().enumerate() {
+            let is_fixed =
+                plan.inputs.len() > 1 || !plan.repartitions.is_empty() || plan.follows_keys(number);
+            sources.add(&mut consumer, &input.source.topic, is_fixed).await?;
+        }
+
         // Queries that were just created have yet to compute the versions. Later on, they are less behind than rows wait.
         let (obstacles, mut obstacle) = mpsc::unbounded_channel();
         let report = |found: Option<String>| drop(found.map(|found| obstacles.send(found)));
@@ -158,9 +160,13 @@ impl Push {
             self.rights.require_needs(&self.needs)?;
             load_all(&tasks.plan.predictors).await.map_err(RunError::Query)?;
             let records = records?;
+            let warnings =
+                sources.check(&mut consumer).await.map_err(|error| RunError::Query(error.to_string()))?;
+            warnings.into_iter().for_each(|warning| tasks.problems.add(warning));
+
             tasks.add(&records, &self.schemas).await?;
             // The rows count in place of their records.
-            let _charge = records.charge().cloned();
+            let charge = records.charge().cloned();
             drop(records);
 
             tasks.update_has_more(&consumer);
@@ -176,16 +182,21 @@ impl Push {
                 let _ = rows.send(PushItem::Warning(warning)).await;
             }
             let has_rows = !tasks.results.is_empty();
+            if has_rows {
+                // The client may stall, and must not be granted memory for its next record meanwhile.
+                consumer.stop_waiting();
+            }
             while !tasks.results.is_empty() && !rows.is_closed() {
                 for row in tasks.next_results(&self.models, &asker).await? {
                     let Some(row) = push_row(row, self.planned.kind, &self.planned.key_columns) else {
                         continue;
                     };
-                    if rows.send(PushItem::Row(row)).await.is_err() {
+                    if rows.send(PushItem::Row(row, charge.clone())).await.is_err() {
                         break;
                     }
                 }
             }
+            drop(charge);
             if has_rows {
                 let (barrier, passed) = oneshot::channel();
                 drop(rows.send(PushItem::Barrier(barrier)).await);

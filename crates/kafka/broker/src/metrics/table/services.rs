@@ -57,6 +57,7 @@ family! { "Services":
     .by(&["service"]);
     WAITING_READERS = Metric::gauge("ottla_service_waiting_readers", Unit::Number, "Readers that wait for memory for a large record")
     .advice("If it stays above 0, raise `ottla.memory`.");
+    SERVICE_SPILLED = Metric::gauge("ottla_service_spilled_bytes", Unit::Bytes, "Temporary files with large records for slow clients, each rounded up to a MiB");
     SERVICE_FETCHED = Metric::counter("ottla_service_fetched_bytes", Unit::Bytes, "Bytes that brokers have sent to the readers of this node's services");
     REST_CONSUMERS = Metric::gauge("ottla_rest_consumers", Unit::Number, "Consumers that the REST proxy keeps on this node");
     MQTT_CONNECTIONS = Metric::gauge("ottla_mqtt_connections", Unit::Number, "MQTT clients that are connected to this node");

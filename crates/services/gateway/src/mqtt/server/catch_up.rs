@@ -10,7 +10,7 @@ use ottla_client::admin::OffsetSpec;
 use ottla_client::consumer::MemoryGate;
 use ottla_client::consumer::{ConsumerError, ConsumerRecord};
 use ottla_mqtt::connection::Position;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep};
 
 use super::broker::Broker;
@@ -54,12 +54,31 @@ pub(super) struct Batch {
     pub(super) is_last: bool,
 }
 
-/// Starts to read. The reader ends with the last batch, or when the receiver is dropped.
+/// The batches of one client. Nothing is read before the client asks, so one that stalls holds no memory that others wait for.
+pub(super) struct Batches {
+    receiver: mpsc::Receiver<Batch>,
+    demand: Arc<Notify>,
+    has_asked: bool,
+}
+
+impl Batches {
+    /// None after the last batch. Dropping the call loses nothing.
+    pub(super) async fn next(&mut self) -> Option<Batch> {
+        if !std::mem::replace(&mut self.has_asked, true) {
+            self.demand.notify_one();
+        }
+        let batch = self.receiver.recv().await;
+        self.has_asked = false;
+        batch
+    }
+}
+
+/// Starts the reader. It ends with the last batch, or when the result is dropped.
 pub(super) fn start(
     broker: &Arc<Broker>,
     (subscriber, client_id): (u64, &Arc<str>),
     behind: Behind,
-) -> mpsc::Receiver<Batch> {
+) -> Batches {
     let (sender, receiver) = mpsc::channel(1);
     let reader = Reader {
         broker: Arc::clone(broker),
@@ -74,10 +93,12 @@ pub(super) fn start(
         lap: None,
         retries: BTreeMap::new(),
         has_read: false,
+        owes_batch: false,
         batches: sender,
     };
-    tokio::spawn(reader.run());
-    receiver
+    let demand = Arc::new(Notify::new());
+    tokio::spawn(reader.run(Arc::clone(&demand)));
+    Batches { receiver, demand, has_asked: false }
 }
 
 struct Reader {
@@ -97,6 +118,8 @@ struct Reader {
     retries: BTreeMap<i32, Instant>,
     /// Whether this turn has asked for a page.
     has_read: bool,
+    /// Whether the client has asked for a batch that is not sent yet.
+    owes_batch: bool,
     batches: mpsc::Sender<Batch>,
 }
 
@@ -116,9 +139,20 @@ enum Stop {
 }
 
 impl Reader {
-    async fn run(mut self) {
-        // Nothing is read for a client that takes no messages, so it holds up no other.
-        while self.batches.reserve().await.is_ok() {
+    async fn run(mut self, demand: Arc<Notify>) {
+        while !self.batches.is_closed() {
+            if !self.owes_batch {
+                tokio::select! {
+                    () = demand.notified() => self.owes_batch = true,
+                    () = self.batches.closed() => return,
+                    () = sleep(PAUSE), if self.gate.has_refused() => {
+                        // The client does not ask for the message that has got its memory.
+                        self.gate.cancel();
+                        continue;
+                    }
+                }
+            }
+
             match self.turn().await {
                 Ok(Stop::CaughtUp) => return,
                 Ok(Stop::Later) => {}
@@ -389,6 +423,7 @@ impl Reader {
     }
 
     fn send_batch(&mut self) {
+        self.owes_batch = false;
         self.batch_bytes = 0;
         let batch = Batch { next: self.behind.from.clone(), ..std::mem::take(&mut self.batch) };
         // The client may be gone.

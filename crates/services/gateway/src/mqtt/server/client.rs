@@ -405,6 +405,7 @@ impl Client {
         let takes = has_room
             && self.fetch_paused_until.is_none()
             && !self.offers.is_held()
+            && (self.state.wants_messages() || !self.offers.is_catching_up())
             && self.state.session().is_some();
         tokio::select! {
             // Time counts only if nothing has arrived.

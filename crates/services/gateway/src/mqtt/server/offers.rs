@@ -8,7 +8,7 @@ use ottla_mqtt::connection::{Position, Source};
 use tokio::sync::mpsc;
 
 use super::broker::Broker;
-use super::catch_up::{self, Batch, Behind};
+use super::catch_up::{self, Batch, Batches, Behind};
 use super::hub::Hub;
 use super::inbox::{Entry, Inbox, LogMessage};
 use crate::shared::fanout::TopicPosition;
@@ -50,7 +50,7 @@ pub(super) struct Offers {
 
 struct CatchingUp {
     hub: Arc<Hub>,
-    batches: mpsc::Receiver<Batch>,
+    batches: Batches,
     batch: Batch,
     /// Where the client stands before the messages of the batch.
     position: TopicPosition,
@@ -153,7 +153,7 @@ impl Offers {
         let batch = async {
             match &mut self.catching_up {
                 // Without a further batch the reader has ended, which it does only after the last one.
-                Some(catching_up) => catching_up.batches.recv().await,
+                Some(catching_up) => catching_up.batches.next().await,
                 None => pending().await,
             }
         };

@@ -51,10 +51,10 @@ impl Socket {
 
     /// Whether the client keeps up with what is sent to it.
     pub(super) fn has_room(&self) -> bool {
-        self.output.len() < OUTPUT_MAX
+        self.output.len() + self.connection.spilled_bytes() < OUTPUT_MAX
     }
 
-    /// Whether all that was sent is written.
+    /// Whether all that was sent has left the buffer.
     pub(super) fn is_drained(&self) -> bool {
         self.output.is_empty()
     }

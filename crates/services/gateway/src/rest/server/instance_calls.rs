@@ -363,12 +363,15 @@ async fn hand_out(
         result = read => Some(result),
         () = sender.closed() => None,
     };
+    if !batch.is_empty() {
+        // The caller may stall, and must not be granted memory for its next record meanwhile.
+        reader.consumer.stop_waiting();
+    }
+
     let (written, is_written) = oneshot::channel();
     let answer = result.map(|result| result.map(|()| (Bytes::from_owner(batch.take_text()), written)));
-    if answer.is_some_and(|answer| sender.send(answer).is_ok()) && is_written.await.is_ok() {
-        // As in Kafka, a quota delays the next request: a caller may not wait for an answer that is held back.
-        reader.pause_for(proxy.pause(caller, QuotaKind::Fetch, batch.bytes));
-    } else {
+    let is_delivered = answer.is_some_and(|answer| sender.send(answer).is_ok()) && is_written.await.is_ok();
+    if !is_delivered {
         reader.take_back(&mut batch);
     }
     instance.touch();

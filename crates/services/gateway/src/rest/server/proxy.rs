@@ -24,7 +24,7 @@ use crate::shared::node_id;
 const STREAMS_MAX: usize = 1000;
 
 /// The longest pause of a caller that is over its quota.
-const PAUSE_MAX: Duration = Duration::from_secs(30);
+pub(super) const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 pub(super) struct Proxy {
     pub(super) context: ServiceContext,

@@ -9,10 +9,11 @@ use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerRecord, ConsumerRecords, PartitionRecords};
 use ottla_client::consumer::{MemoryAccount, MemoryCharge};
 use ottla_record::Offset;
-use ottla_service::{AclOperation, Caller, Cluster, ResourceType};
+use ottla_service::{AclOperation, Caller, Cluster, QuotaKind, ResourceType};
 use tokio::time::{Instant, sleep_until};
 
 use super::codec::Codec;
+use super::proxy::PAUSE_MAX;
 use crate::rest::{Format, RestError, Shown, write_record};
 
 /// An answer ends once it has this fraction of the free memory, so that slow callers leave room for others.
@@ -107,7 +108,7 @@ impl Batch {
     }
 
     /// Whether it has no records yet.
-    fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.starts.is_empty()
     }
 
@@ -181,7 +182,16 @@ impl Reader {
                 // The next request meets it again.
                 Err(_) => return Ok(()),
             };
+            let charged = batch.bytes;
             let is_complete = self.take(&polled, recipient, limits, batch).await?;
+
+            // As in Kafka, a quota limits the size of an answer and delays the next one: a caller may not wait for one that is held back.
+            let pause = recipient.cluster.charge(recipient.caller, QuotaKind::Fetch, batch.bytes - charged);
+            if !pause.is_zero() {
+                self.pause_for(pause.min(PAUSE_MAX));
+                return Ok(());
+            }
+
             let has_overtime = batch.is_empty() && self.consumer.is_fetching_backlog();
             let end = if has_overtime { deadline + OVERTIME_MAX } else { deadline };
             if is_complete || batch.is_full() || polled.is_empty() && is_enough || Instant::now() >= end {

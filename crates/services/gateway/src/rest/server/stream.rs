@@ -10,6 +10,7 @@ use axum::response::{IntoResponse, Response};
 use ottla_client::admin::OffsetSpec;
 use ottla_client::consumer::{Consumer, ConsumerError};
 use ottla_client::consumer::{MemoryCharge, MemoryGate, ReaderKind};
+use ottla_http::server::holding;
 use ottla_http::server::paced_body;
 use ottla_io::now_ms;
 use ottla_record::Timestamp;
@@ -65,7 +66,7 @@ struct Stream {
     /// Keeps these records if the stream has read them by itself.
     own_chunk: Option<Arc<Chunk>>,
     gate: MemoryGate,
-    /// The memory of the events that the browser has not read yet.
+    /// The memory of the last events, until the connection takes them.
     unsent: Option<Arc<MemoryCharge>>,
     heartbeat: Instant,
     /// When the caller is within its quota again.
@@ -107,7 +108,7 @@ pub(super) async fn open(
                     Some(first) => first,
                     None => stream.next().await?,
                 };
-                Some((text, (None, stream)))
+                Some((holding(text, stream.unsent.take()), (None, stream)))
             }))
         }
         // After any other status than 200 a browser does not come back, though the node may have just started.
@@ -182,8 +183,6 @@ impl Stream {
     /// The next events; none if the stream ends, after which a browser connects again.
     async fn next(&mut self) -> Option<String> {
         while !self.has_failed {
-            // The pause of a quota holds no memory that others wait for.
-            self.unsent = None;
             if Instant::now() < self.paused_until {
                 tokio::time::sleep_until(self.paused_until).await;
             }
@@ -201,6 +200,7 @@ impl Stream {
                         Instant::now() + self.proxy.pause(&self.caller, QuotaKind::Fetch, text.len());
                     return Some(text);
                 }
+                self.unsent = None;
             }
             if Instant::now() >= self.heartbeat {
                 self.heartbeat = Instant::now() + HEARTBEAT;

@@ -13,7 +13,10 @@ pub(super) fn open(node: &Node, config: &ServerConfig) -> NodeMemory {
             "ottla.memory exceeds the memory of the machine or container"
         );
     }
-    let memory = NodeMemory::new(bytes);
+
+    // The temporary directory of a container is often read-only, or in memory.
+    let spill_directory = config.log_dirs.first().map_or_else(std::env::temp_dir, Into::into);
+    let memory = NodeMemory::with_spill_directory(bytes, spill_directory);
 
     let sampled = memory.clone();
     node.monitor().add_service(Box::new(move || sampled.samples()));

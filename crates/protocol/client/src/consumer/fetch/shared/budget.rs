@@ -1,7 +1,7 @@
 //! Divides the memory of the read layer, and counts what services hold of it.
 //!
-//! Memory that a stalled client holds cannot be taken back. So the share of a poll shrinks as the budget fills, but never below a
-//! small minimum, and only a record above that minimum has to wait.
+//! The share of a poll shrinks as the budget fills, but never below a small minimum, so stalled clients block nobody. Only a record
+//! above that minimum has to wait. While memory for these is short, services must move the output of slow clients out of it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,11 +9,13 @@ use std::future::{pending, poll_fn};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
 
 use super::ReaderKind;
 
@@ -28,6 +30,9 @@ const JOB_SHARE_MIN: usize = 256 << 10;
 const JOB_SHARE_MAX: usize = 4 << 20;
 const LOOKUP_SHARE: usize = 128 << 10;
 
+/// A queue for memory that has not moved for this time waits for stalled clients.
+const STANDSTILL_MAX: Duration = Duration::from_secs(5);
+
 #[derive(Debug)]
 pub(super) struct Budget {
     pub(super) cache_bytes: usize,
@@ -39,6 +44,8 @@ pub(super) struct Budget {
     of_jobs: AtomicUsize,
     large_records: ByteSemaphore,
     waiting: AtomicUsize,
+    /// When the queue of these readers began, or last moved.
+    moved_at: Mutex<Instant>,
     readers: AtomicUsize,
     services: Mutex<BTreeMap<&'static str, Arc<Counters>>>,
 }
@@ -103,6 +110,7 @@ impl Budget {
             of_jobs: AtomicUsize::new(0),
             large_records: ByteSemaphore::new(eighth),
             waiting: AtomicUsize::new(0),
+            moved_at: Mutex::new(Instant::now()),
             readers: AtomicUsize::new(0),
             services: Mutex::default(),
         }
@@ -120,6 +128,22 @@ impl Budget {
 
     pub(super) fn waiting(&self) -> usize {
         self.waiting.load(Relaxed)
+    }
+
+    pub(super) fn is_short(&self) -> bool {
+        (self.large_records.kibibytes.available_permits() << 10) < self.large_records.bytes / 2
+    }
+
+    pub(super) fn is_exhausted(&self) -> bool {
+        let moved_at = self.moved_at.lock();
+        self.waiting() > 0 && moved_at.elapsed() >= STANDSTILL_MAX
+    }
+
+    fn add_waiting(&self) {
+        let mut moved_at = self.moved_at.lock();
+        if self.waiting.fetch_add(1, Relaxed) == 0 {
+            *moved_at = Instant::now();
+        }
     }
 
     pub(super) fn usage(&self) -> Vec<ServiceUsage> {
@@ -236,9 +260,9 @@ impl MemoryGate {
             return None;
         }
 
-        let Budget { large_records, waiting, .. } = &*self.account.budget;
+        let large_records = &self.account.budget.large_records;
         let Some(permit) = self.granted.take().or_else(|| large_records.try_acquire(bytes)) else {
-            waiting.fetch_add(1, Relaxed);
+            self.account.budget.add_waiting();
             self.request = Some(Mutex::new(Box::pin(large_records.acquire(bytes))));
             return None;
         };
@@ -263,6 +287,7 @@ impl MemoryGate {
         let permit = poll_fn(|context| request.get_mut().poll_unpin(context)).await;
         self.cancel();
         self.granted = Some(permit);
+        *self.account.budget.moved_at.lock() = Instant::now();
     }
 
     /// Leaves the queue, and returns memory that was granted but not used.
@@ -301,6 +326,24 @@ mod tests {
 
         drop(stalled);
         assert_eq!((budget.usage()[0].bytes, rest.share()), (0, CLIENT_SHARE_MAX));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn memory_is_exhausted_only_while_its_queue_stands_still() {
+        let budget = Arc::new(Budget::new(8 << 20));
+        let rest = budget.account("rest", ReaderKind::Client);
+        assert!(!budget.is_short());
+
+        let held = rest.gate().admit(600 << 10);
+        let mut gates = [rest.gate(), rest.gate()];
+        assert!(gates.iter_mut().all(|gate| gate.admit(600 << 10).is_none() && gate.is_waiting()));
+        assert!(budget.is_short() && !budget.is_exhausted());
+
+        tokio::time::advance(STANDSTILL_MAX).await;
+        assert!(budget.is_exhausted());
+        drop(held);
+        gates[0].opened().await;
+        assert!(!budget.is_exhausted());
     }
 
     #[test]

@@ -169,9 +169,14 @@ impl SharedReads {
         self.0.budget.account(service, kind)
     }
 
-    /// Whether readers wait for memory, which only the end of stalled connections may free.
+    /// Whether more than half of the memory for large records is in use.
+    pub fn is_short(&self) -> bool {
+        self.0.budget.is_short()
+    }
+
+    /// Whether readers wait for memory, and none has got any for some seconds. Only the end of stalled connections may free it.
     pub fn is_exhausted(&self) -> bool {
-        self.0.budget.waiting() > 0
+        self.0.budget.is_exhausted()
     }
 
     /// The current figures.
