@@ -7,7 +7,7 @@ use ottla_rival::Release;
 use crate::finding::Finding;
 
 /// An intended difference, or several similar ones. In a path, `*` stands for one step and `**` for the rest. In the
-/// other fields, `*` at the end stands for any ending.
+/// other fields, `*` at the end stands for any ending, and then earlier ones for any text.
 #[derive(Debug, Clone)]
 pub(crate) struct Explained {
     /// The name of the script.
@@ -141,6 +141,14 @@ const FROM_BOTH: &[Explained] = &[
         why: "Apache Kafka never answers a request with null records",
     },
     Explained {
+        script: RANDOM,
+        api: "Produce",
+        path: "",
+        kafka: "silence",
+        ottla: "{\"responses\":[{*\"errorCode\":87,*",
+        why: "Apache Kafka never answers a request with null records",
+    },
+    Explained {
         script: "invalid batches",
         api: "Produce",
         path: "/responses/*/partitionResponses/*/errorCode",
@@ -222,7 +230,10 @@ impl Explained {
 }
 
 fn matches(pattern: &str, text: &str) -> bool {
-    pattern.strip_suffix('*').map_or(pattern == text, |beginning| text.starts_with(beginning))
+    let Some(pattern) = pattern.strip_suffix('*') else { return pattern == text };
+    let mut parts = pattern.split('*');
+    let rest = parts.next().and_then(|first| text.strip_prefix(first));
+    rest.and_then(|rest| parts.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1))).is_some()
 }
 
 fn path_matches(pattern: &str, path: &str) -> bool {
@@ -243,6 +254,24 @@ mod tests {
 
     use super::*;
     use crate::compare::Difference;
+
+    #[test]
+    fn silence_of_kafka_explains_only_a_refusal_of_random_records() {
+        let is_explained = |code: i16| {
+            let answer = format!(
+                r#"{{"responses":[{{"partitionResponses":[{{"errorCode":{code},"baseOffset":-1}}]}}]}}"#
+            );
+            let finding = Finding {
+                script: RANDOM,
+                played_at: (ApiKey::Produce, 6),
+                api: ApiKey::Produce,
+                version: 6,
+                difference: Difference::new("", "silence", answer),
+            };
+            FROM_BOTH.iter().any(|explained| explained.covers(&finding))
+        };
+        assert_eq!([87, 0].map(is_explained), [true, false]);
+    }
 
     #[test]
     fn patterns_with_stars() {
