@@ -67,6 +67,10 @@ impl Partition {
         self.in_sync.store(count(&assignment.isr), Ordering::Release);
         self.known_epoch.store(assignment.leader_epoch.0, Ordering::Release);
         self.is_mirrored.store(self.mirror_phase().is_some(), Ordering::Release);
+        if self.mirror_phase().is_none() {
+            log.drop_corrupt_epoch(assignment.leader_epoch);
+        }
+
         // It has caught up, or an election has accepted the loss.
         if assignment.leader >= 0 && assignment.isr.contains(&self.replication.node_id) {
             // A reassignment adds a follower that has caught up to the ISR and elects it in one step.

@@ -146,7 +146,7 @@ impl Log {
         let epochs =
             all[first..].iter().take_while(|entry| entry.start_offset < offsets.end).copied().collect();
 
-        Survey { reader, bytes, epochs_end: offsets.end, offsets, epochs }
+        Survey { reader, bytes, epochs_end: offsets.end, offsets, epochs, neighbours: [None; 2] }
     }
 }
 

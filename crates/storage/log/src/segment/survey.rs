@@ -41,6 +41,8 @@ pub(crate) struct Survey {
     pub(crate) epochs: Vec<EpochEntry>,
     /// The epochs are known to be complete below this offset.
     pub(crate) epochs_end: Offset,
+    /// The leader epochs before and after the segment, which reveal a corrupt one in its first or last batch.
+    pub(crate) neighbours: [Option<LeaderEpoch>; 2],
 }
 
 /// Bytes that are no valid batches.
@@ -141,13 +143,21 @@ struct Candidate {
     aborts: bool,
 }
 
+#[derive(Debug, Clone, Copy)]
+struct SeenEpoch {
+    position: u32,
+    epoch: LeaderEpoch,
+    /// What the log's epochs have for the batch. They may lack later ones.
+    stored: Option<LeaderEpoch>,
+}
+
 struct Walk<'a> {
     survey: &'a Survey,
     findings: Findings,
     /// The last batch, which counts once the next one does not overlap it.
     pending: Option<Candidate>,
-    /// The positions and epochs of the last two valid batches, the later one last.
-    recent: [Option<(u32, LeaderEpoch)>; 2],
+    /// The epochs of the last two valid batches, the later one last.
+    recent: [Option<SeenEpoch>; 2],
     /// The first offset of each open transaction.
     open: BTreeMap<ProducerId, Offset>,
     /// The producers that have had a marker.
@@ -161,7 +171,10 @@ impl<'a> Walk<'a> {
             survey,
             findings,
             pending: None,
-            recent: [None; 2],
+            recent: [
+                None,
+                survey.neighbours[0].map(|epoch| SeenEpoch { position: u32::MAX, epoch, stored: None }),
+            ],
             open: BTreeMap::new(),
             ended: BTreeSet::new(),
         }
@@ -223,31 +236,42 @@ impl<'a> Walk<'a> {
     fn check_epoch(&mut self, batch: &Candidate) {
         let Survey { epochs, epochs_end, .. } = self.survey;
         let BatchHeader { base_offset, partition_leader_epoch: found, .. } = batch.header;
-        let [before_last, last] = self.recent;
-        self.recent = [last, Some((batch.position, found))];
-
         let earlier = &epochs[..epochs.partition_point(|entry| entry.start_offset <= base_offset)];
-        match (earlier.last().filter(|_| base_offset < *epochs_end), before_last, last) {
-            (Some(entry), ..) if entry.epoch != found && found != LeaderEpoch::NONE => {
+        let stored = earlier.last().map(|entry| entry.epoch);
+        let [_, last] = self.recent;
+
+        match stored.filter(|_| base_offset < *epochs_end) {
+            Some(stored) if stored != found && found != LeaderEpoch::NONE => {
                 self.findings.doubts_epochs |=
-                    last.is_some_and(|(position, _)| self.findings.epochs.contains_key(&position));
-                self.findings.epochs.insert(batch.position, entry.epoch);
+                    last.is_some_and(|last| self.findings.epochs.contains_key(&last.position));
+                self.findings.epochs.insert(batch.position, stored);
             }
+            Some(_) => {}
+            None => self.check_epoch_before(found),
+        }
+        self.recent = [last, Some(SeenEpoch { position: batch.position, epoch: found, stored })];
+    }
+
+    /// Corrects the epoch of the last batch unless it is between the one before it and `next`.
+    fn check_epoch_before(&mut self, next: LeaderEpoch) {
+        let [Some(previous), Some(last)] = self.recent else { return };
+        let possible = previous.epoch..=next;
+        let is_next_corrupt = next < last.epoch && last.stored == Some(last.epoch);
+        if possible.is_empty() || possible.contains(&last.epoch) || is_next_corrupt {
+            return;
+        }
+
+        let corrected = &mut self.findings.epochs;
+        if previous.epoch == next {
             // An epoch never returns after another one.
-            (None, Some((first, outer)), Some((position, inner))) if outer == found && inner != found => {
-                self.findings.epochs.remove(&first);
-                self.findings.epochs.insert(position, found);
-            }
-            // Between two epochs, the right one is that from which fewer bits have changed.
-            (None, Some((first, outer)), Some((position, inner)))
-                if outer < found
-                    && !(outer..=found).contains(&inner)
-                    && !self.findings.epochs.contains_key(&first) =>
-            {
-                let nearer = std::cmp::min_by_key(found, outer, |epoch| (epoch.0 ^ inner.0).count_ones());
-                self.findings.epochs.insert(position, nearer);
-            }
-            _ => {}
+            corrected.remove(&previous.position);
+            corrected.insert(last.position, next);
+        } else if !corrected.contains_key(&previous.position) {
+            // The right one is that from which the fewest bits have changed.
+            let stored = last.stored.filter(|stored| possible.contains(stored));
+            let candidates = stored.into_iter().chain([next, previous.epoch]);
+            let nearest = candidates.min_by_key(|epoch| (epoch.0 ^ last.epoch.0).count_ones());
+            corrected.entry(last.position).or_insert_with(|| nearest.unwrap_or(next));
         }
     }
 
@@ -270,6 +294,9 @@ impl<'a> Walk<'a> {
             self.accept(&last);
         }
         self.skip_to(position, self.survey.offsets.end);
+        if let Some(next) = self.survey.neighbours[1] {
+            self.check_epoch_before(next);
+        }
 
         if self.findings.doubts_epochs {
             self.findings.epochs.clear();
@@ -370,6 +397,7 @@ mod tests {
             offsets: Offset(0)..Offset(end),
             epochs: vec![EpochEntry { epoch: LeaderEpoch(3), start_offset: Offset(0) }],
             epochs_end: Offset(end),
+            neighbours: [None; 2],
         };
         survey.run(&mut |_| ControlFlow::Continue(())).unwrap().unwrap()
     }

@@ -870,3 +870,17 @@ fn deleted_records_of_a_diverging_epoch_are_removed() {
     let end = restart(rig).partition(0).log_end();
     assert_eq!((end.epoch, end.offset, end.has_holes), (0, 9, false));
 }
+
+#[test]
+fn corrupt_epoch_of_the_last_batch_is_corrected() {
+    let rig = filled(NODE);
+    let intact = rig.partition(0).all_batches();
+    let epoch_at = 2 * batch(1).len() as u64 + 12;
+    let segment = rig.disk.open(&file(6, FileKind::Log), OpenMode::Write).unwrap();
+    segment.write_all_at(&64_i32.to_be_bytes(), epoch_at).unwrap();
+
+    let rig = restart(rig);
+    assert_eq!(rig.partition(0).with_log(|log| log.latest_epoch()), Some(assignment(0).leader_epoch));
+    assert!(!repair(&rig, None));
+    assert_eq!(rig.partition(0).all_batches(), intact);
+}

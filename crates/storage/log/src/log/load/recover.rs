@@ -68,6 +68,7 @@ impl Loader<'_> {
             if recovered.truncated_bytes > 0 || !has_hole && self.has_gap_after(index, &recovered) {
                 return self.end_log_at(index, recovered);
             }
+            self.check_epoch_order(index, &recovered)?;
             if !has_hole {
                 self.forget_producers_before_gap(index, &recovered)?;
             }

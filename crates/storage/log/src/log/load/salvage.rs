@@ -8,7 +8,7 @@ use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 use ottla_io::OpenMode;
-use ottla_record::Offset;
+use ottla_record::{LeaderEpoch, Offset};
 
 use super::super::damage::Damage;
 use super::super::directory::sync_dir;
@@ -259,6 +259,42 @@ impl Loader<'_> {
         self.salvaging.damage.hole_from(gap.start).is_some_and(|hole| hole.start < gap.end)
     }
 
+    /// The lowest epoch that the first batch of a segment may have. Batches from before Kafka 0.11 have none.
+    fn epoch_before(&self, segment: &Segment) -> Option<LeaderEpoch> {
+        let known = self.leader_epochs.epoch_for_offset(Offset(segment.base_offset().0 - 1));
+        (segment.first_epoch() != Some(LeaderEpoch::NONE)).then(|| known.unwrap_or(LeaderEpoch(0)))
+    }
+
+    /// The index of the next segment with batches, and the epoch of its first one.
+    fn first_epoch_after(&self, index: usize) -> Option<(usize, LeaderEpoch)> {
+        let next = (index + 1..self.segments.len()).find(|next| self.segments[*next].size() > 0)?;
+        Some((next, self.segments[next].first_epoch().filter(|epoch| *epoch != LeaderEpoch::NONE)?))
+    }
+
+    /// Fails if the leader epoch falls after a recovered segment. No checksum covers it, and one that is too high would apply to all later records.
+    pub(super) fn check_epoch_order(&self, index: usize, recovered: &Recovered) -> Result<(), StorageError> {
+        if self.salvaging.options.is_none() || recovered.valid_bytes == 0 {
+            return Ok(());
+        }
+        let last_offset = Offset(recovered.next_offset.0 - 1);
+        let last = self.leader_epochs.epoch_for_offset(last_offset);
+        let Some((next, epoch)) = self.first_epoch_after(index).filter(|(_, epoch)| Some(*epoch) < last)
+        else {
+            return Ok(());
+        };
+
+        let stored = LeaderEpochCache::open(Arc::clone(&self.disk), Arc::clone(&self.dir));
+        let is_confirmed = stored.is_ok_and(|stored| stored.epoch_for_offset(last_offset) == last);
+        let (suspect, position) = if is_confirmed { (next, 0) } else { (index, recovered.valid_bytes) };
+        if last_offset >= self.salvage_end(suspect) {
+            return Ok(());
+        }
+        Err(self.segments[suspect]
+            .reader()?
+            .corrupt(position, format!("leader epoch {epoch} follows a higher one"))
+            .into())
+    }
+
     /// Fails if the checkpoints contradict the end of the last segment, which no later batch can confirm.
     pub(super) fn check_last_offset(&self) -> Result<(), StorageError> {
         let Some(last) =
@@ -327,6 +363,7 @@ impl Loader<'_> {
                 ..end.unwrap_or_else(|| Offset(segment.base_offset().0.saturating_add(1 << 31))),
             epochs: epochs.map(|epochs| epochs.entries().to_vec()).unwrap_or_default(),
             epochs_end: self.options.recovery_point,
+            neighbours: [self.epoch_before(segment), self.first_epoch_after(index).map(|(_, epoch)| epoch)],
         };
         let findings = survey.run(&mut |_| ControlFlow::Continue(()))?.unwrap_or_default();
 
@@ -436,5 +473,65 @@ impl Loader<'_> {
 
     fn note_damage(&mut self, change: impl FnOnce(&mut Damage)) {
         self.salvaging.damage.note(&*self.disk, &self.dir, change);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::{Log, OpenOptions};
+    use crate::testing::{NOW, Rig, TestBatch};
+
+    const EPOCHS: [i32; 9] = [2, 2, 2, 2, 2, 5, 6, 6, 6];
+
+    /// The names and bytes of segments with `length` batches each.
+    fn segments(epochs: &[i32], length: usize) -> Vec<(String, Vec<u8>)> {
+        let batch =
+            |(offset, &epoch): (i64, &i32)| TestBatch { count: 1, epoch, ..TestBatch::at(offset) }.build();
+        let batches: Vec<_> = (0..).zip(epochs).map(batch).collect();
+        batches
+            .chunks(length)
+            .enumerate()
+            .map(|(index, batches)| (format!("{:020}.log", index * length), batches.concat()))
+            .collect()
+    }
+
+    #[test]
+    fn epoch_above_the_next_one_is_corrected_anywhere_in_a_segment() {
+        let options = OpenOptions {
+            config: Arc::default(),
+            clean_shutdown: false,
+            recovery_point: Offset(0),
+            log_start_offset: Offset(0),
+            was_compacted: false,
+            topic_id: None,
+            now: NOW,
+        };
+        let salvage = Salvage {
+            is_replicated: true,
+            lost_unsynced: false,
+            high_watermark: Offset(9),
+            clean_to: Offset(0),
+        };
+
+        for (length, flipped) in
+            (1..=3).flat_map(|length| (0..EPOCHS.len() - 1).map(move |flipped| (length, flipped)))
+        {
+            let rig = Rig::new();
+            let mut epochs = EPOCHS;
+            epochs[flipped] ^= 64;
+            segments(&epochs, length).iter().for_each(|(name, bytes)| rig.write(name, bytes));
+            rig.write("leader-epoch-checkpoint", b"0\n3\n2 0\n5 5\n6 6\n");
+            let stored = rig.leader_epochs();
+
+            let (log, _) =
+                Log::open_with(Arc::clone(&rig.disk), &rig.dir, &options, Some(salvage), &[]).unwrap();
+            assert_eq!(
+                log.leader_epochs().entries(),
+                stored.entries(),
+                "batch {flipped}, {length} in a segment"
+            );
+            assert!(segments(&EPOCHS, length).iter().all(|(name, bytes)| rig.bytes(name) == *bytes));
+        }
     }
 }
