@@ -27,8 +27,12 @@ const NUMBERS_OF: &[(ApiKey, &str)] = &[
 /// Lists of objects whose order matters: records, and the synonyms of a configuration in their precedence.
 const ORDERED: &[&str] = &["records", "synonyms"];
 
-/// Lists of numbers in the order of a hash table.
-const SETS: &[(ApiKey, &str)] = &[(ApiKey::DescribeTransactions, "partitions")];
+/// Lists of numbers or names in the order of a hash table.
+const SETS: &[(ApiKey, &str)] = &[
+    (ApiKey::DescribeTransactions, "partitions"),
+    (ApiKey::ConsumerGroupDescribe, "subscribedTopicNames"),
+    (ApiKey::ShareGroupDescribe, "subscribedTopicNames"),
+];
 
 /// Values that are specific to a node.
 #[derive(Debug, Clone)]

@@ -292,6 +292,10 @@ fn validate(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
         (is_blank(&request.group_id), "GroupId can't be empty."),
         (request.instance_id.as_ref().is_some_and(|id| is_blank(id)), "InstanceId can't be empty."),
         (request.rack_id.as_ref().is_some_and(|rack| is_blank(rack)), "RackId can't be empty."),
+        (
+            kinds.iter().any(|tasks| tasks.is_some() != request.active_tasks.is_some()),
+            "If one task-type is non-null, all must be non-null.",
+        ),
     ];
     if let Some((_, message)) = unsupported.iter().find(|(is_used, _)| *is_used) {
         return invalid(message);
@@ -321,8 +325,5 @@ fn validate(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
         _ if topology.is_some() => return invalid("Topology can only be provided when (re-)joining."),
         _ => {}
     }
-    match kinds.iter().filter(|tasks| tasks.is_some()).count() {
-        0 | 3 => Ok(()),
-        _ => invalid("If one task-type is non-null, all must be non-null."),
-    }
+    Ok(())
 }
