@@ -55,6 +55,14 @@ const FROM_4_3: &[Explained] = &[
 const FROM_4_4: &[Explained] = &[
     Explained {
         script: RANDOM,
+        api: "StreamsGroupHeartbeat",
+        path: "/errorCode",
+        kafka: "69",
+        ottla: "42",
+        why: "in version 0, ours refuses static members and task offsets as 4.3 does, before it looks for the group",
+    },
+    Explained {
+        script: RANDOM,
         api: "InitializeShareGroupState",
         path: "/results/*/partitions/*/errorCode",
         kafka: "42",

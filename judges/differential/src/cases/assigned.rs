@@ -281,6 +281,7 @@ fn streams_group(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
         json!({ "rebalanceTimeoutMs": -1 }),
         json!({ "topology": null }),
         json!({ "activeTasks": null }),
+        json!({ "activeTasks": null, "standbyTasks": null, "warmupTasks": null }),
         json!({ "activeTasks": [{ "subtopologyId": "0", "partitions": [0] }] }),
         json!({ "topology": topology("__consumer_offsets") }),
         json!({ "topology": topology("a b") }),

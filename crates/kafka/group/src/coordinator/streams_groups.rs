@@ -279,7 +279,7 @@ impl GroupCoordinator {
 
 fn validate(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
     let invalid = |message: &str| Err(Refusal::new(ErrorCode::InvalidRequest, message));
-    let has_tasks = |tasks: &Option<Vec<_>>| tasks.as_ref().is_some_and(|tasks| !tasks.is_empty());
+    let is_empty_list = |tasks: &Option<Vec<_>>| tasks.as_ref().is_some_and(Vec::is_empty);
     let kinds = [&request.active_tasks, &request.standby_tasks, &request.warmup_tasks];
     let topology = request.topology.as_ref();
     let mut subtopologies = topology.into_iter().flat_map(|topology| &topology.subtopologies);
@@ -304,7 +304,7 @@ fn validate(request: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
         JOINING if request.rebalance_timeout_ms == -1 => {
             return invalid("RebalanceTimeoutMs must be provided in first request.");
         }
-        JOINING if kinds.into_iter().any(has_tasks) => {
+        JOINING if !kinds.into_iter().all(is_empty_list) => {
             return invalid("A joining member has no tasks: all lists of tasks must be empty.");
         }
         JOINING => {
