@@ -1,6 +1,6 @@
 //! Divides the memory of the read layer, and counts what services hold of it.
 //!
-//! The share of a poll shrinks as the budget fills, but never below a small minimum, so stalled clients block nobody. Only a record
+//! The share of a poll shrinks as the budget fills, but never below a small minimum, so a stalled client blocks no other reader. Only a record
 //! above that minimum has to wait. While memory for these is short, services must move the output of slow clients out of it.
 
 use std::collections::BTreeMap;
