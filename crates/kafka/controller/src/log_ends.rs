@@ -56,6 +56,9 @@ pub struct LogEnd {
     /// The offsets since the start of its oldest open transaction, whose commit may be among the lost records.
     #[field(versions = "1+", ignorable)]
     pub undecided: i64,
+    /// The lower epoch that the last batch had if a bit has flipped in it; -1 if the log confirms its epoch.
+    #[field(versions = "1+", ignorable, default = -1)]
+    pub alternative_epoch: i32,
 }
 
 impl LogEnd {
@@ -72,6 +75,7 @@ impl LogEnd {
             may_lack_unsynced: false,
             has_holes: false,
             undecided: 0,
+            alternative_epoch: -1,
         }
     }
 

@@ -5,13 +5,14 @@ use std::path::Path;
 use ottla_io::sim::{Corruption, Dice, SimDisk};
 use ottla_io::{Disk, OpenMode};
 use ottla_log::paths::{FileKind, FileName, FileState};
-use ottla_record::Batches;
+use ottla_record::{Batches, Offset};
 
 use super::cluster::{BROKERS, Cluster, PARTITION_DIR, Stop};
 use super::workload::Workload;
 
 /// A batch's checksum does not cover these first bytes.
 const UNCHECKED_BYTES: u64 = 16;
+const EPOCH_AT: u64 = 12;
 
 /// The log files on a disk with their bytes.
 pub(super) fn segments(disk: &SimDisk) -> Vec<(FileName, Vec<u8>)> {
@@ -152,6 +153,37 @@ fn damage(disk: &SimDisk, hits_headers: bool, dice: &mut Dice) -> Option<String>
     };
     disk.corrupt(&path, range.clone(), corruption).expect("the disk works");
     Some(format!("{name} gets {corruption:?} at {range:?}"))
+}
+
+/// Flips a bit in the leader epoch of one broker's batch at the edge of an epoch, where a low bit may leave the epochs in order.
+/// Returns the offset of that batch if it is the last one.
+pub(super) fn flip_epoch(cluster: &mut Cluster, dice: &mut Dice) -> Option<Offset> {
+    let broker = *dice.pick(&BROKERS);
+    let disk = &cluster.node(broker).disk;
+    let mut batches = Vec::new();
+    for (name, bytes) in segments(disk) {
+        let mut position = 0;
+        for batch in Batches::new(&bytes).map_while(Result::ok) {
+            batches.push((name, position + EPOCH_AT, batch.partition_leader_epoch.0, batch.base_offset));
+            position += batch.size_in_bytes() as u64;
+        }
+    }
+
+    let last = batches.last()?;
+    let edges: Vec<_> =
+        batches.chunk_by(|one, next| one.2 == next.2).flat_map(|run| [run[0], run[run.len() - 1]]).collect();
+    let (name, position, epoch, offset) = if dice.one_in(2) { *last } else { *dice.pick(&edges) };
+    let flipped = epoch ^ (1 << *dice.pick(&[0, 0, 1, 1, 2, 3, 31]));
+    disk.open(&name.in_dir(Path::new(PARTITION_DIR)), OpenMode::Write)
+        .and_then(|file| file.write_all_at(&flipped.to_be_bytes(), position))
+        .expect("the disk works");
+    disk.settle();
+
+    cluster.stats.faults += 1;
+    cluster.trace.push(format!(
+        "broker {broker}: the epoch at {position} of {name} changes from {epoch} to {flipped}"
+    ));
+    (offset == last.3).then_some(offset)
 }
 
 /// After a mere power loss, elections do not wait for replicas that were out of sync, so all brokers start together then.

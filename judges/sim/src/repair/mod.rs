@@ -95,12 +95,32 @@ pub fn trace_round(seed: u64, plant: Option<Plant>) -> (Result<RepairStats, Stri
         Topic { is_flushed: dice.one_in(2), is_compacted: dice.one_in(4), min_in_sync: dice.between(1, 2) };
     let mut cluster = Cluster::new(topic, dice.fork(), plant);
 
-    let result = catch_unwind(AssertUnwindSafe(|| play(&mut cluster, &mut dice, seed % 10 == 3)));
+    let result = catch_unwind(AssertUnwindSafe(|| play(&mut cluster, &mut dice, Outage::of(seed))));
     (result.map(|()| cluster.stats).map_err(|panic| panic_text(&*panic)), cluster.trace)
 }
 
-/// With `is_busy`, all machines lose power just after a write, when their checkpoints are outdated.
-fn play(cluster: &mut Cluster, dice: &mut Dice, is_busy: bool) {
+/// What happens to the cluster after its writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Outage {
+    /// Some brokers stop, and files are damaged.
+    Damage,
+    /// All machines lose power just after a write, when their checkpoints are outdated.
+    Writeback,
+    /// Some brokers stop, and a bit flips in a leader epoch.
+    FlippedEpoch,
+}
+
+impl Outage {
+    fn of(seed: u64) -> Self {
+        match seed % 20 {
+            3 | 13 => Self::Writeback,
+            10 | 11 => Self::FlippedEpoch,
+            _ => Self::Damage,
+        }
+    }
+}
+
+fn play(cluster: &mut Cluster, dice: &mut Dice, outage: Outage) {
     let mut workload = Workload::new(dice.fork());
     let mut snapshots = Vec::new();
     for _ in 0..dice.between(1, 3) {
@@ -119,26 +139,39 @@ fn play(cluster: &mut Cluster, dice: &mut Dice, is_busy: bool) {
     let spared = cluster.topic.is_compacted.then(|| *dice.pick(&BROKERS));
     let targets: Vec<i32> = BROKERS.into_iter().filter(|broker| Some(*broker) != spared).collect();
     if dice.one_in(3) {
-        cluster.stop(*dice.pick(&targets), Stop::Clean);
+        let broker = *dice.pick(&targets);
+        if outage == Outage::FlippedEpoch {
+            // Only a recovery takes the epochs from the batches.
+            cluster.stop(broker, Stop::Kill);
+            (0..10).for_each(|_| cluster.step());
+        } else {
+            cluster.stop(broker, Stop::Clean);
+        }
         workload.write(cluster, dice.between(1, 6));
     }
     workload.end_transactions(cluster);
     cluster.rest();
 
-    let may_lose_unsynced = if is_busy && spared.is_none() {
+    let mut flipped_last = None;
+    let may_lose_unsynced = if outage == Outage::Writeback && spared.is_none() {
         workload.write(cluster, dice.between(2, 12));
         workload.end_transactions(cluster);
         faults::cut_power_during_writeback(cluster, dice);
         true
     } else {
         let may_lose_unsynced = faults::stop_some(cluster, &mut workload, spared, dice);
-        faults::damage_some(cluster, &targets, snapshots, dice);
+        if outage == Outage::FlippedEpoch {
+            flipped_last = faults::flip_epoch(cluster, dice);
+        } else {
+            faults::damage_some(cluster, &targets, snapshots, dice);
+        }
         may_lose_unsynced
     };
-    let truth = workload.truth.with_copies(cluster);
+    let mut truth = workload.truth.with_copies(cluster);
 
     faults::restart_all(cluster, may_lose_unsynced, dice);
     cluster.settle();
+    flipped_last.into_iter().for_each(|offset| truth.accept_leaders_epoch(offset, cluster));
     truth.check(cluster);
 
     // The repaired files must give the same result without what the brokers have in memory.

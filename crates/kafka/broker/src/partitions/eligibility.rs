@@ -187,6 +187,7 @@ impl Partition {
                 is_partial,
                 may_lack_unsynced: doubt == Doubt::PowerLoss && log.config().flush_messages > 1,
                 has_holes: log.damage().needs_repair(),
+                alternative_epoch: log.alternative_epoch().map_or(-1, |batch| batch.epoch.0),
                 undecided: log.first_undecided_offset().map_or(0, |first| end - first),
             }
         })

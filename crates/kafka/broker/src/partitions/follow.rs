@@ -6,14 +6,14 @@ use ottla_log::log::{AppendError, FollowerAppendOptions, Log, ReadError, RemoteS
 use ottla_log::manager::{LogKind, LogManager, ManagerError};
 use ottla_log::offsets::LogOffsetMetadata;
 use ottla_log::producer_state::AppendOrigin;
-use ottla_record::{LeaderEpoch, Offset, Timestamp};
+use ottla_record::{Batches, LeaderEpoch, Offset, Timestamp};
 use ottla_replica::{FollowerLog, Step};
 
 use super::Partition;
 use super::partition::FOLLOWING;
 use super::waiters::Progress;
 
-/// A log as the follower's state machine sees it.
+/// A log as the follower's state machine sees it. A last batch with an unconfirmed epoch is left out, so that the leader sends its own.
 pub(super) struct FollowedLog<'a>(pub(super) &'a Log);
 
 impl FollowerLog for FollowedLog<'_> {
@@ -22,7 +22,7 @@ impl FollowerLog for FollowedLog<'_> {
     }
 
     fn log_end(&self) -> Offset {
-        self.0.log_end_offset()
+        self.0.alternative_epoch().map_or_else(|| self.0.log_end_offset(), |batch| batch.start_offset)
     }
 
     fn high_watermark(&self) -> Offset {
@@ -30,7 +30,8 @@ impl FollowerLog for FollowedLog<'_> {
     }
 
     fn latest_epoch(&self) -> Option<LeaderEpoch> {
-        self.0.latest_epoch()
+        let Some(batch) = self.0.alternative_epoch() else { return self.0.latest_epoch() };
+        self.0.leader_epochs().epoch_for_offset(Offset(batch.start_offset.0 - 1)).or(Some(batch.epoch))
     }
 
     fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
@@ -117,6 +118,9 @@ impl Partition {
         resume: impl FnOnce(&FollowedLog<'_>),
     ) -> Result<Option<Offset>, FollowError> {
         match *step {
+            Step::Append { .. } if self.with_log(|log| log.alternative_epoch().is_some()) => {
+                self.compare_last_batch(epoch, records, now)?
+            }
             Step::Append { epoch_max, high_watermark, log_start } => {
                 let options = FollowerAppendOptions { leader_epoch: epoch_max, now };
                 let unflushed = self.append_as_follower(epoch, records, &options, log_start)?;
@@ -148,6 +152,33 @@ impl Partition {
 
         self.as_follower(epoch, resume)?;
         Ok(None)
+    }
+
+    /// Removes a last batch with an unconfirmed epoch if the leader's records begin with another. The leader finds a divergence only by
+    /// epochs, so a corrupt one could hide it.
+    fn compare_last_batch(
+        &self,
+        epoch: LeaderEpoch,
+        records: &[u8],
+        now: Timestamp,
+    ) -> Result<(), FollowError> {
+        let (own, is_compacted) = self
+            .as_follower(epoch, |log| (log.0.unconfirmed_batch(), log.0.config().cleanup_policy.compact))?;
+        let leaders =
+            Batches::new(records).next().and_then(Result::ok).filter(|batch| batch.verify().is_ok());
+        let Some((own, leaders)) = own.zip(leaders).filter(|(own, leaders)| own != leaders.header()) else {
+            self.with_log(Log::confirm_last_epoch);
+            return Ok(());
+        };
+
+        let target = own.base_offset;
+        if own.crc != leaders.crc
+            && !self.save_given_up(epoch, target).map_err(FollowError::Unsaved)?
+            && !is_compacted
+        {
+            self.save_committed(target, now);
+        }
+        self.truncate(epoch, |name, manager| manager.truncate_to(LogKind::Current, name, target, now))
     }
 
     /// Empties the log, which continues behind a remote segment.
@@ -282,7 +313,10 @@ impl Partition {
         if let Some(manager) = directory.manager().as_mut() {
             change(manager)?;
         }
-        self.with_log(|log| self.high_watermark.store(log.high_watermark().0, Ordering::SeqCst));
+        self.with_log(|log| {
+            log.confirm_last_epoch();
+            self.high_watermark.store(log.high_watermark().0, Ordering::SeqCst);
+        });
         Ok(())
     }
 }

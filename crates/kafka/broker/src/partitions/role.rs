@@ -68,7 +68,9 @@ impl Partition {
         self.known_epoch.store(assignment.leader_epoch.0, Ordering::Release);
         self.is_mirrored.store(self.mirror_phase().is_some(), Ordering::Release);
         if self.mirror_phase().is_none() {
-            log.drop_corrupt_epoch(assignment.leader_epoch);
+            // An epoch without a leader has no records.
+            let is_unused = assignment.leader < 0 && log.alternative_epoch().is_some();
+            log.drop_corrupt_epoch(LeaderEpoch(assignment.leader_epoch.0 - i32::from(is_unused)));
         }
 
         // It has caught up, or an election has accepted the loss.
@@ -81,6 +83,7 @@ impl Partition {
             log.forget_missing_tail();
         }
         if assignment.leader == self.replication.node_id {
+            log.confirm_last_epoch();
             self.lead(&mut role, assignment, log);
         } else {
             let has_leader = assignment.leader >= 0;

@@ -137,7 +137,30 @@ impl PartitionChange<'_> {
         self.log_end(one).zip(self.log_end(other)).is_some_and(|(one, other)| one.is_ahead_of(other))
     }
 
+    /// An unconfirmed epoch does not count if a replica with all acknowledged records has an earlier one in its place. The batch is then
+    /// corrupt, or was not acknowledged.
     fn log_end(&self, replica: i32) -> Option<LogEnd> {
+        let end = self.reported_end(replica)?;
+        if end.alternative_epoch < 0 {
+            return Some(end);
+        }
+
+        let alternative = LogEnd { epoch: end.alternative_epoch, has_holes: true, ..end };
+        let others = || {
+            let others = self.target_replicas.iter().filter(|other| **other != replica);
+            others.filter_map(|&other| Some((other, self.reported_end(other)?)))
+        };
+        let is_contradicted = others().all(|(_, theirs)| theirs.epoch != end.epoch)
+            && others().any(|(other, theirs)| {
+                self.had_all_records(other)
+                    && !theirs.is_lost
+                    && theirs.epoch < end.epoch
+                    && !alternative.is_ahead_of(theirs)
+            });
+        Some(if is_contradicted { alternative } else { end })
+    }
+
+    fn reported_end(&self, replica: i32) -> Option<LogEnd> {
         self.survivors?
             .log_end(self.id, self.partition, replica)
             .filter(|_| self.unclean_shutdown != Some(replica))

@@ -14,6 +14,7 @@ use ottla_record::{LeaderEpoch, Offset, ProducerId, Timestamp};
 
 use super::Log;
 use crate::error::DiskError;
+use crate::leader_epoch::EpochEntry;
 use crate::paths::{COPIED_GAPS, FileName, LOST_RECORDS, MISSING_RECORDS, QUARANTINE};
 use crate::repair::overrides::{Overrides, parse_override};
 
@@ -43,6 +44,10 @@ pub struct Damage {
     pub(crate) lacks_aborts: bool,
     /// The end offset with which the log was loaded.
     pub(super) loaded_end: Offset,
+    /// Whether loading has taken the latest epoch from the last batch alone.
+    pub(super) has_unconfirmed_epoch: bool,
+    /// See [`Log::alternative_epoch`].
+    pub(super) alternative_epoch: Option<EpochEntry>,
     /// The offsets within holes at which followers have fetched. They cannot append a batch that spans their end.
     pub(crate) follower_ends: BTreeSet<Offset>,
     /// Whether the log was loaded with records, and has not been found recent enough to have all tombstones.

@@ -20,6 +20,7 @@ mod close;
 mod damage;
 mod deletions;
 mod directory;
+mod epoch_checks;
 mod error;
 mod flush;
 mod handle;

@@ -99,40 +99,6 @@ impl Log {
         Ok(self.flush(now)?)
     }
 
-    /// Whether records follow a change of the leader epoch that is not stored. If a batch before them were damaged, a repair could not
-    /// tell its epoch, and so could not trust another replica's copy.
-    pub fn has_unstored_epoch(&self) -> bool {
-        let [_, .., latest] = self.leader_epochs.entries() else { return false };
-        self.leader_epochs.is_dirty()
-            && latest.start_offset < self.log_end_offset
-            && self.inventory.is_used
-            && self.poison.is_none()
-    }
-
-    /// Drops an epoch above the partition's current one if recovery has taken it from the last batch alone, and has that batch repaired.
-    /// No checksum covers a batch's epoch, and one that is too high would win an election and make the other replicas truncate.
-    pub fn drop_corrupt_epoch(&mut self, current: LeaderEpoch) {
-        let latest = self.leader_epochs.latest_entry().filter(|latest| latest.epoch > current);
-        let Some(latest) = latest.filter(|_| self.log_end_offset == self.damage.loaded_end) else { return };
-
-        let last_offset = Offset(self.log_end_offset.0 - 1);
-        let segment =
-            self.segments.floor(last_offset).map(|index| self.segments.as_slice()[index].reopened());
-        let last_batch = segment.and_then(|segment| segment.translate_offset(last_offset).ok()?);
-        if last_batch.is_some_and(|batch| batch.base_offset == latest.start_offset) {
-            tracing::error!(partition = %self.partition, epoch = %latest.epoch, "the last batch has a corrupt leader epoch");
-            self.leader_epochs.truncate_from_end(latest.start_offset);
-            self.suspect(latest.start_offset);
-        }
-    }
-
-    /// Stores the leader epochs. After a failure, the next flush or roll does that.
-    pub fn store_leader_epochs(&mut self) {
-        if let Err(error) = self.leader_epochs.flush() {
-            tracing::debug!(partition = %self.partition, %error, "cannot store the leader epochs");
-        }
-    }
-
     /// Called after a repair has replaced a segment.
     pub(crate) fn count_repair(&mut self) {
         self.repairs += 1;

@@ -256,8 +256,9 @@ impl<'a> Walk<'a> {
     fn check_epoch_before(&mut self, next: LeaderEpoch) {
         let [Some(previous), Some(last)] = self.recent else { return };
         let possible = previous.epoch..=next;
-        let is_next_corrupt = next < last.epoch && last.stored == Some(last.epoch);
-        if possible.is_empty() || possible.contains(&last.epoch) || is_next_corrupt {
+        let is_neighbour_corrupt = last.stored == Some(last.epoch)
+            && (next < last.epoch || self.findings.epochs.contains_key(&previous.position));
+        if possible.is_empty() || possible.contains(&last.epoch) || is_neighbour_corrupt {
             return;
         }
 

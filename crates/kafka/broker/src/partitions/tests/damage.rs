@@ -884,3 +884,23 @@ fn corrupt_epoch_of_the_last_batch_is_corrected() {
     assert!(!repair(&rig, None));
     assert_eq!(rig.partition(0).all_batches(), intact);
 }
+
+#[test]
+fn unconfirmed_batch_stays_until_the_leader_has_sent_another() {
+    let other = filled(OTHER);
+    let leader = lead(&other, OTHER);
+    let rig = filled(NODE);
+    let epoch_at = 2 * batch(1).len() as u64 + 12;
+    let segment = rig.disk.open(&file(6, FileKind::Log), OpenMode::Write).unwrap();
+    segment.write_all_at(&1_i32.to_be_bytes(), epoch_at).unwrap();
+
+    let rig = Rig::on(rig.disk.kill(), rig.clock, "");
+    let follower = lead(&rig, OTHER);
+    let end = follower.log_end();
+    assert_eq!((end.epoch, end.offset, end.alternative_epoch), (1, 9, 0));
+
+    for _ in 0..2 {
+        follower.fetch_once_from(&leader);
+    }
+    assert_eq!((follower.all_batches(), lost(&rig)), (leader.all_batches(), vec![]));
+}

@@ -281,3 +281,18 @@ fn log_with_holes_leads_only_if_it_is_the_longest() {
         assert_eq!(cluster.report(1, at_offset(100)), leader);
     }
 }
+
+#[test]
+fn unconfirmed_epoch_wins_only_where_no_complete_log_contradicts_it() {
+    for (offset, wins) in [(90, false), (100, false), (101, true)] {
+        for [doubtful, longest, shortest] in ORDERS {
+            let mut cluster = Cluster::reporting("min.insync.replicas=2", 1, &[1, 2, 3]);
+            cluster.fail_power();
+            (1..=3).for_each(|broker| cluster.register_after_crash(broker));
+
+            cluster.report(doubtful, LogEnd { epoch: 1, alternative_epoch: 0, ..at_offset(offset) });
+            cluster.report(longest, at_offset(100));
+            assert_eq!(cluster.report(shortest, at_offset(80)), if wins { doubtful } else { longest });
+        }
+    }
+}

@@ -176,6 +176,10 @@ impl Log {
         log.delete_later(deletions, options.now);
         log.update_first_unstable_offset();
         log.trim_damage();
+        if salvage.is_some() {
+            log.check_recovered_epochs();
+        }
+
         // Most partitions of a node are idle; their files are opened again at first use.
         for segment in log.segments.as_mut_slice() {
             segment.release()?;
