@@ -176,6 +176,11 @@ impl Output {
         let _ = self.described.take().map(|sender| sender.send(description));
     }
 
+    /// Waits until the client has taken this many parts of the answer, and asks for another.
+    pub(crate) async fn until_asked_after(&mut self, sent: usize) {
+        let _ = self.asked.wait_for(|asked| *asked > sent).await;
+    }
+
     /// If the answer is dropped, so is its task.
     pub(crate) async fn send(&self, rows: Rows) {
         let _ = self.rows.send(rows).await;

@@ -24,6 +24,7 @@ use crate::session::{Place, Session, Task};
 use crate::settings::Settings;
 use crate::statement::Question;
 use crate::topics::{Cluster, SampleCache, Source};
+use crate::views::snapshots::Snapshots;
 
 /// The stack of a thread that holds syntax trees, whose functions are recursive. It is enough for the largest statement.
 pub(crate) const STACK_BYTES: usize = 128 << 20;
@@ -69,6 +70,7 @@ pub(crate) struct Shared {
     pub(crate) environment: Arc<RuntimeEnv>,
     pub(crate) thread_count: usize,
     pub(crate) samples: SampleCache,
+    pub(crate) snapshots: Snapshots,
     /// By user, since open cursors keep their places.
     places: Mutex<HashMap<String, Arc<Semaphore>>>,
 }
@@ -120,6 +122,10 @@ impl Engine {
         }
         started.wait();
         let shared = Shared {
+            snapshots: Snapshots::new(
+                (limits.spill_bytes > 0).then(|| Arc::clone(&environment)),
+                limits.memory_bytes,
+            ),
             limits,
             environment,
             thread_count,
@@ -195,9 +201,17 @@ async fn run(mut planner: Planner, question: &Question, task: Task, mut output: 
         output.send(Rows::new(batch)?).await;
     }
     let Some(mut rest) = rest else { return Ok(()) };
+    let mut sent = 0;
     while let Some(batch) = rest.try_next().await? {
-        if batch.num_rows() > 0 {
-            output.send(Rows::new(batch)?).await;
+        if batch.num_rows() == 0 {
+            continue;
+        }
+        output.send(Rows::new(batch)?).await;
+        sent += 1;
+
+        // A subscriber may stall for any time, so nothing is read ahead for it.
+        if question.is_endless() {
+            output.until_asked_after(sent).await;
         }
     }
     Ok(())

@@ -135,7 +135,7 @@ impl QueryError {
                 code::MEMORY,
                 format!(
                     "the query needs more memory or temporary files than it may have; ask for fewer rows or columns, or raise \
-                     ottla.query.memory or ottla.query.spill.bytes ({})",
+                     ottla.query.memory, ottla.query.process.memory or ottla.query.spill.bytes ({})",
                     cause.lines().next().unwrap_or_default()
                 ),
             ),

@@ -36,7 +36,7 @@ const PARALLEL_RECORDS_MIN: i64 = 10_000;
 
 /// Plans one question.
 pub(crate) struct Planner {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) moment: Moment,
     pub(crate) context: Context,

@@ -6,14 +6,37 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 
 from . import lagging
-from .node import MEMORY_MIB, Bed, Server, Step, until
-from .users import MqttSubscriber, PushQuery, RestConsumer, Sink, Stream, Subscription, User, fill, for_each, metric, prepare
+from .node import MEMORY_MIB, MIB, Bed, Server, Step, until
+from .users import (
+    ExplodingQuery,
+    MqttSubscriber,
+    PushQuery,
+    RestConsumer,
+    Sink,
+    Snapshot,
+    Stream,
+    Subscription,
+    User,
+    fill,
+    for_each,
+    metric,
+    prepare,
+)
+
 
 # The REST proxy closes a connection that takes nothing for 90 s, so its clients come last.
 CROWD: dict[type[User], int] = {Sink: 20, Subscription: 60, MqttSubscriber: 200, PushQuery: 240, Stream: 240, RestConsumer: 240}
 
 # These can begin a backlog at any time.
 PROBES: list[type[User]] = [RestConsumer, Stream, PushQuery, MqttSubscriber]
+
+# A kind of reader, with the number and the size of its records.
+STALLED_ROWS: list[tuple[type[User], int, int]] = [
+    (Subscription, 10, 900_000),
+    (Snapshot, 10, 900_000),
+    (Snapshot, 2000, 5000),
+    (ExplodingQuery, 3, 900_000),
+]
 
 
 def resident(bed: Bed) -> str:
@@ -113,8 +136,31 @@ async def stalled_on_large_records(bed: Bed) -> None:
     assert max(memory) < MEMORY_MIB, f"the crowd takes {max(memory):.0f} MiB"
 
 
+async def stalled_on_rows(bed: Bed, kind: type[User], count: int, record_bytes: int) -> None:
+    """The records exceed what the sockets of a stalled reader can buffer."""
+    numbers = range(count)
+    # The smallest process for queries refuses even a single query of a view with such rows.
+    is_too_wide = kind is Snapshot and record_bytes > 500_000
+    with bed.node(f"ottla.query.process.memory={256 * MIB}" if is_too_wide else "") as node, node.watched(resident(bed)) as memory:
+        await prepare(bed, [kind])
+        probe, *crowd = [kind(bed, number) for number in range(31 if bed.is_quick else 101)]
+        await for_each([probe, *crowd], lambda user: user.register())
+        fill(numbers, record_bytes)
+        await until_quiet(node)
+        await for_each(crowd, lambda user: user.open())
+        await until_quiet(node)
+
+        beside = await read_times([probe], numbers)
+        await asyncio.gather(*(user.finish(numbers) for user in crowd))
+        await for_each(crowd, lambda user: user.remove())
+    bed.note(f"{len(crowd)} stalled {kind.title}", record_bytes, f"peak {max(memory):.0f} MiB", f"seconds of another {beside}")
+    assert max(memory) < MEMORY_MIB, f"the crowd takes {max(memory):.0f} MiB"
+
+
 def steps(bed: Bed) -> Iterator[Step]:
     yield "1,000 stalled readers of six kinds stay within the memory, block no other, and finish", partial(stalled_crowd, bed)
     yield "readers of large records take turns within the memory", partial(large_records, bed)
     yield "readers that stall on large records block no other, and finish", partial(stalled_on_large_records, bed)
+    for kind, count, size in STALLED_ROWS:
+        yield f"stalled {kind.title} block no other, with {size} bytes", partial(stalled_on_rows, bed, kind, count, size)
     yield from lagging.steps(bed)

@@ -129,6 +129,7 @@ class Stream(Reader):
 
 class PushQuery(Stream):
     title = "push queries"
+    columns = "v"
 
     @staticmethod
     async def prepare(bed: Bed) -> None:
@@ -136,8 +137,13 @@ class PushQuery(Stream):
 
     async def open(self) -> None:
         self.client = await Http.to("sql")
-        query = {"ksql": "SELECT v FROM pushed EMIT CHANGES;", "streamsProperties": {"auto.offset.reset": "earliest"}}
+        query = {"ksql": f"SELECT {self.columns} FROM pushed EMIT CHANGES;", "streamsProperties": {"auto.offset.reset": "earliest"}}
         await self.client.begin("POST /query", query)
+
+
+class ExplodingQuery(PushQuery):
+    title = "push queries with three rows for a record"
+    columns = "EXPLODE(ARRAY[SUBSTRING(v, 10, 400000), SUBSTRING(v, 10, 400000), SUBSTRING(v, 1, 9)])"
 
 
 class Subscription(Reader):
@@ -157,6 +163,17 @@ class Subscription(Reader):
 
     async def remove(self) -> None:
         self.client.close()
+
+
+class Snapshot(Subscription):
+    title = "subscriptions with a snapshot"
+
+    async def register(self) -> None:
+        """It connects only once the view has rows."""
+
+    async def open(self) -> None:
+        self.client = await Postgres.to("query")
+        await self.client.begin_copy("SUBSCRIBE viewed")
 
 
 class MqttSubscriber(Reader):

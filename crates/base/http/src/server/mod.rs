@@ -36,8 +36,8 @@ pub use own_page::{is_own_origin, is_this_machine};
 pub use paced::{holding, paced_body};
 pub use places::PlaceKey;
 pub use shutdown::shut_down;
-pub use spill::SpillSpace;
-pub use stalls::{MemoryPressure, MemoryState};
+pub use spill::{Spill, SpillSpace};
+pub use stalls::{MemoryPressure, MemoryState, StallWatch};
 pub use standby::Standby;
 
 /// An open socket, before anything is served on it.

@@ -31,7 +31,8 @@ pub struct SpillSpace {
 }
 
 /// The bytes of one write.
-pub(super) struct Spill {
+#[derive(Debug)]
+pub struct Spill {
     piece: BytesMut,
     file: Option<(File, OwnedSemaphorePermit)>,
     sent: usize,
@@ -50,7 +51,12 @@ impl SpillSpace {
         (self.units - self.free_units.available_permits()) * UNIT_BYTES
     }
 
-    pub(super) fn store(&self, parts: &[IoSlice<'_>]) -> io::Result<Spill> {
+    /// Takes a copy of these bytes.
+    ///
+    /// # Errors
+    ///
+    /// The files have reached their limit, or the disk fails.
+    pub fn store(&self, parts: &[IoSlice<'_>]) -> io::Result<Spill> {
         let length = parts.iter().map(|part| part.len()).sum();
         if length <= PIECE_BYTES {
             let mut piece = BytesMut::with_capacity(length);
@@ -91,6 +97,23 @@ impl Spill {
             }
             _ => queue.push_back(self),
         }
+    }
+
+    /// Removes and returns the next bytes, at most `length`.
+    ///
+    /// # Errors
+    ///
+    /// The disk fails.
+    pub fn take(&mut self, length: usize) -> io::Result<Vec<u8>> {
+        let length = length.min(self.remaining());
+        let mut taken = Vec::with_capacity(length);
+        while taken.len() < length {
+            let piece = self.piece()?;
+            let count = piece.len().min(length - taken.len());
+            taken.extend_from_slice(&piece[..count]);
+            self.advance(count);
+        }
+        Ok(taken)
     }
 
     /// The next bytes to send.

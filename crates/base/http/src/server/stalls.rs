@@ -55,7 +55,8 @@ impl fmt::Debug for MemoryPressure {
 }
 
 /// Handles the blocked writes of one connection.
-pub(super) struct StallWatch {
+#[derive(Debug)]
+pub struct StallWatch {
     pressure: MemoryPressure,
     spills: VecDeque<Spill>,
     has_spills: watch::Sender<bool>,
@@ -66,7 +67,8 @@ pub(super) struct StallWatch {
 }
 
 impl StallWatch {
-    pub(super) fn new(pressure: MemoryPressure) -> Self {
+    /// For a connection without spilled output.
+    pub fn new(pressure: MemoryPressure) -> Self {
         Self {
             pressure,
             spills: VecDeque::new(),
@@ -85,7 +87,8 @@ impl StallWatch {
         self.spills.iter().map(Spill::remaining).sum()
     }
 
-    pub(super) fn poll_write(
+    /// Writes to the stream, or to a file if the stream blocks while memory is short.
+    pub fn poll_write(
         &mut self,
         mut stream: Pin<&mut (impl AsyncWrite + ?Sized)>,
         context: &mut Context<'_>,
@@ -116,7 +119,7 @@ impl StallWatch {
     }
 
     /// Sends all spilled output.
-    pub(super) fn poll_drain(
+    pub fn poll_drain(
         &mut self,
         stream: Pin<&mut (impl AsyncWrite + ?Sized)>,
         context: &mut Context<'_>,

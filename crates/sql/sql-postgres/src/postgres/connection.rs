@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::BufMut;
+use ottla_http::server::StallWatch;
 use pgwire::api::Type;
 use pgwire::messages::data::{FieldDescription, NoData, ParameterDescription, RowDescription};
 use pgwire::messages::extendedquery::{
@@ -82,7 +83,9 @@ pub(super) struct Portal {
 }
 
 impl<'a> Connection<'a> {
-    pub(super) fn new(service: &'a QueryService, Admitted { socket, session, .. }: Admitted) -> Self {
+    pub(super) fn new(service: &'a QueryService, Admitted { mut socket, session, .. }: Admitted) -> Self {
+        socket.stalls = Some(StallWatch::new(service.row_pressure()));
+
         let random = || i32::from_str_radix(&ottla_service::random_text::<4>()[1..], 16).unwrap_or_default();
         let (key, cancel) = ((random(), random()), Arc::new(Notify::new()));
         service.0.cancels.lock().insert(key, Arc::clone(&cancel));
@@ -417,6 +420,8 @@ impl<'a> Connection<'a> {
         let Portal { answer: Some(answer), rest, formats, statement, .. } = portal else { return Ok(0) };
         let cancel = Arc::clone(&self.cancel);
         let mut cancelled = std::pin::pin!(cancel.notified());
+        let broken = |error: io::Error| QueryError::new(code::CONNECTION, error.to_string());
+
         let mut count = 0;
         while Some(count) != rows_max {
             let Some((rows, next)) = rest.as_mut().filter(|(rows, next)| *next < rows.count()) else {
@@ -429,10 +434,7 @@ impl<'a> Connection<'a> {
                     if count > 0 && rows_max.is_some() {
                         break;
                     }
-                    self.socket
-                        .flush()
-                        .await
-                        .map_err(|error| QueryError::new(code::CONNECTION, error.to_string()))?;
+                    self.socket.flush().await.map_err(broken)?;
                 }
                 let rows = tokio::select! {
                     biased;
@@ -457,10 +459,9 @@ impl<'a> Connection<'a> {
             }
             (*next, count) = (*next + 1, count + 1);
             if self.socket.is_full() {
-                self.socket
-                    .flush()
-                    .await
-                    .map_err(|error| QueryError::new(code::CONNECTION, error.to_string()))?;
+                self.socket.write().await.map_err(broken)?;
+                rest.take_if(|(rows, next)| *next == rows.count());
+                self.socket.flush().await.map_err(broken)?;
             }
         }
         rest.take_if(|(rows, next)| *next == rows.count());

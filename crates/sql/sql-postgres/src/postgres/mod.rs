@@ -16,7 +16,9 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
-use ottla_http::server::{Connection as Stream, ConnectionOptions, Listener, Running, Service, Threads};
+use ottla_http::server::{
+    Connection as Stream, ConnectionOptions, Listener, MemoryPressure, MemoryState, Running, Service, Threads,
+};
 use ottla_service::handover::{self, TlsSettings};
 use ottla_service::memory::QUERY_SERVICE;
 use ottla_service::{Caller, Peer, ServiceContext};
@@ -123,6 +125,17 @@ impl QueryService {
     /// Whether the sessions of a caller have fields hidden from them.
     pub fn hides_fields(&self, caller: &Caller) -> bool {
         !self.0.context.cluster.masks(caller).is_empty()
+    }
+
+    /// Tells a connection when it must free the room that a slow client holds for a very long row.
+    fn row_pressure(&self) -> MemoryPressure {
+        let service = self.clone();
+        let state = move || match service.0.process.get() {
+            Some(process) if process.is_exhausted() => MemoryState::Exhausted,
+            Some(process) if process.is_short_of_room() => MemoryState::Short,
+            _ => MemoryState::Ample,
+        };
+        MemoryPressure { state: Arc::new(state), ..self.0.context.cluster.memory().pressure() }
     }
 
     async fn serve(self, stream: Stream, address: SocketAddr) {

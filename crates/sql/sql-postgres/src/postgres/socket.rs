@@ -1,13 +1,18 @@
 //! Reads and writes the messages of one connection.
 
-use std::io;
+use std::future::poll_fn;
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::task::{Poll, ready};
 
 use bytes::{Buf, BufMut, BytesMut};
+use ottla_http::server::StallWatch;
 use pgwire::messages::response::{ErrorResponse, NoticeResponse};
 use pgwire::messages::{
     DecodeContext, PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend, ProtocolVersion,
 };
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
+use tokio::time::timeout;
 
 use crate::error::QueryError;
 use crate::statement::TEXT_BYTES_MAX;
@@ -31,11 +36,13 @@ pub(super) struct Socket {
     pub(super) stream: Box<dyn Stream>,
     input: BytesMut,
     pub(super) output: BytesMut,
+    /// It is above TLS, which would divide a long row into writes that are too short for a file.
+    pub(super) stalls: Option<StallWatch>,
 }
 
 impl Socket {
     pub(super) fn new(stream: impl Stream + 'static) -> Self {
-        Self { stream: Box::new(stream), input: BytesMut::new(), output: BytesMut::new() }
+        Self { stream: Box::new(stream), input: BytesMut::new(), output: BytesMut::new(), stalls: None }
     }
 
     /// A message of the time before the start, which has no type. It reads no byte beyond it, since TLS may follow.
@@ -117,18 +124,41 @@ impl Socket {
         self.output.len() >= FLUSH_BYTES
     }
 
-    pub(super) async fn flush(&mut self) -> io::Result<()> {
-        let is_large = self.output.len() > 16 * FLUSH_BYTES;
-        let written = async {
-            self.stream.write_all_buf(&mut self.output).await?;
-            self.stream.flush().await
-        };
-        let flushed = tokio::time::timeout(WRITE_TIMEOUT, written).await?;
-        // A very long row must not leave its memory with the connection.
+    /// Frees the memory of the output. A slow client may get the rest of it only with the next flush.
+    pub(super) async fn write(&mut self) -> io::Result<()> {
+        let is_large = self.output.len() > 4 * FLUSH_BYTES;
+        let written = poll_fn(|context| {
+            while !self.output.is_empty() {
+                let stream = Pin::new(&mut self.stream);
+                let written = ready!(match &mut self.stalls {
+                    Some(stalls) => stalls.poll_write(stream, context, &[IoSlice::new(&self.output)]),
+                    None => stream.poll_write(context, &self.output),
+                })?;
+                if written == 0 {
+                    return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
+                }
+                self.output.advance(written);
+            }
+            Poll::Ready(io::Result::Ok(()))
+        });
+        timeout(WRITE_TIMEOUT, written).await??;
+
         if is_large {
             self.output = BytesMut::new();
         }
-        flushed
+        Ok(())
+    }
+
+    pub(super) async fn flush(&mut self) -> io::Result<()> {
+        self.write().await?;
+
+        let flushed = poll_fn(|context| {
+            if let Some(stalls) = &mut self.stalls {
+                ready!(stalls.poll_drain(Pin::new(&mut self.stream), context))?;
+            }
+            Pin::new(&mut self.stream).poll_flush(context)
+        });
+        timeout(WRITE_TIMEOUT, flushed).await?
     }
 }
 

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use datafusion::arrow::array::{Array, ArrayRef, AsArray};
 use ottla_client::consumer::{SharedReads, Sharing};
-use ottla_http::server::MemoryPressure;
 use ottla_service::handover;
 use ottla_service::memory::QUERY_SERVICE;
 use ottla_service::{ReadAccess, SharingRule};
@@ -17,11 +16,11 @@ use serde_json::{Value, json};
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::WriteHalf;
 use tokio::net::{UnixListener, UnixStream};
+use tokio::sync::Notify;
 
 use super::memory;
 use super::messages::{self, FRAME_BYTES, Start, Tag};
 use super::watchdog::{self, Watchdog};
-use crate::Answer;
 use crate::cells::Cell;
 use crate::engine::{Engine, Limits};
 use crate::error::{QueryError, Result, code};
@@ -125,10 +124,17 @@ impl Server {
         let (_, length) = messages::read_head(&mut input).await?;
         let request = messages::read_body(&mut input, length).await?;
         let _running = self.watchdog.lock().begin_question();
+
+        let resumed = Notify::new();
+        let closed = async {
+            while input.read_u8().await.is_ok() {
+                resumed.notify_one();
+            }
+        };
         let result = tokio::select! {
-            result = self.answer(&request, &mut out) => result,
+            result = self.answer(&request, &mut out, &resumed) => result,
             // The node has closed the socket, and dropping the answer cancels the question.
-            _ = input.read_u8() => {
+            () = closed => {
                 self.watchdog.lock().note_cancellation();
                 return Ok(());
             }
@@ -141,7 +147,7 @@ impl Server {
         messages::write(&mut out, Tag::End, &messages::end(&result)).await
     }
 
-    async fn answer(&self, request: &[u8], out: &mut WriteHalf<'_>) -> Result<()> {
+    async fn answer(&self, request: &[u8], out: &mut WriteHalf<'_>, resumed: &Notify) -> Result<()> {
         let (logins, settings, question, task) = messages::read_request(request)?;
         let place = Place::Here(self.engine.clone(), self.cluster(&logins, &settings.user)?);
         let mut answer = Session { place, settings, timeout: Duration::MAX }.start(&question, task).await?;
@@ -164,12 +170,12 @@ impl Server {
                 let body = (!is_split).then(|| messages::rows(&piece)).transpose()?;
                 match body {
                     Some(body) if body.len() <= FRAME_BYTES && !has_many_items => {
-                        answer = self.send_rows(out, &body, answer, question.is_endless()).await?
+                        send(out, Tag::Rows, &body).await?
                     }
                     Some(mut body) if count == 1 && body.len() + item_bytes <= self.row_bytes_max => {
                         // The node makes room by the length of a message, and needs it for the items, too.
                         body.resize(body.len() + item_bytes, 0);
-                        answer = self.send_rows(out, &body, answer, question.is_endless()).await?;
+                        send(out, Tag::Rows, &body).await?;
                     }
                     Some(_) if count == 1 => {
                         let message = format!(
@@ -184,32 +190,13 @@ impl Server {
                     ),
                 }
             }
-        }
-    }
 
-    /// Returns the answer, unless it is a subscription that is not read while others wait for the memory that it holds.
-    async fn send_rows(
-        &self,
-        out: &mut WriteHalf<'_>,
-        body: &[u8],
-        answer: Answer,
-        is_subscription: bool,
-    ) -> Result<Answer> {
-        let mut sending = Box::pin(send(out, Tag::Rows, body));
-        loop {
-            match tokio::time::timeout(MemoryPressure::STALL_MAX, &mut sending).await {
-                Ok(sent) => return sent.map(|()| answer),
-                Err(_) if is_subscription && self.reads.is_exhausted() => break,
-                Err(_) => {}
+            drop(rows);
+            if question.is_endless() {
+                send(out, Tag::Pause, &[]).await?;
+                resumed.notified().await;
             }
         }
-
-        drop(answer);
-        sending.await?;
-        Err(QueryError::new(
-            code::MEMORY,
-            "the subscription was not read while others waited for memory; subscribe again, or raise ottla.query.process.memory",
-        ))
     }
 
     fn cluster(&self, logins: &Value, user: &str) -> Result<Arc<Cluster>> {

@@ -33,6 +33,8 @@ pub(super) enum Tag {
     Notices,
     /// With the error, if there is one.
     End,
+    /// A subscription waits for one byte, which the node sends when its client asks for more rows.
+    Pause,
 }
 
 /// What the process learns at its start.
@@ -72,7 +74,7 @@ pub(super) async fn write(out: &mut (impl AsyncWrite + Unpin), tag: Tag, body: &
 }
 
 pub(super) async fn read_head(input: &mut (impl AsyncRead + Unpin)) -> io::Result<(Tag, usize)> {
-    let tags = [Tag::Request, Tag::Description, Tag::Rows, Tag::Notices, Tag::End];
+    let tags = [Tag::Request, Tag::Description, Tag::Rows, Tag::Notices, Tag::End, Tag::Pause];
     let tag = tags.get(usize::from(input.read_u8().await?)).ok_or(io::ErrorKind::InvalidData)?;
     Ok((*tag, input.read_u32().await? as usize))
 }

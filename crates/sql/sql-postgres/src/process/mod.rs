@@ -14,11 +14,13 @@ use std::process::{ChildStdin, Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_http::server::MemoryPressure;
 use parking_lot::Mutex;
 use serde_json::Value;
+use tokio::io::AsyncWriteExt;
 use tokio::net::UnixStream;
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 
 pub use self::memory::MemoryLimits;
@@ -47,6 +49,8 @@ pub(crate) struct QueryProcess {
     turn: tokio::sync::Mutex<()>,
     /// The room in KiB for very long rows in the node's own memory.
     long_rows: Arc<Semaphore>,
+    /// When a row has last got room, or the first one began to wait.
+    room_taken_at: Mutex<Instant>,
 }
 
 #[derive(Debug)]
@@ -72,7 +76,25 @@ enum State {
 impl QueryProcess {
     pub(crate) fn new(limits: Limits, process_bytes: usize) -> Self {
         let long_rows = Arc::new(Semaphore::new(messages::row_bytes_max(process_bytes) >> 10));
-        Self { limits, process_bytes, current: Mutex::default(), turn: Default::default(), long_rows }
+        Self {
+            limits,
+            process_bytes,
+            current: Mutex::default(),
+            turn: Default::default(),
+            long_rows,
+            room_taken_at: Mutex::new(Instant::now()),
+        }
+    }
+
+    /// Whether slow clients should free their room for very long rows.
+    pub(crate) fn is_short_of_room(&self) -> bool {
+        (self.long_rows.available_permits() << 10) < messages::row_bytes_max(self.process_bytes) / 2
+    }
+
+    /// Whether rows wait for room, and none has got any for a while. A row that waits reserves all free room.
+    pub(crate) fn is_exhausted(&self) -> bool {
+        self.long_rows.available_permits() == 0
+            && self.room_taken_at.lock().elapsed() >= MemoryPressure::STALL_MAX
     }
 
     /// The memory of the running process, without mapped files.
@@ -99,11 +121,11 @@ impl QueryProcess {
             Handle::current(),
             deadline,
             Cancellation::default(),
-            Arc::clone(self).ask(request, output),
+            Arc::clone(self).ask(request, output, question.is_endless()),
         )
     }
 
-    async fn ask(self: Arc<Self>, request: Vec<u8>, mut output: Output) -> Result<()> {
+    async fn ask(self: Arc<Self>, request: Vec<u8>, mut output: Output, is_endless: bool) -> Result<()> {
         let (mut turn, mut attempts) = (None, 0);
         loop {
             let child = self.child()?;
@@ -145,7 +167,8 @@ impl QueryProcess {
                 return Err(error);
             }
             output.notices.take();
-            if turn.is_none() && running.take().is_some() {
+            // A subscription would never give up its turn.
+            if !is_endless && turn.is_none() && running.take().is_some() {
                 turn = Some(self.turn.lock().await);
             }
         }
@@ -166,8 +189,8 @@ impl QueryProcess {
             let mut room = None;
             if tag == Tag::Rows && length > FRAME_BYTES {
                 // A cursor that is not read must not keep the room from other questions.
-                let _ = output.asked.wait_for(|asked| *asked > sent).await;
-                room = Arc::clone(&self.long_rows).acquire_many_owned((length >> 10) as u32).await.ok();
+                output.until_asked_after(sent).await;
+                room = self.take_room(length).await;
             }
             sent += usize::from(tag == Tag::Rows);
             let body = messages::read_body(&mut stream, length).await?;
@@ -178,9 +201,22 @@ impl QueryProcess {
                     Ok(rows) => output.send(rows.holding(room)).await,
                     Err(error) => return Ok(Err(error)),
                 },
+                Tag::Pause => {
+                    output.until_asked_after(sent).await;
+                    stream.write_u8(0).await?;
+                }
                 Tag::End | Tag::Request => return messages::read_end(&body),
             }
         }
+    }
+
+    async fn take_room(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        if self.long_rows.available_permits() > 0 {
+            *self.room_taken_at.lock() = Instant::now();
+        }
+        let room = Arc::clone(&self.long_rows).acquire_many_owned((bytes >> 10) as u32).await.ok();
+        *self.room_taken_at.lock() = Instant::now();
+        room
     }
 
     fn child(&self) -> Result<Arc<Child>> {

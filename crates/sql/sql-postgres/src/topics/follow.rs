@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use datafusion::arrow::array::{ArrayRef, RecordBatch, StringArray, TimestampMicrosecondArray};
+use datafusion::arrow::array::{ArrayRef, AsArray, RecordBatch, StringArray, TimestampMicrosecondArray};
+use datafusion::arrow::error::ArrowError;
 use ottla_client::TopicPartition;
-use ottla_client::consumer::Consumer;
-use ottla_client::consumer::{MemoryCharge, ReaderKind};
+use ottla_client::consumer::{Consumer, ReaderKind};
+use ottla_http::server::holding;
 use ottla_record::Offset;
 
 use super::cluster::{Cluster, Topic};
@@ -20,8 +21,6 @@ pub(crate) struct Follower {
     consumer: Box<Consumer>,
     topic: Arc<Topic>,
     zone: Zone,
-    /// The memory of the last records, which count until the subscriber asks for more.
-    charge: Option<Arc<MemoryCharge>>,
 }
 
 impl Follower {
@@ -37,15 +36,17 @@ impl Follower {
                 .seek(&partition(number), Offset(offsets.end))
                 .map_err(|error| explained(&topic, error))?;
         }
-        Ok(Self { consumer, topic, zone, charge: None })
+        Ok(Self { consumer, topic, zone })
     }
 
     /// The next records as `_key`, `_time` and `_value`. There may be none.
     pub(crate) async fn next(&mut self) -> Result<RecordBatch> {
-        self.charge = None;
         let records =
             self.consumer.poll(POLL_TIMEOUT).await.map_err(|error| explained(&self.topic, error))?;
-        self.charge = records.charge().cloned();
+        if !records.is_empty() {
+            // The subscriber may stall, and must not be granted memory for its next record meanwhile.
+            self.consumer.stop_waiting();
+        }
 
         let known = self.consumer.client().metadata().cluster();
         if known.topic(&self.topic.name).is_some_and(|now| !now.id.is_zero() && now.id != self.topic.id) {
@@ -63,8 +64,20 @@ impl Follower {
         );
         let columns: [ArrayRef; 3] =
             [Arc::new(keys), Arc::new(times.with_timezone(self.zone.name())), Arc::new(values)];
-        Ok(RecordBatch::try_from_iter_with_nullable(
+        let batch = RecordBatch::try_from_iter_with_nullable(
             ["_key", "_time", "_value"].into_iter().zip(columns).map(|(name, column)| (name, column, true)),
-        )?)
+        )?;
+        Ok(with_guard(batch, records.charge().cloned())?)
     }
+}
+
+/// Makes the keys of these records keep `guard`. They become a column of the subscriber's rows, so it lives as long as those.
+pub(crate) fn with_guard(
+    records: RecordBatch,
+    guard: impl Send + 'static,
+) -> Result<RecordBatch, ArrowError> {
+    let (schema, mut columns, _) = records.into_parts();
+    let (offsets, text, nulls) = columns[0].as_string::<i32>().clone().into_parts();
+    columns[0] = Arc::new(StringArray::try_new(offsets, holding(text.to_vec(), guard).into(), nulls)?);
+    RecordBatch::try_new(schema, columns)
 }

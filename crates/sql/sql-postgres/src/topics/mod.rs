@@ -35,7 +35,7 @@ pub use self::cluster::Source;
 use self::cluster::Topic;
 use self::declared::Declaration;
 pub(crate) use self::decode::{is_overlap, is_repeated};
-pub(crate) use self::follow::Follower;
+pub(crate) use self::follow::{Follower, with_guard};
 pub(crate) use self::layout::Extras;
 use self::layout::Layout;
 pub(crate) use self::sample::SampleCache;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::datasource::provider_as_source;
 use datafusion::logical_expr::LogicalPlanBuilder;
+use futures_util::{StreamExt, TryFutureExt};
 use ottla_sql::views::Definition;
 
 use super::circuit::ViewCircuit;
@@ -17,9 +18,13 @@ use super::{refusal, source};
 use crate::answer::AnswerColumn;
 use crate::dialect::{Need, TableName};
 use crate::error::{QueryError, Result, code};
+use crate::execution::Runner;
 use crate::planning::{Planner, Started};
 use crate::statement::Question;
 use crate::topics::{Extras, View};
+
+/// The rows of a view are not sampled, so the batches of a snapshot are sized for wide ones.
+const SNAPSHOT_ROW_BYTES: usize = 8 << 10;
 
 fn explained(circuit: &ViewCircuit) -> Result<Started> {
     let rows: RecordBatch = circuit.explained()?;
@@ -119,11 +124,15 @@ impl Planner {
         let (records, follower) = self.moment.follow_view(&view.name).await?;
         let mut snapshot = None;
         if has_snapshot {
-            let (plan, runner) = (
-                LogicalPlanBuilder::scan("records", provider_as_source(records), None)?.build()?,
-                self.runner(),
-            );
-            snapshot = Some(runner.stream(&runner.optimize(&plan)?).await?);
+            let runner =
+                Runner::new(&self.shared, self.context.zone(), SNAPSHOT_ROW_BYTES, self.cancellation.clone())
+                    .with_one_thread();
+            let plan = runner.optimize(
+                &LogicalPlanBuilder::scan("records", provider_as_source(records), None)?.build()?,
+            )?;
+            let shared = Arc::clone(&self.shared);
+            let taken = async move { shared.snapshots.take(async { Ok(runner.stream(&plan).await?) }).await };
+            snapshot = Some(taken.try_flatten_stream().boxed());
         }
         let columns =
             subscription.schema.fields().iter().map(|field| AnswerColumn::of_field(field)).collect();

@@ -20,6 +20,7 @@ pub(crate) mod now;
 mod operators;
 #[cfg(feature = "testing")]
 pub mod simulation;
+pub(crate) mod snapshots;
 pub(crate) mod source;
 pub(crate) mod statement;
 mod subqueries;

@@ -12,6 +12,7 @@ use futures_util::{StreamExt, stream};
 
 use super::client::{ViewClient, ViewDescription};
 use super::json::{Fields, fields_of, read_objects};
+use super::snapshots::Snapshot;
 use super::table::schema;
 use crate::error::{QueryError, Result, code};
 use crate::functions::Context;
@@ -48,11 +49,7 @@ impl Subscription {
     }
 
     /// Both sources have the columns `_key`, `_time` and `_value`.
-    pub(crate) fn stream(
-        self,
-        snapshot: Option<SendableRecordBatchStream>,
-        follower: Follower,
-    ) -> SendableRecordBatchStream {
+    pub(crate) fn stream(self, snapshot: Option<Snapshot>, follower: Follower) -> SendableRecordBatchStream {
         let schema = Arc::clone(&self.schema);
         let next = |mut follower: Follower| async move {
             Ok::<_, DataFusionError>(Some((follower.next().await?, follower)))

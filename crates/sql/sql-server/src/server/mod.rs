@@ -3,6 +3,7 @@
 mod accept;
 mod asserts;
 mod checks;
+mod chunk_backlog;
 mod clients;
 mod commands;
 mod config;

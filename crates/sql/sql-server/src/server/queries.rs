@@ -1,11 +1,12 @@
 //! `/query` and `/query-stream`: run queries, and send each row as soon as it is available.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
+use bytes::Bytes;
 use futures_util::{FutureExt as _, stream};
 use ottla_client::consumer::MemoryCharge;
 use ottla_http::server::{holding, paced_body};
@@ -17,6 +18,7 @@ use ottla_sql::types::Value;
 use serde_json::json;
 use tokio::sync::{mpsc, oneshot};
 
+use super::chunk_backlog::ChunkBacklog;
 use super::engine::Engine;
 use super::error::ApiError;
 use super::statements::Request;
@@ -110,7 +112,9 @@ pub(super) async fn run(
             answer.warnings.extend(Box::pin(super::history::check_versions(engine.admin(), &table)).await);
         }
     }
-    Ok(respond(answer, format, request))
+    let cluster = &engine.clients.context().cluster;
+    let backlog = ChunkBacklog::new(cluster.memory().pressure().spill, &cluster.client_memory());
+    Ok(respond(answer, format, request, backlog))
 }
 
 /// Fails if a source does not exist. If the caller sees a topic of that name, the error says how to read it.
@@ -191,7 +195,7 @@ pub(super) fn row_text(values: &[Value], columns: &[(Column, bool)]) -> String {
     format!("[{}]", cells.collect::<Vec<_>>().join(","))
 }
 
-fn respond(answer: Answer, format: ResponseFormat, request: &Request) -> Response {
+fn respond(answer: Answer, format: ResponseFormat, request: &Request, backlog: ChunkBacklog) -> Response {
     let with_warnings = |mut head: serde_json::Value| {
         if !answer.warnings.is_empty() {
             head["warnings"] = answer.warnings.iter().map(|message| json!({ "message": message })).collect();
@@ -236,13 +240,11 @@ fn respond(answer: Answer, format: ResponseFormat, request: &Request) -> Respons
         head: Some(head),
         memory: None,
         barrier: None,
+        backlog,
         count: 0,
         is_done: false,
     };
-    let body = stream::unfold(start, |mut writer| async move {
-        let chunk = writer.next_chunk().await?;
-        Some((holding(chunk, writer.memory.take()), writer))
-    });
+    let body = stream::unfold(start, |mut writer| async move { Some((writer.next_part().await?, writer)) });
     let media_type = match format {
         ResponseFormat::Array => "application/vnd.ksql.v1+json",
         ResponseFormat::Lines => "application/vnd.ksqlapi.delimited.v1",
@@ -262,14 +264,41 @@ struct ResponseWriter {
     memory: Option<Arc<MemoryCharge>>,
     /// Holds the query back until the connection asks for the next chunk.
     barrier: Option<oneshot::Sender<()>>,
+    backlog: ChunkBacklog,
     count: u64,
     is_done: bool,
 }
 
 impl ResponseWriter {
+    async fn next_part(&mut self) -> Option<Bytes> {
+        match self.backlog.next().await {
+            Ok(Some(chunk)) => return Some(chunk),
+            Ok(None) => self.barrier = None,
+            Err(error) => {
+                return Some(
+                    self.failure(&format!("cannot read a temporary file; check the node's disk: {error}"))
+                        .into(),
+                );
+            }
+        }
+
+        let chunk = self.next_chunk().await?;
+        if let Some(record) = self.memory.clone().filter(|record| record.is_large()) {
+            let mut rest = String::new();
+            let mut lengths = VecDeque::new();
+            while self.barrier.is_none()
+                && let Some(chunk) = self.next_chunk().await
+            {
+                rest.push_str(&chunk);
+                lengths.push_back(chunk.len());
+            }
+            self.backlog.store(rest, lengths, record);
+        }
+        Some(holding(chunk, self.memory.take()))
+    }
+
     /// Never waits for a second row.
     async fn next_chunk(&mut self) -> Option<String> {
-        self.barrier = None;
         let is_shared = self.shares_chunks && self.head.is_none();
         let mut chunk = self.next().await?;
         while is_shared && chunk.len() < CHUNK_BYTES {
@@ -287,6 +316,8 @@ impl ResponseWriter {
             return None;
         }
         if self.answer.limit.is_some_and(|limit| self.count >= limit) {
+            // This ends the query, and frees the rows beyond the limit.
+            self.answer.rows = Rows::Pulled(Box::new(std::iter::empty()));
             return Some(self.end(Some("Limit Reached")));
         }
         let row = match &mut self.answer.rows {
@@ -361,6 +392,8 @@ impl ResponseWriter {
 #[cfg(test)]
 mod tests {
     use futures_util::StreamExt as _;
+    use ottla_client::consumer::ReaderKind;
+    use ottla_service::memory::NodeMemory;
 
     use super::*;
 
@@ -380,7 +413,13 @@ mod tests {
                 properties: [(property.to_owned(), "true".to_owned())].into(),
                 ..Request::default()
             };
-            let body = respond(answer, ResponseFormat::Lines, &request).into_body().into_data_stream();
+            let memory = NodeMemory::new(Some(128 << 20));
+            let backlog = ChunkBacklog::new(
+                memory.pressure().spill,
+                &memory.reads().account("sql", ReaderKind::Client),
+            );
+            let body =
+                respond(answer, ResponseFormat::Lines, &request, backlog).into_body().into_data_stream();
             let chunks: Vec<_> = body.collect().now_or_never().unwrap();
             chunks.iter().flatten().filter(|chunk| chunk.starts_with(b"[")).count()
         };
