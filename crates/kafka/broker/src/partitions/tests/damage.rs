@@ -65,6 +65,8 @@ pub(crate) fn lead(rig: &Rig, leader: i32) -> Arc<Partition> {
             leader,
             candidates,
             directory,
+            // A controller raises the epoch when it removes the leader, so no log has records of that epoch.
+            leader_epoch: LeaderEpoch(if leader == NO_LEADER { 2 } else { 1 }),
             ..assignment(1)
         },
     )
@@ -873,16 +875,18 @@ fn deleted_records_of_a_diverging_epoch_are_removed() {
 
 #[test]
 fn corrupt_epoch_of_the_last_batch_is_corrected() {
-    let rig = filled(NODE);
-    let intact = rig.partition(0).all_batches();
-    let epoch_at = 2 * batch(1).len() as u64 + 12;
-    let segment = rig.disk.open(&file(6, FileKind::Log), OpenMode::Write).unwrap();
-    segment.write_all_at(&64_i32.to_be_bytes(), epoch_at).unwrap();
+    for epoch in [2_i32, 64] {
+        let rig = filled(NODE);
+        let intact = rig.partition(0).all_batches();
+        let epoch_at = 2 * batch(1).len() as u64 + 12;
+        let segment = rig.disk.open(&file(6, FileKind::Log), OpenMode::Write).unwrap();
+        segment.write_all_at(&epoch.to_be_bytes(), epoch_at).unwrap();
 
-    let rig = restart(rig);
-    assert_eq!(rig.partition(0).with_log(|log| log.latest_epoch()), Some(assignment(0).leader_epoch));
-    assert!(!repair(&rig, None));
-    assert_eq!(rig.partition(0).all_batches(), intact);
+        let rig = restart(rig);
+        assert_eq!(rig.partition(0).with_log(|log| log.latest_epoch()), Some(assignment(0).leader_epoch));
+        assert!(!repair(&rig, None));
+        assert_eq!(rig.partition(0).all_batches(), intact);
+    }
 }
 
 #[test]
