@@ -140,6 +140,8 @@ mod tests {
 
         drop(read);
         assert_eq!(free(), (1, 64));
-        assert_eq!(take(&snapshots, &records(&[])).await.count().await, 0);
+
+        let small: Vec<_> = take(&snapshots, &records(&[5])).await.try_collect().await.unwrap();
+        assert_eq!(small, [records(&[5])]);
     }
 }
