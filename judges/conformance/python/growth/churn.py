@@ -4,6 +4,7 @@ import json
 import os
 import re
 from collections.abc import Iterator
+from concurrent.futures import wait
 from contextlib import suppress
 from functools import partial
 
@@ -12,10 +13,13 @@ from confluent_kafka.admin import AdminClient, ConfigResource
 
 from .clients import call
 from .node import MIB, Bed, Step, produce, until
-from .users import KINDS, PARTITIONS, User, Visitor, for_each, prepare, serve, until_readers
+from .users import KINDS, PARTITIONS, RestConsumer, Sink, User, Visitor, for_each, prepare, serve, until_readers
 
 ROUNDS = 10
 RECORDS = 200
+
+# The allocator otherwise keeps freed pages for ten seconds, which is longer than all rounds take.
+NO_DECAY = "_RJEM_MALLOC_CONF=dirty_decay_ms:0"
 
 # Kafka's own internal topics have segments of 100 MiB.
 SEGMENT_BYTES_MAX = 100 * MIB
@@ -23,11 +27,22 @@ SEGMENT_BYTES_MAX = 100 * MIB
 DEFINITIONS = re.compile(r"_schemas|.*command_topic")
 
 
+async def delete_groups(admin: AdminClient, kind: type[User]) -> bool:
+    """Returns whether no group of such users was left. One that still has a member stays."""
+    groups = [group.group_id for group in admin.list_consumer_groups().result().valid if kind.__name__.lower() in group.group_id]
+    if groups:
+        wait(admin.delete_consumer_groups(groups).values())
+    return not groups
+
+
 async def rounds(bed: Bed, kind: type[User]) -> None:
     count = kind.usual * (1 if bed.is_quick else 3)
-    with bed.node(kind.settings) as node:
+    with bed.node(kind.settings, [NO_DECAY]) as node:
         await prepare(bed, [kind])
         admin = AdminClient({"bootstrap.servers": "127.0.0.1:9092", "log_level": 0})
+        # The console would otherwise start by itself in one of the rounds.
+        await call("console", "GET /")
+
         after = []
         for index in range(ROUNDS):
             # The console keeps the clients of recent visitors for two minutes, so the same ones return.
@@ -35,6 +50,10 @@ async def rounds(bed: Bed, kind: type[User]) -> None:
             users = [kind(bed, first + number) for number in range(count)]
             await serve(users, range(RECORDS))
             await for_each(users, lambda user: user.remove())
+
+            # As in Kafka, the group of a consumer or a sink outlives it until its offsets expire.
+            if kind in (RestConsumer, Sink):
+                await until(partial(delete_groups, admin, kind), "the end of the groups")
 
             ends = [TopicPartition("events", partition, OFFSET_END) for partition in range(PARTITIONS)]
             for deleted in admin.delete_records(ends).values():

@@ -1,6 +1,7 @@
 """Many readers that are behind, on a node with `ottla.memory` at 512 MiB."""
 
 import asyncio
+import shutil
 import time
 from collections.abc import Iterator, Sequence
 from functools import partial
@@ -113,6 +114,7 @@ async def large_records(bed: Bed) -> None:
 
 async def stalled_on_large_records(bed: Bed) -> None:
     """Each kind alone has more readers than the memory for large records admits."""
+    assert bed.is_quick or shutil.disk_usage(bed.work).free > 12 << 30, "the temporary files need 12 GiB of free disk, of which they take a tenth"
     numbers = range(3)
     with bed.node() as node, node.watched(resident(bed)) as memory:
         await prepare(bed, PROBES)

@@ -133,7 +133,7 @@ class Bed:
             print("|", " | ".join(map(str, cells)), "|", file=figures)
 
     @contextmanager
-    def node(self, settings: str = "") -> Iterator[Server]:
+    def node(self, settings: str = "", environment: Iterable[str] = ()) -> Iterator[Server]:
         """A new node. Its data stays if the block fails."""
         data = self.work / "node"
         data.mkdir()
@@ -156,7 +156,7 @@ class Bed:
         config.write_text("\n".join([*lines, settings, ""]))
         self.ottla("storage", "format", "--cluster-id", "4L6g3nShT-eMCtK--X86sw", "--config", config)
 
-        server = Server([str(self.binary), "server", str(config)], self.work / "node.log", [9092, *PORTS.values()])
+        server = Server(["env", *environment, str(self.binary), "server", str(config)], self.work / "node.log", [9092, *PORTS.values()])
         try:
             yield server
         finally:
