@@ -31,7 +31,7 @@ impl FollowerLog for FollowedLog<'_> {
 
     fn latest_epoch(&self) -> Option<LeaderEpoch> {
         let Some(batch) = self.0.alternative_epoch() else { return self.0.latest_epoch() };
-        self.0.leader_epochs().epoch_for_offset(Offset(batch.start_offset.0 - 1)).or(Some(batch.epoch))
+        self.0.leader_epochs().epoch_for_offset(Offset(batch.start_offset.0 - 1))
     }
 
     fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
@@ -118,8 +118,14 @@ impl Partition {
         resume: impl FnOnce(&FollowedLog<'_>),
     ) -> Result<Option<Offset>, FollowError> {
         match *step {
-            Step::Append { .. } if self.with_log(|log| log.alternative_epoch().is_some()) => {
-                self.compare_last_batch(epoch, records, now)?
+            Step::Append { high_watermark, .. }
+                if let Some(last) = self.with_log(|log| log.alternative_epoch()) =>
+            {
+                // A response may be full or throttled, and then lacks a batch that the leader has.
+                let has_batch = Batches::new(records).next().is_some_and(|batch| batch.is_ok());
+                if has_batch || high_watermark <= last.start_offset {
+                    self.compare_last_batch(epoch, records, now)?;
+                }
             }
             Step::Append { epoch_max, high_watermark, log_start } => {
                 let options = FollowerAppendOptions { leader_epoch: epoch_max, now };
@@ -147,7 +153,9 @@ impl Partition {
                     manager.truncate_fully_and_start_at(LogKind::Current, name, start, None, now)
                 })?;
             }
-            Step::AskBounds | Step::Wait | Step::Ignore => {}
+            // The leader has no batch to compare.
+            Step::AskBounds => self.with_log(Log::confirm_last_epoch),
+            Step::Wait | Step::Ignore => {}
         }
 
         self.as_follower(epoch, resume)?;

@@ -900,6 +900,9 @@ fn unconfirmed_batch_stays_until_the_leader_has_sent_another() {
 
     let rig = Rig::on(rig.disk.kill(), rig.clock, "");
     let follower = lead(&rig, OTHER);
+    let throttled =
+        Step::Append { epoch_max: LeaderEpoch(1), high_watermark: Offset(9), log_start: Offset(0) };
+    follower.apply_step(LeaderEpoch(1), &throttled, &[], NOW, |_| ()).unwrap();
     let end = follower.log_end();
     assert_eq!((end.epoch, end.offset, end.alternative_epoch), (1, 9, 0));
 
