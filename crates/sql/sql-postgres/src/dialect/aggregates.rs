@@ -17,7 +17,7 @@ use super::{Binder, plans};
 use crate::cells::{Cell, JSONB};
 use crate::error::{QueryError, Result, code};
 use crate::functions::call::{strict, with_nulls};
-use crate::functions::comparison::{is_own_key, key, order};
+use crate::functions::comparison::{is_own_key, key, order, sort_key};
 use crate::functions::library::{LIBRARY, result_type};
 use crate::functions::types::{INTERVAL, item_of, list_of, numeric_of, scale_of};
 use crate::functions::{Typed, intervals, json, missing};
@@ -217,7 +217,13 @@ impl Binder<'_> {
         };
         let is_of_doubles = arguments.iter().all(|value| value.data_type.is_floating())
             && (name == "sum" || is_statistic(name));
-        let arguments = arguments.into_iter().map(guarded).collect();
+        // DataFusion's sets tell 0 from -0. Those of views do not, and their stored state depends on their plan.
+        let merges_zeros = options.is_distinct && (name == "count" || is_of_doubles) && !self.context.is_view;
+        let merged = |value: Typed| {
+            if merges_zeros && value.data_type.is_floating() { sort_key(value) } else { value }
+        };
+        let arguments = arguments.into_iter().map(merged).map(guarded).collect();
+
         let column = if let Some(window) = &options.window {
             if !options.order.is_empty() {
                 return Err(QueryError::unsupported(format!("ORDER BY within {name} over a window")));

@@ -12,6 +12,10 @@ const TABLES: &str = r#"customers(id, city, boss, "user") as (values (1, 'Köln'
 /// Rows have `;` between them, and columns `|`.
 const CASES: &[(&str, &str)] = &[
     ("select count(c.*) from orders o left join customers c on o.cid = c.id", "3"),
+    (
+        "select count(distinct trunc(r)), count(distinct r::real * 0), avg(distinct trunc(r)) from (values (0.5::float8), (-0.5), (3)) t(r)",
+        "2|1|1.5",
+    ),
     ("select count(*) from customers where 7 not in (select coupon from orders)", "0"),
     (
         "select id from customers c where 'paid' not in (select status from orders o where o.cid = c.id) order by 1",
