@@ -364,6 +364,14 @@ impl<'a, 'b> Play<'a, 'b> {
         Ok(())
     }
 
+    /// Waits until the coordinators know all topics. Kafka tells them after the leaders, but before it applies the next change.
+    pub(crate) fn settle_metadata(&mut self) -> anyhow::Result<()> {
+        let samples = self.stage.samples.len();
+        self.topic("settled", 1)?;
+        self.stage.samples.truncate(samples);
+        Ok(())
+    }
+
     /// Repeats a request to each node until a field of the answer is `value`, then compares the answers.
     pub(crate) fn until(
         &mut self,

@@ -240,6 +240,7 @@ fn static_streams_member(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
     let join = prepare_streams_group(play)?;
     play.ask(CreateTopics, json!({ "topics": [{ "name": "g@-changelog", "numPartitions": 2, "replicationFactor": 1 }], "timeoutMs": 20000 }))?;
     play.leaders("g@-changelog", 2)?;
+    play.settle_metadata()?;
     let of = |request: &Value, member: &str, instance: &str| {
         with(request.clone(), &json!({ "memberId": member, "instanceId": instance }))
     };
@@ -291,6 +292,7 @@ fn streams_group(play: &mut Play<'_, '_>) -> anyhow::Result<()> {
     play.ask(StreamsGroupHeartbeat, join.clone())?;
     // Once the internal topic exists, the member gets its tasks.
     play.leaders("g@-changelog", 2)?;
+    play.settle_metadata()?;
     play.ask(StreamsGroupHeartbeat, beat(2))?;
     play.ask(StreamsGroupHeartbeat, with(join, &json!({ "topology": topology("other@") })))?;
     let owned = json!([{ "subtopologyId": "0", "partitions": [0, 9] }]);
