@@ -17,6 +17,7 @@ pub mod config;
 pub mod copy;
 pub mod error;
 mod failed_sync;
+pub mod header_checksums;
 pub mod index;
 pub mod journal;
 pub mod leader_epoch;

@@ -28,6 +28,8 @@ pub const CLOSED_SEGMENTS: &str = "ottla-segments";
 pub const LOADING_SEGMENTS: &str = "ottla-segments.loading";
 /// Identifies the run of the machine in which a log directory was last opened. Kafka ignores it.
 pub const LAST_RUN: &str = "ottla-last-run";
+/// The [checksums of the last batches](crate::header_checksums) in a log directory. Kafka ignores it.
+pub const HEADER_CHECKSUMS: &str = "ottla-last-batches";
 /// The position of the scrubber in a log directory. Kafka ignores it.
 pub const SCRUB_POSITION: &str = "ottla-scrub";
 /// The checkpoints from which the recovery of a partition resumes.

@@ -156,23 +156,22 @@ fn damage(disk: &SimDisk, hits_headers: bool, dice: &mut Dice) -> Option<String>
 }
 
 /// Flips a bit in the leader epoch of one broker's batch at the edge of an epoch, where a low bit may leave the epochs in order.
-/// Returns the offset of that batch if it is the last one.
-pub(super) fn flip_epoch(cluster: &mut Cluster, dice: &mut Dice) -> Option<Offset> {
+pub(super) fn flip_epoch(cluster: &mut Cluster, dice: &mut Dice) {
     let broker = *dice.pick(&BROKERS);
     let disk = &cluster.node(broker).disk;
     let mut batches = Vec::new();
     for (name, bytes) in segments(disk) {
         let mut position = 0;
         for batch in Batches::new(&bytes).map_while(Result::ok) {
-            batches.push((name, position + EPOCH_AT, batch.partition_leader_epoch.0, batch.base_offset));
+            batches.push((name, position + EPOCH_AT, batch.partition_leader_epoch.0));
             position += batch.size_in_bytes() as u64;
         }
     }
 
-    let last = batches.last()?;
+    let Some(last) = batches.last() else { return };
     let edges: Vec<_> =
         batches.chunk_by(|one, next| one.2 == next.2).flat_map(|run| [run[0], run[run.len() - 1]]).collect();
-    let (name, position, epoch, offset) = if dice.one_in(2) { *last } else { *dice.pick(&edges) };
+    let (name, position, epoch) = if dice.one_in(2) { *last } else { *dice.pick(&edges) };
     let flipped = epoch ^ (1 << *dice.pick(&[0, 0, 1, 1, 2, 3, 31]));
     disk.open(&name.in_dir(Path::new(PARTITION_DIR)), OpenMode::Write)
         .and_then(|file| file.write_all_at(&flipped.to_be_bytes(), position))
@@ -183,7 +182,6 @@ pub(super) fn flip_epoch(cluster: &mut Cluster, dice: &mut Dice) -> Option<Offse
     cluster.trace.push(format!(
         "broker {broker}: the epoch at {position} of {name} changes from {epoch} to {flipped}"
     ));
-    (offset == last.3).then_some(offset)
 }
 
 /// After a mere power loss, elections do not wait for replicas that were out of sync, so all brokers start together then.

@@ -152,7 +152,6 @@ fn play(cluster: &mut Cluster, dice: &mut Dice, outage: Outage) {
     workload.end_transactions(cluster);
     cluster.rest();
 
-    let mut flipped_last = None;
     let may_lose_unsynced = if outage == Outage::Writeback && spared.is_none() {
         workload.write(cluster, dice.between(2, 12));
         workload.end_transactions(cluster);
@@ -161,17 +160,17 @@ fn play(cluster: &mut Cluster, dice: &mut Dice, outage: Outage) {
     } else {
         let may_lose_unsynced = faults::stop_some(cluster, &mut workload, spared, dice);
         if outage == Outage::FlippedEpoch {
-            flipped_last = faults::flip_epoch(cluster, dice);
+            faults::flip_epoch(cluster, dice);
         } else {
             faults::damage_some(cluster, &targets, snapshots, dice);
         }
         may_lose_unsynced
     };
-    let mut truth = workload.truth.with_copies(cluster);
+    let truth = workload.truth.with_copies(cluster);
 
     faults::restart_all(cluster, may_lose_unsynced, dice);
     cluster.settle();
-    flipped_last.into_iter().for_each(|offset| truth.accept_leaders_epoch(offset, cluster));
+
     truth.check(cluster);
 
     // The repaired files must give the same result without what the brokers have in memory.

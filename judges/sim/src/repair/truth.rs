@@ -19,8 +19,6 @@ pub(super) struct Truth {
     outcomes: BTreeMap<Offset, (Offset, TransactionResult)>,
     /// The batches of which the faults have left an intact copy.
     survivors: BTreeSet<Offset>,
-    /// The offsets of a batch that has got another epoch.
-    relabelled: Option<RangeInclusive<Offset>>,
 }
 
 pub(super) fn parse(bytes: &[u8]) -> Batch<'_> {
@@ -61,24 +59,6 @@ impl Truth {
         self
     }
 
-    /// A replica that must lead before another can contradict it keeps a plausible epoch in its last batch. The others then copy that
-    /// batch again, and may report it as lost. Its records must be the same.
-    pub(super) fn accept_leaders_epoch(&mut self, offset: Offset, cluster: &Cluster) {
-        let log = cluster.leader().expect("the partition has a leader").all_batches();
-        if let Some(batch) = with_records(&log).find(|batch| batch.base_offset == offset)
-            && let Some(written) = self
-                .batches
-                .get_mut(&offset)
-                .or(Some(&mut self.unacknowledged))
-                .filter(|written| !written.is_empty())
-            && parse(written).crc == batch.crc
-            && written != batch.as_bytes()
-        {
-            *written = batch.as_bytes().to_vec();
-            self.relabelled = Some(offset..=batch.last_offset());
-        }
-    }
-
     /// Returns the number of lost batches.
     pub(super) fn check(&self, cluster: &Cluster) -> u64 {
         let replicas = BROKERS.map(|broker| cluster.node(broker).replica());
@@ -88,8 +68,6 @@ impl Truth {
             let report = cluster.node(broker).partitions().scrub_report(|_| true);
             reported.extend(report.lost.iter().map(|lost| Offset(lost.first)..=Offset(lost.last)));
         }
-
-        reported.retain(|offsets| Some(offsets) != self.relabelled.as_ref());
 
         if cluster.topic.is_compacted {
             assert_eq!(reported, [], "a whole replica was left");

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use ottla_log::checkpoint::OffsetCheckpoint;
+use ottla_log::header_checksums::{self, HeaderChecksums};
 use ottla_log::manager::ManagerError;
 use ottla_log::paths::{REPLICATION_CHECKPOINT, TopicPartition};
 use ottla_record::Offset;
@@ -16,6 +18,7 @@ use super::{Partition, Partitions};
 #[derive(Debug, Default)]
 pub(super) struct WrittenHighWatermarks {
     offsets: BTreeMap<TopicPartition, Offset>,
+    checksums: HeaderChecksums,
     /// The [fingerprint](Partitions::fingerprint) at that time.
     fingerprint: Option<u64>,
 }
@@ -40,8 +43,37 @@ impl Partitions {
             OffsetCheckpoint::new(Arc::clone(&self.disk), directory.path(), REPLICATION_CHECKPOINT);
         checkpoint.write(offsets.iter().map(|(name, offset)| (name, *offset)))?;
 
-        *written = WrittenHighWatermarks { offsets, fingerprint };
+        let checksums = self.checkpoint_header_checksums(directory, &written, &offsets);
+        *written = WrittenHighWatermarks { offsets, checksums, fingerprint };
         Ok(())
+    }
+
+    /// Stores the checksums of the replicated logs. A failure only leaves the next start with less evidence.
+    fn checkpoint_header_checksums(
+        &self,
+        directory: &Directory,
+        former: &WrittenHighWatermarks,
+        offsets: &BTreeMap<TopicPartition, Offset>,
+    ) -> HeaderChecksums {
+        let mut checksums = HeaderChecksums::new();
+        self.for_each_in(directory, |partition| {
+            if partition.replicas.load(Ordering::Acquire) < 2 || partition.high_watermark() == Offset(0) {
+                return;
+            }
+            let name = partition.name();
+            let unchanged =
+                former.checksums.get(&name).filter(|_| former.offsets.get(&name) == offsets.get(&name));
+            let checksum =
+                unchanged.copied().or_else(|| partition.with_log(|log| log.last_header_checksum()));
+            checksums.extend(checksum.map(|checksum| (name, checksum)));
+        });
+
+        if checksums != former.checksums
+            && let Err(error) = header_checksums::write(&*self.disk, directory.path(), &checksums)
+        {
+            tracing::debug!(%error, "cannot store the checksums of the last batches");
+        }
+        checksums
     }
 
     /// Removes the line of a deleted log, with which a new log of that name would seem to have lost records after a crash.
@@ -57,7 +89,8 @@ impl Partitions {
     fn fingerprint(&self, directory: &Directory) -> u64 {
         let mut hasher = DefaultHasher::new();
         self.for_each_in(directory, |partition| {
-            (partition.id(), partition.high_watermark()).hash(&mut hasher)
+            (partition.id(), partition.high_watermark(), partition.replicas.load(Ordering::Acquire))
+                .hash(&mut hasher)
         });
         hasher.finish()
     }

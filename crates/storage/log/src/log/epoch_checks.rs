@@ -1,13 +1,14 @@
 //! Keeps a flipped bit in the leader epoch of a batch, which no checksum covers, out of the log's epochs.
 //!
 //! Recovery takes the epochs from the batches, since their file may be outdated. Loading corrects those that are out of order. The others
-//! are compared with the file here, and that of the last batch also with what the cluster knows.
+//! are compared with the file here, and that of the last batch also with its [checksum](crate::header_checksums) and with what the cluster knows.
 
 use std::sync::Arc;
 
-use ottla_record::{BatchHeader, LeaderEpoch, Offset};
+use ottla_record::{Batch, BatchHeader, LeaderEpoch, Offset};
 
 use super::Log;
+use crate::header_checksums::HeaderChecksum;
 use crate::leader_epoch::{EpochEntry, LeaderEpochCache};
 
 fn differ_in_one_bit(one: LeaderEpoch, other: LeaderEpoch) -> bool {
@@ -42,6 +43,41 @@ impl Log {
             (epoch < found.epoch && differ_in_one_bit(epoch, found.epoch))
                 .then_some(EpochEntry { epoch, ..found })
         });
+    }
+
+    /// Confirms or corrects the epoch of the last batch, if the stored checksum is of that batch.
+    pub(super) fn check_last_header(&mut self) {
+        let Some(header) = self.header_at(Offset(self.log_end_offset.0 - 1)) else { return };
+        let start_offset = header.base_offset.max(self.log_start_offset);
+        let recovered = self.leader_epochs.epoch_for_offset(start_offset);
+        let written = self.last_header.and_then(|(_, checksum)| checksum.epoch_of(&header));
+
+        if let Some(epoch) = written.filter(|_| start_offset < self.log_end_offset) {
+            if epoch != header.partition_leader_epoch {
+                tracing::error!(partition = %self.partition, offset = %start_offset, "the last batch has a corrupt leader epoch");
+                self.leader_epochs.truncate_from_end(start_offset);
+                self.leader_epochs.assign(EpochEntry { epoch, start_offset });
+                self.suspect(start_offset);
+            }
+            self.confirm_last_epoch();
+        } else if recovered == Some(header.partition_leader_epoch) {
+            let checksum = HeaderChecksum::new(&header, header.partition_leader_epoch);
+            self.last_header = Some((self.log_end_offset, checksum));
+        }
+    }
+
+    /// Remembers the checksum of the batch that was just appended.
+    pub(super) fn note_last_batch(&mut self, bytes: &[u8]) {
+        let checksum =
+            Batch::parse(bytes).ok().map(|batch| HeaderChecksum::new(&batch, batch.partition_leader_epoch));
+        self.last_header = checksum.map(|checksum| (self.log_end_offset, checksum));
+    }
+
+    /// The checksum of the last batch, once that is committed. Until then, its producer may write it again at the same offset in another epoch.
+    pub fn last_header_checksum(&self) -> Option<HeaderChecksum> {
+        let (end, checksum) = self.last_header?;
+        (end == self.log_end_offset && end == self.high_watermark() && self.alternative_epoch().is_none())
+            .then_some(checksum)
     }
 
     /// The offsets of the first batch that differs from the file and of the next one, if that agrees with it. An epoch has the same history on
@@ -85,7 +121,14 @@ impl Log {
 
     /// The header of the batch that has an [alternative epoch](Self::alternative_epoch), if it can be read.
     pub fn unconfirmed_batch(&self) -> Option<BatchHeader> {
-        let offset = self.alternative_epoch()?.start_offset;
+        self.header_at(self.alternative_epoch()?.start_offset)
+    }
+
+    fn header_at(&self, offset: Offset) -> Option<BatchHeader> {
+        if offset < self.first_segment_base_offset() {
+            return None;
+        }
+
         let segment = self.segment_at(offset).reopened();
         let position = segment.translate_offset(offset).ok()??.position;
         Some(segment.scan(position).next().ok()??.header)
@@ -109,6 +152,7 @@ impl Log {
         if let Some(alternative) = self.damage.alternative_epoch.take() {
             self.leader_epochs.assign(alternative);
         }
+        self.last_header = None;
         self.confirm_last_epoch();
         self.suspect(corrupt.start_offset);
     }
@@ -172,6 +216,7 @@ mod tests {
             lost_unsynced: false,
             high_watermark: Offset(0),
             clean_to: Offset(0),
+            last_header: None,
         };
         let (log, _) = Log::open_with(Arc::clone(&rig.disk), &rig.dir, &options, Some(salvage), &[]).unwrap();
         (rig, log)

@@ -76,6 +76,7 @@ pub use timestamps::read_segment_times;
 pub use verify::{ReadCheck, scrub_segment};
 
 use crate::config::LogConfig;
+use crate::header_checksums::HeaderChecksum;
 use crate::leader_epoch::{EpochEntry, LeaderEpochCache};
 use crate::offsets::{LogOffsetMetadata, OffsetAndEpoch, SegmentPosition};
 use crate::paths::{PartitionDir, PartitionDirState, TopicPartition};
@@ -107,6 +108,8 @@ pub struct Log {
     leader_epochs: LeaderEpochCache,
     /// Whether each start reads the leader epochs from the records again. Then no flush writes them.
     recovers_epochs: bool,
+    /// The end offset and the checksum of the batch that was appended last.
+    last_header: Option<(Offset, HeaderChecksum)>,
     producers: ProducerStateManager,
     /// First offset that may be read; at most the high watermark.
     log_start_offset: Offset,

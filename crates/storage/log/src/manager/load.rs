@@ -19,6 +19,7 @@ use super::{LockedError, LogHandle, LogManager, ManagerError, lock};
 use crate::clean_shutdown::{CleanShutdownFile, Shutdown};
 use crate::config::LogConfig;
 use crate::error::DiskError;
+use crate::header_checksums::{self, HeaderChecksums};
 use crate::journal::{self, Journal};
 use crate::log::{ActiveLogs, LoadSummary, Log, OpenError, OpenOptions, Salvage, stay_from};
 use crate::offsets::LogOffsetMetadata;
@@ -161,6 +162,7 @@ impl LogManager {
             log_starts: log_starts.clone(),
             clean_to: clean_to.as_ref(),
             high_watermarks: &high_watermarks,
+            last_headers: header_checksums::read(&*disk, dir),
             inventory: Inventory::take(&*disk, dir, shutdown),
             replicas,
             tasks: &tasks,
@@ -347,6 +349,7 @@ struct Loading<'a> {
     log_starts: BTreeMap<TopicPartition, Offset>,
     clean_to: Option<&'a BTreeMap<TopicPartition, Offset>>,
     high_watermarks: &'a BTreeMap<TopicPartition, Offset>,
+    last_headers: HeaderChecksums,
     inventory: Inventory,
     replicas: Option<Replicas<'a>>,
     tasks: &'a [Task],
@@ -386,6 +389,7 @@ impl Loading<'_> {
                 is_replicated: replicas.replicated.contains(&task.partition),
                 lost_unsynced: replicas.has_rebooted && !self.clean_shutdown,
                 high_watermark: offset(self.high_watermarks),
+                last_header: self.last_headers.get(&task.partition).copied(),
                 clean_to: self.clean_to.map_or(Offset(i64::MAX), offset),
             });
         Log::open_with(

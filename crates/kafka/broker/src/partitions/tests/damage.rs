@@ -911,3 +911,20 @@ fn unconfirmed_batch_stays_until_the_leader_has_sent_another() {
     }
     assert_eq!((follower.all_batches(), lost(&rig)), (leader.all_batches(), vec![]));
 }
+
+#[test]
+fn leader_corrects_the_epoch_of_its_last_batch_without_another_replica() {
+    let rig = filled(NODE);
+    let replicated =
+        Assignment { replicas: vec![NODE, OTHER], isr: vec![NODE], leader: NODE, ..assignment(0) };
+    let intact = assign(&rig, &replicated).all_batches();
+    rig.partitions().checkpoint_all_high_watermarks();
+    let epoch_at = 2 * batch(1).len() as u64 + 12;
+    let segment = rig.disk.open(&file(6, FileKind::Log), OpenMode::Write).unwrap();
+    segment.write_all_at(&1_i32.to_be_bytes(), epoch_at).unwrap();
+
+    let rig = Rig::on(rig.disk.kill(), rig.clock, "");
+    let leader = lead(&rig, NODE);
+    repair(&rig, None);
+    assert_eq!((leader.all_batches(), lost(&rig)), (intact, vec![]));
+}

@@ -81,6 +81,8 @@ impl Log {
             appended => appended?,
         }
         self.log_end_offset = checked.last_offset + 1;
+        let last_size = checked.batches.last().map_or(0, |last| last.size as usize);
+        self.note_last_batch(&checked.bytes[checked.bytes.len() - last_size..]);
         if checked.is_transactional && self.config.flushes_transactions {
             self.flush_due_end = self.log_end_offset;
         }

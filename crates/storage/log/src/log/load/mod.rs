@@ -140,6 +140,7 @@ impl Log {
             read_segments: ReadSegments::default(),
             leader_epochs,
             recovers_epochs: false,
+            last_header: None,
             producers,
             log_start_offset,
             copied_end_offset: None,
@@ -176,8 +177,12 @@ impl Log {
         log.delete_later(deletions, options.now);
         log.update_first_unstable_offset();
         log.trim_damage();
-        if salvage.is_some() {
+        if let Some(salvage) = salvage {
             log.check_recovered_epochs();
+            log.last_header = salvage.last_header.map(|checksum| (log_end_offset, checksum));
+            if salvage.is_replicated && (!options.clean_shutdown || log.leader_epochs.is_dirty()) {
+                log.check_last_header();
+            }
         }
 
         // Most partitions of a node are idle; their files are opened again at first use.

@@ -16,6 +16,7 @@ use super::super::error::StorageError;
 use super::super::inventory::{ListedSegment, unflushed_size};
 use super::Loader;
 use crate::error::{DiskError, SegmentError};
+use crate::header_checksums::HeaderChecksum;
 use crate::index::AbortedTransaction;
 use crate::leader_epoch::LeaderEpochCache;
 use crate::paths::{FileName, FileState};
@@ -33,6 +34,8 @@ pub(crate) struct Salvage {
     pub(crate) high_watermark: Offset,
     /// The cleaner has left no gaps from this offset on.
     pub(crate) clean_to: Offset,
+    /// The checksum that was stored with that high watermark.
+    pub(crate) last_header: Option<HeaderChecksum>,
 }
 
 /// What the attempts to load a log have in common.
