@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use crate::answer::{Description, Output, Rows, Work};
 use crate::error::Result;
-use crate::memory_pool::QueryMemoryPool;
+use crate::memory_pool::{MERGED_FILES_MAX, QueryMemoryPool};
 use crate::planning::{Planner, Started};
 use crate::session::{Place, Session, Task};
 use crate::settings::Settings;
@@ -85,8 +85,10 @@ impl Engine {
         let mode = limits.spill_directory.clone().map_or(DiskManagerMode::OsTmpDirectory, |directory| {
             DiskManagerMode::Directories(vec![directory])
         });
-        let disk =
-            DiskManagerBuilder::default().with_mode(mode).with_max_temp_directory_size(limits.spill_bytes);
+        let disk = DiskManagerBuilder::default()
+            .with_mode(mode)
+            .with_max_temp_directory_size(limits.spill_bytes)
+            .with_max_spill_merge_fan_in(MERGED_FILES_MAX);
         let environment = RuntimeEnvBuilder::new()
             .with_memory_pool(Arc::new(QueryMemoryPool::new(limits.memory_bytes)))
             .with_disk_manager_builder(disk)

@@ -10,7 +10,14 @@ use datafusion::execution::memory_pool::{
 /// The name under which a sort merges its batches in order to spill them.
 const SORT_MERGE: &str = "ExternalSorterMerge";
 
-/// Such merges may exceed the pool by this fraction of it.
+/// The name under which the results of parallel sorts are merged. This merge holds a few batches of each, and cannot spill.
+const FINAL_MERGE: &str = "SortPreservingMergeExec";
+
+/// The spill files that a merge reads at a time. Without a limit, it takes all free memory and keeps it until its client has read the
+/// last row. A file needs room for four batches, so all threads of a query take about three eighths of the pool.
+pub(crate) const MERGED_FILES_MAX: usize = 6;
+
+/// Merges may exceed the pool by this fraction of it.
 const OVERDRAFT_FRACTION: usize = 4;
 
 /// DataFusion's fair pool with an overdraft. Sorts that run side by side can fill the fair pool, and then none of them gets the
@@ -28,7 +35,7 @@ impl QueryMemoryPool {
 
     fn may_overdraw(&self, reservation: &MemoryReservation, additional: usize) -> bool {
         let overdraft = self.bytes / OVERDRAFT_FRACTION;
-        reservation.consumer().name().starts_with(SORT_MERGE)
+        [SORT_MERGE, FINAL_MERGE].iter().any(|merge| reservation.consumer().name().starts_with(merge))
             && reservation.size() + additional <= overdraft
             && (self.reserved() + additional).saturating_sub(self.bytes) <= overdraft
     }
@@ -98,5 +105,8 @@ mod tests {
         assert!(join.try_grow(1).is_err());
         merge.try_grow(25).unwrap();
         assert!(other_merge.try_grow(1).is_err());
+
+        drop(merge);
+        MemoryConsumer::new("SortPreservingMergeExec[0]").register(&pool).try_grow(25).unwrap();
     }
 }

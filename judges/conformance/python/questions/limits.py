@@ -135,6 +135,10 @@ def memory():
         assert_equal(ask(connection, "select text, id from texts order by text, id"), Answer(None, rows))
     with check("a grouping that is larger than the memory"), node.connect() as connection:
         assert_equal(ask(connection, grouping), repeated)
+    with check("a large sort that is not read leaves memory for other queries"), node.connect() as idle, node.connect() as other:
+        idle.execute("declare sorted cursor with hold for select text, id from texts order by text, id")
+        assert ask(idle, "fetch sorted").rows == rows[:1]
+        assert_equal(ask(other, grouping), repeated)
     with check("a value that is larger than the memory is refused with the key's name"), node.connect() as connection:
         error = refusal(connection, "select cardinality(array_agg(text)) from texts")
         assert "ottla.query.memory" in str(error), error
