@@ -131,7 +131,9 @@ impl Planner {
                 &LogicalPlanBuilder::scan("records", provider_as_source(records), None)?.build()?,
             )?;
             let shared = Arc::clone(&self.shared);
-            let taken = async move { shared.snapshots.take(async { Ok(runner.stream(&plan).await?) }).await };
+            let taken = async move {
+                shared.snapshots.take(&view.name, async { Ok(runner.stream(&plan).await?) }).await
+            };
             snapshot = Some(taken.try_flatten_stream().boxed());
         }
         let columns =

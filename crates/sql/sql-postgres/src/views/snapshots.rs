@@ -3,7 +3,8 @@
 //! Computing a snapshot takes as much memory as a query, and its subscriber may stall for any time. So snapshots take turns, and each is
 //! written to a spill file at once unless it is small.
 
-use std::sync::Arc;
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
 
 use datafusion::arrow::array::{AsArray, RecordBatch};
 use datafusion::error::Result;
@@ -13,6 +14,7 @@ use datafusion::physical_plan::SpillManager;
 use datafusion::physical_plan::metrics::{ExecutionPlanMetricsSet, SpillMetrics};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt};
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::topics::with_guard;
@@ -34,6 +36,8 @@ pub(crate) struct Snapshots {
     /// `None` if queries may not use the disk.
     environment: Option<Arc<RuntimeEnv>>,
     turns: Semaphore,
+    /// Only one subscriber of each view has a turn or waits for one, so a view that cannot be read does not take all turns.
+    queues: Mutex<HashMap<String, Weak<Semaphore>>>,
     /// Counts large pieces in units of [`PIECE_BYTES`].
     room: Arc<Semaphore>,
     units_max: usize,
@@ -43,15 +47,33 @@ impl Snapshots {
     pub(crate) fn new(environment: Option<Arc<RuntimeEnv>>, memory_bytes: usize) -> Self {
         let units_max = (memory_bytes / ROOM_SHARES / PIECE_BYTES).max(1);
         let turns = Semaphore::new((memory_bytes / TURN_BYTES).max(1));
-        Self { environment, turns, room: Arc::new(Semaphore::new(units_max)), units_max }
+        Self {
+            environment,
+            turns,
+            queues: Mutex::default(),
+            room: Arc::new(Semaphore::new(units_max)),
+            units_max,
+        }
+    }
+
+    fn queue_of(&self, view: &str) -> Arc<Semaphore> {
+        let mut queues = self.queues.lock();
+        queues.get(view).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let queue = Arc::new(Semaphore::new(1));
+            queues.retain(|_, queue| queue.strong_count() > 0);
+            queues.insert(view.to_owned(), Arc::downgrade(&queue));
+            queue
+        })
     }
 
     /// Runs `query` to its end in the next free turn.
     pub(crate) async fn take(
         &self,
+        view: &str,
         query: impl Future<Output = Result<SendableRecordBatchStream>>,
     ) -> Result<Snapshot> {
         let Some(environment) = self.environment.clone() else { return Ok(query.await?.boxed()) };
+        let _first = self.queue_of(view).acquire_owned().await;
         let _turn = self.turns.acquire().await;
         let mut records = query.await?;
         let schema = records.schema();
@@ -110,6 +132,7 @@ mod tests {
     use datafusion::arrow::array::{ArrayRef, StringArray};
     use datafusion::arrow::compute::concat_batches;
     use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+    use futures_util::FutureExt;
 
     use super::*;
 
@@ -122,7 +145,16 @@ mod tests {
 
     async fn take(snapshots: &Snapshots, batch: &RecordBatch) -> Snapshot {
         let query = RecordBatchStreamAdapter::new(batch.schema(), stream::iter([Ok(batch.clone())]));
-        snapshots.take(async { Ok(Box::pin(query) as SendableRecordBatchStream) }).await.unwrap()
+        snapshots.take("orders", async { Ok(Box::pin(query) as SendableRecordBatchStream) }).await.unwrap()
+    }
+
+    #[tokio::test]
+    async fn unreadable_view_takes_one_turn() {
+        let snapshots = Snapshots::new(Some(Arc::default()), 2 * TURN_BYTES);
+        let mut stuck = [(); 3].map(|()| Box::pin(snapshots.take("leaderless", std::future::pending())));
+        assert!(stuck.iter_mut().all(|snapshot| snapshot.now_or_never().is_none()));
+
+        assert!(take(&snapshots, &records(&[5])).now_or_never().is_some());
     }
 
     #[tokio::test]
