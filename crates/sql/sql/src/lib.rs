@@ -18,12 +18,13 @@ pub mod plan;
 pub mod predictions;
 pub mod size;
 pub mod snapshots;
-pub mod state;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod topics;
 pub mod types;
 pub mod views;
+
+pub use ottla_sql_state::state;
 
 /// The text of `docs/reference/sql-functions.md`.
 pub fn reference_page() -> String {

@@ -2,14 +2,10 @@
 //!
 //! A table takes them, since they replace the rows with their keys. Whatever adds up the records of a stream must skip them.
 
+pub use ottla_sql_state::{OVERLAP_HEADER, REPEAT_HEADER};
+
 use crate::parser::ast::SourceKind;
 use crate::plan::{Plan, Source, Step};
-
-/// The header of such a row.
-pub const REPEAT_HEADER: &[u8] = b"__ottla.repeat";
-
-/// The header of a row that its topic may have had. Such a row is counted, with a warning.
-pub const OVERLAP_HEADER: &[u8] = b"__ottla.overlap";
 
 /// A sink replaces its table by the records with these headers. The results of those records need not be the whole result of a query:
 /// it may filter or multiply them, and other queries may write to the same topic.

@@ -9,7 +9,7 @@ use datafusion::arrow::array::{RecordBatch, RecordBatchOptions};
 use datafusion::arrow::datatypes::SchemaRef;
 use ottla_client::consumer::ConsumerRecord;
 use ottla_json::members;
-use ottla_sql::snapshots::{OVERLAP_HEADER, REPEAT_HEADER};
+use ottla_sql_state::{OVERLAP_HEADER, REPEAT_HEADER};
 use serde_json::Value;
 
 use super::declared::Window;

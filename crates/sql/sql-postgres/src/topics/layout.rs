@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use ottla_columns::{FIELDS_MAX, Shape};
 use ottla_schema::Schema;
-use ottla_sql::views::Truncation;
+use ottla_sql_state::views::Truncation;
 
 use super::declared::{DeclaredColumns, Window, of_any_case};
 use super::guess::Guess;

@@ -10,7 +10,7 @@ use ottla_columns::{FIELDS_MAX, Shape};
 use ottla_json::members::{self, member};
 use ottla_json::{Dialect, Tokenizer};
 use ottla_schema::Schema;
-use ottla_sql::views::Truncation;
+use ottla_sql_state::views::Truncation;
 use ottla_wire::Uuid;
 use parking_lot::Mutex;
 use serde_json::Value;

@@ -8,7 +8,7 @@ use datafusion::arrow::datatypes::{DataType, SchemaRef};
 use ottla_client::consumer::ConsumerRecord;
 use ottla_columns::Shape;
 use ottla_service::ServiceClient;
-use ottla_sql::views::{Truncation, ViewSource};
+use ottla_sql_state::views::{Truncation, ViewSource};
 use serde_json::{Value, json};
 
 use super::declared::Window;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use ottla_client::consumer::ConsumerRecord;
 use ottla_json::members::member;
-use ottla_sql::views::Truncation;
+use ottla_sql_state::views::Truncation;
 
 /// The last truncation of each partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

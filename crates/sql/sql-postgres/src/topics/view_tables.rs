@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use datafusion::catalog::TableProvider;
-use ottla_sql::views::{QUERY_PREFIX, ViewSource};
+use ottla_sql_state::views::{QUERY_PREFIX, ViewSource};
 use serde_json::Value;
 
 use super::cluster::Topic;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use datafusion::arrow::array::{ArrayRef, RecordBatch, StringArray};
 use datafusion::arrow::datatypes::SchemaRef;
 use ottla_service::ServiceClient;
-use ottla_sql::operators::Failure;
-use ottla_sql::state::Committed;
-use ottla_sql::views::{Circuit, CircuitTask, Definition, Progress, StoredRow, ViewRecord};
+use ottla_sql_state::Failure;
+use ottla_sql_state::state::Committed;
+use ottla_sql_state::views::{Circuit, CircuitTask, Definition, Progress, StoredRow, ViewRecord};
 
 use super::delta::Formula;
 use super::operators::result::{Keys, ViewRows};

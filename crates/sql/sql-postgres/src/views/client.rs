@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ottla_sql::views::{Definition, Shape};
+use ottla_sql_state::views::{Definition, Shape};
 use serde_json::{Value, json};
 
 use super::statement::CreateView;

@@ -6,7 +6,7 @@ use datafusion::arrow::array::RecordBatch;
 use datafusion::datasource::provider_as_source;
 use datafusion::logical_expr::LogicalPlanBuilder;
 use futures_util::{StreamExt, TryFutureExt};
-use ottla_sql::views::Definition;
+use ottla_sql_state::views::Definition;
 
 use super::circuit::ViewCircuit;
 use super::client::{ViewClient, ViewDescription};

@@ -15,7 +15,7 @@ use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{self as logical, Expr, ExprSchemable, JoinType, LogicalPlan, TableScan};
 use datafusion::physical_expr::create_physical_expr;
 use datafusion::physical_expr::expressions::Column;
-use ottla_sql::views::{Definition, Shape};
+use ottla_sql_state::views::{Definition, Shape};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 

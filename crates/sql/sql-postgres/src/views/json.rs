@@ -6,7 +6,7 @@ use ottla_columns::{IsoTime, time_of_day};
 use ottla_decimal::Decimal;
 use ottla_json::members::{self, text_of};
 use ottla_json::{Dialect, Tokenizer};
-use ottla_sql::views::Shape;
+use ottla_sql_state::views::Shape;
 use serde_json::{Value, json};
 
 use crate::cells::{Cell, Cells, JSONB, postgres_type};

@@ -33,7 +33,7 @@ mod windows;
 
 use std::sync::Arc;
 
-use ottla_sql::views::{Circuit, Definition};
+use ottla_sql_state::views::{Circuit, Definition};
 
 use self::circuit::ViewCircuit;
 use crate::error::{QueryError, code};
@@ -64,7 +64,7 @@ pub(crate) fn refusal(what: impl std::fmt::Display, why: &str) -> QueryError {
 #[cfg(test)]
 mod tests {
     use expect_test::expect;
-    use ottla_sql::views::ViewSource;
+    use ottla_sql_state::views::ViewSource;
     use serde_json::json;
 
     use super::*;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_client::consumer::ConsumerRecord;
-use ottla_sql::state::{KeyValues, Memory, StoreSpec, TaskState};
-use ottla_sql::views::{Circuit, CircuitTask, Definition, Progress, Step, Stepped};
+use ottla_sql_state::state::{KeyValues, Memory, StoreSpec, TaskState};
+use ottla_sql_state::views::{Circuit, CircuitTask, Definition, Progress, Step, Stepped};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::compile::context_of;

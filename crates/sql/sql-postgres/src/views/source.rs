@@ -11,7 +11,7 @@ use datafusion::logical_expr::{Expr, TableType};
 use datafusion::physical_plan::ExecutionPlan;
 use ottla_client::consumer::ConsumerRecord;
 use ottla_service::ServiceClient;
-use ottla_sql::views::{Truncation, ViewSource};
+use ottla_sql_state::views::{Truncation, ViewSource};
 use serde_json::{Value, json};
 
 use super::delta::{batch, schema_of};

@@ -11,9 +11,9 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use ottla_client::consumer::ConsumerRecord;
 use ottla_service::ServiceClient;
-use ottla_sql::operators::Failure;
-use ottla_sql::state::State;
-use ottla_sql::views::{CircuitTask, Progress, Staleness, Step, Stepped, ViewSource};
+use ottla_sql_state::Failure;
+use ottla_sql_state::state::State;
+use ottla_sql_state::views::{CircuitTask, Progress, Staleness, Step, Stepped, ViewSource};
 
 use super::changes::Changes;
 use super::circuit::{Node, ViewCircuit, Work};
@@ -88,7 +88,7 @@ impl Chunks {
 struct Pass<'a, 's> {
     store: Store<'s>,
     progress: &'a mut Progress,
-    records: &'a mut Vec<ottla_sql::views::ViewRecord>,
+    records: &'a mut Vec<ottla_sql_state::views::ViewRecord>,
     now: i64,
     starts: bool,
     ticks: bool,

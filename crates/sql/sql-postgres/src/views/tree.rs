@@ -8,8 +8,8 @@
 
 use std::sync::Arc;
 
-use ottla_sql::state::{Committed, State, Stored};
-use ottla_sql::types::Value;
+use ottla_sql_state::Value;
+use ottla_sql_state::state::{Committed, State, Stored};
 use sha2::{Digest, Sha256};
 
 use super::changes::Change;
@@ -367,7 +367,7 @@ impl Update<'_, '_> {
 mod tests {
     use std::collections::BTreeMap;
 
-    use ottla_sql::state::{Memory, StoreSpec, TaskState};
+    use ottla_sql_state::state::{Memory, StoreSpec, TaskState};
     use xxhash_rust::xxh3::xxh3_64;
 
     use super::*;

@@ -26,7 +26,7 @@ use super::{embeddings, inference, predictors, start};
 use crate::rights::{Needs, Rights};
 use crate::tasks::push_memory::PushMemory;
 use crate::tasks::{Budget, Runners, Status, Stores, Upstream, member_name};
-use ottla_sql::views::{Compile, QUERY_PREFIX};
+use ottla_sql_state::views::{Compile, QUERY_PREFIX};
 
 /// The result of a command.
 #[derive(Debug, Clone, PartialEq, Eq)]

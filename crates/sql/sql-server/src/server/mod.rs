@@ -40,7 +40,7 @@ use std::time::{Duration, Instant};
 
 use ottla_http::server::{ConnectionOptions, Guard, Running, Service, Threads};
 use ottla_service::{Peer, ServiceContext};
-use ottla_sql::views::Compile;
+use ottla_sql_state::views::Compile;
 use tokio::sync::watch;
 
 use self::clients::Clients;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
 use ottla_service::ServiceClient;
-use ottla_sql::views::{Circuit, Compile, Definition, ViewSource};
+use ottla_sql_state::views::{Circuit, Compile, Definition, ViewSource};
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 

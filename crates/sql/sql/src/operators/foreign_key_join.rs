@@ -392,7 +392,7 @@ mod tests {
 
     #[test]
     fn change_numbers_are_unique() {
-        let mut state = crate::state::tests::state(1);
+        let mut state = crate::testing::state(1);
         let numbers: Vec<Value> = (0..3).map(|_| next_change(&mut state, 0)).collect();
         assert_eq!(numbers, [1, 2, 3].map(Value::Bigint));
     }

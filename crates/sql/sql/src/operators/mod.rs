@@ -44,6 +44,8 @@ pub(crate) use self::time_order::TimeOrder;
 pub(crate) use self::versions::Versions;
 pub(crate) use self::window::Windows;
 
+pub use ottla_sql_state::Failure;
+
 use crate::erasure::{Shapes, Trace};
 use crate::expressions::Cells;
 use crate::state::codec::{Reader, write_values};
@@ -204,11 +206,6 @@ pub struct RowCounts {
     pub released: i64,
     pub sent: i64,
 }
-
-/// An error that stops the query.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct Failure(pub String);
 
 /// A step of a query. It keeps its state in the context, not in itself.
 pub trait Operator: fmt::Debug + Send + Sync {

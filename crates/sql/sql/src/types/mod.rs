@@ -6,11 +6,11 @@ mod pattern;
 mod text;
 mod text_order;
 mod time;
-mod value;
 
 use std::fmt;
 
 pub(crate) use ottla_decimal::{Decimal, PRECISION_MAX};
+pub use ottla_sql_state::Value;
 
 pub(crate) use self::cast::{cast, is_castable, parse_value};
 pub(crate) use self::numeric::{exact_whole, parse_numeric, rounded_to_fit, trimmed};
@@ -20,7 +20,6 @@ pub use self::text::{base64, from_base64};
 pub(crate) use self::text_order::{meaning, ranked, unranked};
 pub use self::time::timestamp_text;
 pub(crate) use self::time::{date_text, parse_date, parse_time, parse_timestamp, sortable_time, time_text};
-pub use self::value::Value;
 
 /// An SQL type.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -16,7 +16,7 @@ pub(super) mod unnest;
 use std::fmt::Debug;
 
 use datafusion::arrow::compute::SortOptions;
-use ottla_sql::views::{Progress, ViewRecord};
+use ottla_sql_state::views::{Progress, ViewRecord};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::changes::Changes;

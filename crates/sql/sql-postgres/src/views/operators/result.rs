@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use datafusion::arrow::array::ArrayRef;
-use ottla_sql::state::Committed;
-use ottla_sql::views::{Progress, StoredRow, ViewRecord};
+use ottla_sql_state::state::Committed;
+use ottla_sql_state::views::{Progress, StoredRow, ViewRecord};
 use sha2::{Digest, Sha256};
 
 use super::{Context, Inbox, Operator, Router};

@@ -13,7 +13,7 @@ use super::Request;
 use crate::rights::Rights;
 use crate::server::engine::Engine;
 use crate::server::views::View;
-use ottla_sql::views::QUERY_PREFIX;
+use ottla_sql_state::views::QUERY_PREFIX;
 
 /// A persistent query, and where it has the person.
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ottla_service::{Caller, ServiceClient};
 use ottla_sql::plan::{Origin, QueryNames, Rules};
-use ottla_sql::views::{Compile, Definition};
+use ottla_sql_state::views::{Compile, Definition};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ottla_sql::views::{Progress, StoredRow};
+use ottla_sql_state::views::{Progress, StoredRow};
 use serde_json::{Value, json};
 
 use super::Build;

@@ -9,7 +9,7 @@ use ottla_client::{ClientError, TopicPartition};
 use ottla_io::Backoff;
 use ottla_record::Offset;
 use ottla_sql::topics::{list_offsets_with, partitions_of};
-use ottla_sql::views::{Progress, Staleness};
+use ottla_sql_state::views::{Progress, Staleness};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 

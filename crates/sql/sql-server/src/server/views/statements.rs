@@ -7,7 +7,7 @@ use ottla_client::admin::{OffsetSpec, TopicSelector};
 use ottla_client::{Admin, ClientError};
 use ottla_service::{Caller, ChangeKind, random_text};
 use ottla_sql::topics::{list_offsets, partitions_of};
-use ottla_sql::views::{Definition, QUERY_PREFIX, Shape, ViewSource};
+use ottla_sql_state::views::{Definition, QUERY_PREFIX, Shape, ViewSource};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 

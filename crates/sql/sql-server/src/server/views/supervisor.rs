@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::admin::OffsetSpec;
-use ottla_sql::views::{Definition, ViewSource};
+use ottla_sql_state::views::{Definition, ViewSource};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
 

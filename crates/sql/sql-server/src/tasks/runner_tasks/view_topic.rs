@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use ottla_client::TopicPartition;
 use ottla_client::consumer::ConsumerGroupMetadata;
 use ottla_record::Offset;
-use ottla_sql::views::{Circuit, StoredRow};
+use ottla_sql_state::views::{Circuit, StoredRow};
 
 use super::views::{RESULT, stuck};
 use super::{OUTPUTS_AT_ONCE, RunnerTasks};

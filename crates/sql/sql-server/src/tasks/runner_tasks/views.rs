@@ -7,7 +7,7 @@ use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerGroupMetadata, ConsumerRecord, ConsumerRecords};
 use ottla_client::producer::ProducerRecord;
 use ottla_sql::operators::{Failure, Problem};
-use ottla_sql::views::{CircuitTask, Progress, Staleness, Step, Stepped};
+use ottla_sql_state::views::{CircuitTask, Progress, Staleness, Step, Stepped};
 
 use super::{RunnerTasks, YIELD_INTERVAL};
 use crate::tasks::positions::Starts;

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use super::Decimal;
+use ottla_decimal::Decimal;
 
 /// Compares by the digits of the double, as ksqlDB does: a double could not hold all digits of the decimal.
 fn compare_decimal(double: f64, decimal: &Decimal) -> Option<Ordering> {
@@ -105,7 +105,7 @@ impl Value {
     }
 
     /// Whether the values are equal. Numbers may have different types.
-    pub(crate) fn equals(&self, other: &Self) -> bool {
+    pub fn equals(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Array(left), Self::Array(right)) | (Self::Struct(left), Self::Struct(right)) => {
                 left.len() == right.len() && left.iter().zip(right).all(|(left, right)| left.equals(right))

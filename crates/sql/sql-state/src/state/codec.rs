@@ -3,8 +3,10 @@
 //! A value is a tag and its content. Numbers are big-endian, and lengths have four bytes. No encoding is a prefix of
 //! another one, so the end of a key is clear even if other bytes follow. A record of a topic begins with the version.
 
+use ottla_decimal::Decimal;
+
 use super::Stored;
-use crate::types::{Decimal, Value};
+use crate::Value;
 
 /// The version of the encoding.
 const VERSION: u8 = 1;
@@ -91,7 +93,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The remaining bytes.
-    pub(crate) const fn rest(&self) -> &'a [u8] {
+    pub const fn rest(&self) -> &'a [u8] {
         self.bytes
     }
 
@@ -123,7 +125,7 @@ impl<'a> Reader<'a> {
         Ok(values)
     }
 
-    pub(crate) fn value(&mut self) -> Result<Value, CodecError> {
+    pub fn value(&mut self) -> Result<Value, CodecError> {
         if self.depth == DEPTH_MAX {
             return Err(CodecError("they are nested too deep"));
         }

@@ -6,16 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::*;
-use crate::testing::TombstoneStore;
-
-/// The state of a task in memory. Its stores keep windows for 10 ms.
-pub(crate) fn state(stores: usize) -> TaskState {
-    TaskState::new(specs(stores), Arc::new(Memory::new(usize::MAX)))
-}
-
-fn specs(stores: usize) -> Vec<StoreSpec> {
-    (0..stores).map(|store| StoreSpec { name: store.to_string(), retention: Some(10) }).collect()
-}
+use crate::testing::{TombstoneStore, specs, state};
 
 fn stored(time: i64) -> Option<Stored> {
     Some(Stored { time, values: vec![Value::Bigint(time)] })

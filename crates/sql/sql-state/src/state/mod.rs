@@ -13,7 +13,7 @@ mod memory;
 mod recent;
 mod task_state;
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
 mod vector_index;
 
 use std::fmt::Debug;
@@ -25,7 +25,7 @@ pub use self::disk::StateDirectory;
 pub use self::memory::Memory;
 pub use self::task_state::{Change, TaskState};
 pub use self::vector_index::{VectorIndex, VectorMemory};
-use crate::types::Value;
+use crate::Value;
 
 /// The number of a store in its task.
 pub type StoreId = usize;
@@ -43,7 +43,7 @@ pub struct Stored {
 /// # Panics
 ///
 /// If the prefix has only the byte 255. Keys of rows cannot cause this, since they begin with a small number.
-pub(crate) fn key_behind(prefix: &[u8]) -> Vec<u8> {
+pub fn key_behind(prefix: &[u8]) -> Vec<u8> {
     let last = prefix.iter().rposition(|byte| *byte != u8::MAX);
     let mut key = prefix[..=last.expect("the prefix has a byte below 255")].to_vec();
     key.last_mut().into_iter().for_each(|byte| *byte += 1);

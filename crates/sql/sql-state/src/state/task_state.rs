@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use super::changes::Changes;
 use super::{Checkpoint, Committed, KeyValues, Order, State, StoreError, StoreId, StoreSpec, Stored};
-use crate::types::Value;
+use crate::Value;
 
 /// A changed entry, as in the changelog. The value is `None` if it was deleted.
 #[derive(Debug, Clone, PartialEq)]

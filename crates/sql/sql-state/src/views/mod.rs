@@ -1,7 +1,7 @@
 //! What the runtime of streaming SQL needs of a materialized view. `ottla_sql_postgres` plans views, and has their operators.
 //!
 //! A view is a persistent query with one store and one repartition topic, which all its operators share. Its tasks run a [`Circuit`] in
-//! place of the [plan's](planned) operators.
+//! place of the operators of a plan.
 
 mod definition;
 mod progress;
@@ -15,11 +15,8 @@ use ottla_service::ServiceClient;
 
 pub use self::definition::{Definition, Shape, Truncation, ViewSource};
 pub use self::progress::{Progress, Staleness};
-use crate::formats::{Format, Layout, Spelling};
-use crate::operators::{Context, Failure, Operator, Row};
-use crate::parser::ast::SourceKind;
-use crate::plan::{Input, Plan, Planned, Port, Sink, Source, With};
-use crate::state::{Committed, State, StoreSpec};
+use crate::Failure;
+use crate::state::{Committed, State};
 
 /// How the id of a view's query begins. The name of the view and a random part follow.
 pub const QUERY_PREFIX: &str = "MV_";
@@ -116,59 +113,4 @@ pub enum Stepped {
     Input,
     /// It has gone on with earlier input, or followed the clock.
     Work,
-}
-
-/// Stands for the circuit in the plan.
-#[derive(Debug)]
-struct ViewOperator;
-
-impl Operator for ViewOperator {
-    fn on_row(&self, _: &mut Context<'_>, _: usize, _: Row) -> Result<(), Failure> {
-        Err(Failure("the rows of a view go through its circuit".to_owned()))
-    }
-
-    fn describe(&self) -> String {
-        "MATERIALIZED VIEW: EXPLAIN MATERIALIZED VIEW at the port for queries shows its steps".to_owned()
-    }
-}
-
-/// The topics and the store of a view with this many tasks, as those of a persistent query. `None` if it reads no topic.
-pub fn planned(definition: &Definition, tasks: i32) -> Option<(Planned, Sink)> {
-    let key = Layout::key(Format::Json, Vec::new());
-    let source = |topic: &str, kind| Source {
-        name: topic.to_owned(),
-        kind,
-        topic: topic.to_owned(),
-        key: key.clone(),
-        value: key.clone(),
-        headers: Vec::new(),
-        window: None,
-        row_time: None,
-        history: None,
-        counts_repeated_rows: false,
-        is_source: false,
-        is_result: false,
-        statement: String::new(),
-    };
-    let input =
-        |topic| Input { source: source(topic, SourceKind::Stream).into(), to: Port { node: 0, input: 0 } };
-    let mut plan = Plan::default();
-    plan.inputs.extend(definition.topics().into_iter().map(input));
-    plan.repartition("Rows".to_owned(), key.clone());
-    plan.then(ViewOperator);
-    plan.store(StoreSpec { name: "State".to_owned(), retention: None });
-    let planned = Planned {
-        from: Arc::clone(&plan.inputs.first()?.source),
-        plan,
-        kind: SourceKind::Table,
-        key: key.clone(),
-        value: Vec::new(),
-        spelling: Spelling::default(),
-        key_columns: Vec::new(),
-        window: None,
-        reads: Vec::new(),
-        limit: None,
-    };
-    let with = With { partitions: Some(tasks), ..With::default() };
-    Some((planned, Sink { source: source(&definition.name, SourceKind::Table), with }))
 }
