@@ -5,7 +5,7 @@ use std::path::Path;
 use ottla_io::sim::{Corruption, Dice, SimDisk};
 use ottla_io::{Disk, OpenMode};
 use ottla_log::paths::{FileKind, FileName, FileState};
-use ottla_record::{Batches, Offset};
+use ottla_record::Batches;
 
 use super::cluster::{BROKERS, Cluster, PARTITION_DIR, Stop};
 use super::workload::Workload;

@@ -129,7 +129,12 @@ impl Truth {
     }
 
     fn check_visible(&self, visible: &[Batch<'_>], reported: &[RangeInclusive<Offset>]) {
-        for batch in visible.iter().filter(|batch| batch.as_bytes() != self.unacknowledged) {
+        // The only copy of this batch is newer than any checkpoint, so nothing can reveal a plausible flip in its leader epoch.
+        let is_unacknowledged = |batch: &Batch<'_>| {
+            Batch::parse(&self.unacknowledged)
+                .is_ok_and(|written| (written.base_offset, written.crc) == (batch.base_offset, batch.crc))
+        };
+        for batch in visible.iter().filter(|batch| !is_unacknowledged(batch)) {
             let offset = batch.base_offset;
             assert_eq!(
                 self.batches.get(&offset).map(Vec::as_slice),

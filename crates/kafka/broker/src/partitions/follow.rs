@@ -295,7 +295,9 @@ impl Partition {
     ) -> Result<(), FollowError> {
         let _no_other_role = self.truncating.lock();
         self.check_follows(epoch)?;
-        Ok(self.change_log(|manager| change(&self.name(), manager))?)
+        let changed = self.change_log(|manager| change(&self.name(), manager));
+        self.truncations.fetch_add(1, Ordering::AcqRel);
+        Ok(changed?)
     }
 
     /// Makes the recovery point durable if the log was truncated, as it must be before the next append. After a change of

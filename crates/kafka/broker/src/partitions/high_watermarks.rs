@@ -43,35 +43,31 @@ impl Partitions {
             OffsetCheckpoint::new(Arc::clone(&self.disk), directory.path(), REPLICATION_CHECKPOINT);
         checkpoint.write(offsets.iter().map(|(name, offset)| (name, *offset)))?;
 
-        let checksums = self.checkpoint_header_checksums(directory, &written, &offsets);
+        let checksums = self.checkpoint_header_checksums(directory, &written.checksums);
         *written = WrittenHighWatermarks { offsets, checksums, fingerprint };
         Ok(())
     }
 
-    /// Stores the checksums of the replicated logs. A failure only leaves the next start with less evidence.
+    /// Stores the checksums of the replicated logs, and returns those in the file. A failure only leaves the next start with less evidence.
     fn checkpoint_header_checksums(
         &self,
         directory: &Directory,
-        former: &WrittenHighWatermarks,
-        offsets: &BTreeMap<TopicPartition, Offset>,
+        former: &HeaderChecksums,
     ) -> HeaderChecksums {
         let mut checksums = HeaderChecksums::new();
         self.for_each_in(directory, |partition| {
             if partition.replicas.load(Ordering::Acquire) < 2 || partition.high_watermark() == Offset(0) {
                 return;
             }
-            let name = partition.name();
-            let unchanged =
-                former.checksums.get(&name).filter(|_| former.offsets.get(&name) == offsets.get(&name));
-            let checksum =
-                unchanged.copied().or_else(|| partition.with_log(|log| log.last_header_checksum()));
-            checksums.extend(checksum.map(|checksum| (name, checksum)));
+            let checksum = partition.with_log(|log| log.last_header_checksum());
+            checksums.extend(checksum.map(|checksum| (partition.name(), checksum)));
         });
 
-        if checksums != former.checksums
+        if checksums != *former
             && let Err(error) = header_checksums::write(&*self.disk, directory.path(), &checksums)
         {
             tracing::debug!(%error, "cannot store the checksums of the last batches");
+            return former.clone();
         }
         checksums
     }
@@ -89,8 +85,9 @@ impl Partitions {
     fn fingerprint(&self, directory: &Directory) -> u64 {
         let mut hasher = DefaultHasher::new();
         self.for_each_in(directory, |partition| {
-            (partition.id(), partition.high_watermark(), partition.replicas.load(Ordering::Acquire))
-                .hash(&mut hasher)
+            let counts =
+                [&partition.replicas, &partition.truncations].map(|count| count.load(Ordering::Acquire));
+            (partition.id(), partition.high_watermark(), counts).hash(&mut hasher)
         });
         hasher.finish()
     }

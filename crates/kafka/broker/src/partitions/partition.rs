@@ -69,6 +69,8 @@ pub struct Partition {
     pub(super) truncating: Mutex<()>,
     /// Whether the log was truncated, and the checkpoint may still have its old recovery point.
     pub(super) awaits_checkpoint: AtomicBool,
+    /// How often this follower has truncated. Its log may then reach the same offsets with other batches.
+    pub(super) truncations: AtomicU32,
     /// The epoch in which this node leads, or [`NOT_LEADING`] or [`FOLLOWING`].
     pub(super) leader_epoch: AtomicI32,
     /// The newest leader epoch in the metadata, whichever broker leads.
@@ -150,6 +152,7 @@ impl Partition {
             copying: Mutex::new(()),
             truncating: Mutex::new(()),
             awaits_checkpoint: AtomicBool::new(false),
+            truncations: AtomicU32::new(0),
             leader_epoch: AtomicI32::new(NOT_LEADING),
             known_epoch: AtomicI32::new(LeaderEpoch::NONE.0),
             epoch_start_offset: AtomicI64::new(0),

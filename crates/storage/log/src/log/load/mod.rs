@@ -180,7 +180,8 @@ impl Log {
         if let Some(salvage) = salvage {
             log.check_recovered_epochs();
             log.last_header = salvage.last_header.map(|checksum| (log_end_offset, checksum));
-            if salvage.is_replicated && (!options.clean_shutdown || log.leader_epochs.is_dirty()) {
+            let may_have_checksum = salvage.is_replicated || salvage.last_header.is_some();
+            if may_have_checksum && (!options.clean_shutdown || log.leader_epochs.is_dirty()) {
                 log.check_last_header();
             }
         }
