@@ -7,18 +7,21 @@ use std::{fmt, io};
 
 use futures_util::future::BoxFuture;
 use ottla_client::schema_registry::{RegistryError, SchemaRegistry};
-use ottla_http::{HttpRequest, HttpResponse, HttpStream, ResourceUrl};
+use ottla_http::{HttpClient, HttpOptions, HttpRequest, HttpResponse, HttpStream, ResourceUrl};
 use ottla_link::Security;
 use ottla_security::Caller;
 use ottla_tls::rustls::ClientConfig;
-use tokio::sync::OnceCell;
+use tokio::sync::{OnceCell, Semaphore};
 
 use crate::Peer;
 
 /// How long an identity provider may take to issue a token.
 const TOKEN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A client of a service, with the login of one user. Each request has a connection of its own.
+/// The connections that a client and its clones keep open. Further requests at the same time open their own.
+const POOLED_MAX: usize = 32;
+
+/// A client of a service, with the login of one user. Each request has a connection of its own, unless it is [pooled](Self::post_pooled).
 #[derive(Clone)]
 pub struct ServiceClient {
     /// Each with its scheme, separated by commas. Only a registry uses those after the first.
@@ -32,6 +35,8 @@ pub struct ServiceClient {
     locator: Option<Arc<Locator>>,
     /// The client that the locator has returned. It has a login, so clients with other logins do not share it.
     located: Arc<OnceCell<Self>>,
+    /// Each request carries its login, so clones with other logins share the connections.
+    pool: Arc<OnceCell<(HttpClient, Semaphore)>>,
 }
 
 /// See [`ServiceClient::with_locator`].
@@ -76,6 +81,7 @@ impl ServiceClient {
             team: None,
             locator: None,
             located: Arc::default(),
+            pool: Arc::default(),
         }
     }
 
@@ -88,7 +94,7 @@ impl ServiceClient {
     /// With a trust store and a key store, which an address with `https` needs.
     #[must_use]
     pub fn with_tls(self, tls: Arc<ClientConfig>) -> Self {
-        Self { tls: Some(tls), ..self }
+        Self { tls: Some(tls), pool: Arc::default(), ..self }
     }
 
     /// With the password or the tokens of a Kafka client. If that client has TLS, they go only to addresses with TLS or of this machine.
@@ -224,6 +230,33 @@ impl ServiceClient {
         let headers: Vec<_> =
             headers.into_iter().filter_map(|(name, value)| Some((name, value.as_deref()?))).collect();
         HttpStream::open_protected(&host, &target, body, &headers, &tls, Duration::MAX).await
+    }
+
+    /// Posts JSON on a connection that stays open, and returns the body of the response. The service may get the request twice, so it must
+    /// change nothing. The caller limits the time.
+    ///
+    /// # Errors
+    ///
+    /// There is no response, or no token.
+    pub async fn post_pooled(&self, target: &str, body: &str) -> io::Result<Vec<u8>> {
+        let service = self.locate(Duration::MAX).await?;
+        let (client, places) = service.pool.get_or_try_init(async || service.new_pool()).await?;
+        let mut headers = vec![("Content-Type", "application/json")];
+        let Ok(_place) = places.try_acquire() else {
+            return Ok(self.send("POST", target, &headers, body.as_bytes(), Duration::MAX).await?.body);
+        };
+
+        let authorization = service.authorization().await?;
+        headers.extend(authorization.as_deref().map(|value| ("Authorization", value)));
+        headers.extend(self.team.as_deref().map(|team| (crate::TEAM_HEADER, team)));
+        Ok(client.post(target, &headers, body.as_bytes()).await?.body)
+    }
+
+    fn new_pool(&self) -> io::Result<(HttpClient, Semaphore)> {
+        let options =
+            HttpOptions { tls: self.place("")?.tls, answer_limit: Duration::MAX, ..HttpOptions::default() };
+        let client = HttpClient::new(self.urls.split(',').next().unwrap_or_default(), options);
+        Ok((client.map_err(io::Error::other)?, Semaphore::new(POOLED_MAX)))
     }
 
     /// A client with a cache of its own, if the service is a schema registry. A token in it is not renewed.
