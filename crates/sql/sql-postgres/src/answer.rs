@@ -3,6 +3,7 @@
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{DataType, Field};
 use pgwire::api::Type;
+use serde_json::Value;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
@@ -42,6 +43,7 @@ pub struct Answer {
     pub(crate) parameters: Vec<Type>,
     pub(crate) columns: Vec<AnswerColumn>,
     pub(crate) fields: Vec<(String, String)>,
+    pub(crate) lookup: Option<Value>,
     pub(crate) rows: mpsc::Receiver<Rows>,
     /// How often the client has asked for rows.
     pub(crate) asked: watch::Sender<usize>,
@@ -51,11 +53,14 @@ pub struct Answer {
 }
 
 /// What a client learns of a question before its rows.
+#[derive(Default)]
 pub(crate) struct Description {
     pub(crate) parameters: Vec<Type>,
     pub(crate) columns: Vec<AnswerColumn>,
     /// The fields of its topics with their kinds. A field that has widened meanwhile is there with both.
     pub(crate) fields: Vec<(String, String)>,
+    /// The plan to cache, if the query is a [key lookup](crate::views::lookup).
+    pub(crate) lookup: Option<Value>,
 }
 
 /// Where the task of a question puts its [`Answer`].
@@ -137,6 +142,7 @@ impl Answer {
             parameters: Vec::new(),
             columns,
             fields: Vec::new(),
+            lookup: None,
             rows,
             asked: watch::Sender::default(),
             work: None,
@@ -173,7 +179,9 @@ impl Answer {
 
 impl Output {
     pub(crate) fn describe(&mut self, description: Description) {
-        let _ = self.described.take().map(|sender| sender.send(description));
+        if let Some(sender) = self.described.take() {
+            let _ = sender.send(description);
+        }
     }
 
     /// Waits until the client has taken this many parts of the answer, and asks for another.

@@ -24,6 +24,7 @@ use crate::session::{Place, Session, Task};
 use crate::settings::Settings;
 use crate::statement::Question;
 use crate::topics::{Cluster, SampleCache, Source};
+use crate::views::lookup::Lookups;
 use crate::views::snapshots::Snapshots;
 
 /// The stack of a thread that holds syntax trees, whose functions are recursive. It is enough for the largest statement.
@@ -143,6 +144,7 @@ impl Engine {
         Session {
             place: Place::Here(self.clone(), Arc::new(Cluster::new(source))),
             settings,
+            lookups: Lookups::default(),
             timeout: self.shared.limits.timeout,
         }
     }
@@ -192,13 +194,13 @@ impl Drop for Threads {
 }
 
 async fn run(mut planner: Planner, question: &Question, task: Task, mut output: Output) -> Result<()> {
-    let Started { columns, fields, first, rest } = match task {
+    let Started { columns, fields, lookup, first, rest } = match task {
         Task::Rows(parameters) => planner.start(question, &parameters).await?,
         Task::Description(types) => {
             return planner.describe(question, types).await.map(|description| output.describe(description));
         }
     };
-    output.describe(Description { parameters: Vec::new(), columns, fields });
+    output.describe(Description { parameters: Vec::new(), columns, fields, lookup });
     for batch in first {
         output.send(Rows::new(batch)?).await;
     }

@@ -20,6 +20,7 @@ use crate::error::Result;
 use crate::folding;
 use crate::subplan::Subplan;
 use crate::times::Zone;
+use crate::views::selection::push_down_limits;
 
 #[derive(Clone)]
 pub(crate) struct Runner {
@@ -83,7 +84,7 @@ impl Runner {
         if !matches!(plan, LogicalPlan::Explain(_)) {
             Subplan::prepare_all(plan, self).await?;
         }
-        let plan = self.cancellation.watch(rules::order_conditions(plan.clone())?)?;
+        let plan = self.cancellation.watch(rules::order_conditions(push_down_limits(plan.clone())?)?)?;
         Ok(self.state.query_planner().create_physical_plan(&plan, &self.state).await?)
     }
 

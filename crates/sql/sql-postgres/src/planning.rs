@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::array::{ArrayRef, AsArray, RecordBatch, StringArray};
 use datafusion::catalog::TableProvider;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::execution::SendableRecordBatchStream;
@@ -24,6 +24,9 @@ use crate::notices::Notices;
 use crate::settings::Settings;
 use crate::statement::{Question, TYPE_LOOKUP};
 use crate::topics::{Cluster, Extras, Moment, View};
+use crate::views::lookup_plan::lookup_plan;
+use crate::views::selection::count_reads;
+use crate::views::statement::ViewStatement;
 
 /// The rows that are computed before the client learns the columns. Until then, the question can begin again.
 const HELD_BYTES: usize = 1 << 20;
@@ -45,9 +48,11 @@ pub(crate) struct Planner {
 }
 
 /// A question that runs.
+#[derive(Default)]
 pub(crate) struct Started {
     pub(crate) columns: Vec<AnswerColumn>,
     pub(crate) fields: Vec<(String, String)>,
+    pub(crate) lookup: Option<serde_json::Value>,
     pub(crate) first: Vec<RecordBatch>,
     /// `None` if the first rows are all.
     pub(crate) rest: Option<SendableRecordBatchStream>,
@@ -84,13 +89,14 @@ impl Planner {
             return Err(QueryError::new(code::PROTOCOL, missing));
         }
         if let Some(statement) = question.view() {
-            return Box::pin(self.view_statement(statement)).await;
+            return Box::pin(self.view_statement(statement, parameters)).await;
         }
         let (mut widenings, mut fields) = (0, Vec::new());
         loop {
             let bound = Box::pin(self.bind(question, parameters, false)).await?;
             fields.extend(self.moment.field_kinds());
             self.moment.warn_of_text_order(|field| bound.ordered_fields.contains(field));
+            count_reads(&bound.plan)?;
             let mut runner = self.runner();
             let plan = runner.optimize(&bound.plan)?;
             let mut started = first_rows(&runner, &plan).await;
@@ -104,7 +110,14 @@ impl Planner {
                 started = first_rows(&runner, &plan).await;
             }
             if widenings == WIDENINGS_MAX || !self.moment.has_widened() {
-                return started.map(|(first, rest)| Started { columns: bound.columns, fields, first, rest });
+                let lookup = lookup_plan(question, &bound.plan);
+                return started.map(|(first, rest)| Started {
+                    columns: bound.columns,
+                    fields,
+                    lookup,
+                    first,
+                    rest,
+                });
             }
             widenings += 1;
             drop(started);
@@ -118,13 +131,16 @@ impl Planner {
         question: &Question,
         mut types: Vec<Option<Type>>,
     ) -> Result<Description> {
+        if let Some(ViewStatement::Subscribe { name, filter, .. }) = question.view() {
+            return Box::pin(self.describe_subscription(name, filter.as_deref(), types)).await;
+        }
         if let Some(statement) = question.view() {
             let columns = if statement.tag().is_some() {
                 Vec::new()
             } else {
-                Box::pin(self.view_statement(statement)).await?.columns
+                Box::pin(self.view_statement(statement, &[])).await?.columns
             };
-            return Ok(Description { parameters: Vec::new(), columns, fields: Vec::new() });
+            return Ok(Description { columns, ..Description::default() });
         }
         if question.mentions(TYPE_LOOKUP) {
             types = vec![Some(Type::OID_ARRAY)];
@@ -142,6 +158,7 @@ impl Planner {
                     parameters: types.into_iter().flatten().collect(),
                     columns: bound.columns,
                     fields: self.moment.field_kinds(),
+                    lookup: None,
                 });
             }
             // The first plan tells the types of open parameters. The plan with those types has the columns of a real run.
@@ -152,7 +169,7 @@ impl Planner {
         }
     }
 
-    async fn bind(
+    pub(crate) async fn bind(
         &mut self,
         question: &Question,
         parameters: &[Parameter],
@@ -269,11 +286,26 @@ async fn first_rows(
     while let Some(batch) = batches.try_next().await? {
         if batch.num_rows() > 0 {
             bytes += batch.get_array_memory_size() + batch.num_rows();
-            first.push(batch);
+            let is_explained = matches!(plan, LogicalPlan::Explain(_) | LogicalPlan::Analyze(_));
+            first.push(if is_explained { without_null_characters(&batch)? } else { batch });
         }
         if bytes > HELD_BYTES {
             return Ok((first, Some(batches)));
         }
     }
     Ok((first, None))
+}
+
+/// The names of internal columns have a null character, at which a client would cut the text of a plan.
+fn without_null_characters(plans: &RecordBatch) -> Result<RecordBatch> {
+    let printable = |texts: &ArrayRef| -> ArrayRef {
+        Arc::new(
+            texts
+                .as_string::<i32>()
+                .iter()
+                .map(|text| Some(text?.replace('\0', "#")))
+                .collect::<StringArray>(),
+        )
+    };
+    Ok(RecordBatch::try_new(plans.schema(), plans.columns().iter().map(printable).collect())?)
 }

@@ -19,11 +19,13 @@ use crate::settings::{Settings, TypeRules};
 use crate::statement::Question;
 use crate::times::Zone;
 use crate::topics::Cluster;
+use crate::views::lookup::Lookups;
 
 /// The questions of one caller, with its settings.
 pub struct Session {
     pub(crate) place: Place,
     pub(crate) settings: Settings,
+    pub(crate) lookups: Lookups,
     /// How long one question may take, whatever the settings say.
     pub(crate) timeout: Duration,
 }
@@ -85,14 +87,32 @@ impl Session {
             .then(|| format!("{} is jsonb, not text; write ::jsonb to confirm that. {REMEDY}", column.name))
     }
 
+    fn deadline(&self, question: &Question) -> Instant {
+        let limit = if question.waits() { Duration::MAX } else { self.timeout };
+        let limit = self.settings.timeout.map_or(limit, |own| own.min(limit));
+        Instant::now() + limit.min(Duration::from_secs(u32::MAX.into()))
+    }
+
+    /// Answers a query by its cached plan, if it has one that is still valid.
+    pub(crate) fn look_up<'p>(
+        &self,
+        question: &Question,
+        parameters: &'p [Parameter],
+    ) -> impl Future<Output = Result<Option<Answer>>> + use<'p> {
+        let lookup = self.lookups.get(question, self.settings.type_rules());
+        let deadline = self.deadline(question);
+        async move {
+            let Some(lookup) = lookup else { return Ok(None) };
+            tokio::time::timeout_at(deadline, lookup.run(parameters)).await.map_err(|_| timed_out())
+        }
+    }
+
     pub(crate) fn start(
         &self,
         question: &Question,
         task: Task,
     ) -> impl Future<Output = Result<Answer>> + use<> {
-        let limit = if question.waits() { Duration::MAX } else { self.timeout };
-        let limit = self.settings.timeout.map_or(limit, |own| own.min(limit));
-        let deadline = Instant::now() + limit.min(Duration::from_secs(u32::MAX.into()));
+        let deadline = self.deadline(question);
         let ((described, description), (sender, rows), notices) =
             (oneshot::channel(), mpsc::channel(2), Notices::default());
         let asked = watch::Sender::default();
@@ -112,8 +132,8 @@ impl Session {
         };
         async move {
             match wait(&work.runtime, deadline, description).await? {
-                Ok(Description { parameters, columns, fields }) => {
-                    Ok(Answer { parameters, columns, fields, rows, asked, work: Some(work), notices })
+                Ok(Description { parameters, columns, fields, lookup }) => {
+                    Ok(Answer { parameters, columns, fields, lookup, rows, asked, work: Some(work), notices })
                 }
                 Err(_) => Err(work.finish().await.err().unwrap_or_else(timed_out)),
             }

@@ -45,7 +45,7 @@ def dbt_creates_and_replaces(node, ours):
     (project / "models/best.sql").write_text("select customer from {{ ref('spent') }} order by total desc limit 1")
 
     def dbt(total, *options):
-        (project / "models/spent.sql").write_text(f"-- By customer.\nselect customer, {total} as total from sold group by 1")
+        (project / "models/spent.sql").write_text("{{ config(indexes=[{'columns': ['total']}]) }}" + f"-- By customer.\nselect customer, {total} as total from sold group by 1")
         said = subprocess.run([Path(sys.executable).with_name("dbt"), "run", *options], cwd=project, capture_output=True, text=True)
         assert said.returncode == 0, said.stdout[-2000:]
         return rows(ours, "spent"), rows(ours, "best")
@@ -55,6 +55,7 @@ def dbt_creates_and_replaces(node, ours):
     assert dbt("sum(total)") == ([("ann", 21), ("bob", 20)], [("ann",)])
     assert dbt("max(total)", "--full-refresh") == ([("ann", 10), ("bob", 20)], [("bob",)])
     assert ours.execute("select matviewname from pg_matviews order by 1").fetchall() == [("best",), ("spent",)]
+    assert ours.execute("select tablename from pg_indexes").fetchall() == [("spent",)]
     ours.execute("drop materialized view spent cascade")
 
 
@@ -179,6 +180,7 @@ def erasure_reaches_views(node, ours):
     shop(node, "people")
     node.insert(orders("people", (4, "secretname", 7)))
     ours.execute("create materialized view names as select customer, sum(total) total from people group by 1")
+    ours.execute("create index on names (total, customer)")
     ours.execute("create materialized view highest as select max(customer), sum(total) from names")
     forget = [*tool("forget", "--topics", "people", "--where", "customer=secretname", "--yes"), "--sql-server", os.environ["SQL_SERVER"]]
     for group, offset in [("paused-sink", 0), ("quick-sink", 1000)]:
@@ -231,8 +233,16 @@ def secured():
             for catalog in ["pg_stat_views", "pg_matviews"]:
                 assert "sales" not in str(bob.execute(f"select * from {catalog}").fetchall()), catalog
         with check("a reader cannot change the view"):
-            for statement in ["drop materialized view ann_totals", "explain materialized view ann_totals"]:
+            for statement in ["drop materialized view ann_totals", "explain materialized view ann_totals", "create index on ann_totals (total)"]:
                 assert refusal(bob, statement).sqlstate == "42501", statement
+        with check("a cached plan and an index need the reader's permission each time"):
+            ann.execute("create index by_total on ann_totals (total)")
+            assert refusal(bob, "drop index by_total").sqlstate == "42501"
+            reads = [("select total from ann_totals where customer = %s", ["bob"]), ("select total from ann_totals where total > %s", [15])]
+            assert [bob.execute(*read).fetchall() for read in reads * 2] == [[(20,)]] * 4
+            allow(["--add"], "bob", "Describe", "ann_totals")
+            allow(["--remove", "--force"], "bob", "Read", "ann_totals")
+            assert [refusal(bob, *read).sqlstate for read in reads] == ["42501"] * 2
         with check("a view stands still without its owner's right, and goes on with it"):
             allow(["--remove", "--force"], "ann", "Read", "sales")
             node.insert(orders("sales", (4, "eve", 1)))

@@ -137,6 +137,33 @@ impl PartitionRecords {
         }
     }
 
+    /// One record without headers, for tests of code that processes records.
+    pub fn single(
+        partition: TopicPartition,
+        offset: Offset,
+        timestamp: Timestamp,
+        key: &[u8],
+        value: Option<&[u8]>,
+    ) -> Self {
+        let bytes = [key, value.unwrap_or_default()].concat().into();
+        let batch = BatchData {
+            bytes,
+            leader_epoch: None,
+            timestamp_type: TimestampType::CreateTime,
+            has_timestamp: true,
+        };
+        let key = Span::new(0, key.len() as u32);
+        let value = value.map_or(Span::NULL, |value| Span::new(key.len, value.len() as u32));
+
+        let mut records = Self::new(partition);
+        records.extend(
+            batch,
+            &[RecordData { offset, timestamp, key, value, headers: (0, 0), batch: 0 }],
+            &[],
+        );
+        records
+    }
+
     /// Adds records of a batch, with their headers.
     pub(crate) fn extend(&mut self, batch: BatchData, records: &[RecordData], headers: &[HeaderData]) {
         let batch_index = self.batches.len() as u32;

@@ -13,6 +13,7 @@ use crate::error::Result;
 use crate::functions::types::long_name;
 use crate::settings::Settings;
 use crate::views::client::ListedView;
+use crate::views::index_statement::CreateIndex;
 
 /// Each table with its columns, as `name:type=value`. The type is text if none is written. A row has the values of the first columns;
 /// the others have the value after `=`, or null.
@@ -131,10 +132,17 @@ pub(super) fn rows(
                     &view.text("name"),
                     &view.text("owner"),
                     &"",
-                    &"f",
+                    &if view.indexes().is_empty() { "f" } else { "t" },
                     &"t",
                     &view.text("definition"),
                 ])
+            })
+            .collect(),
+        "pg_indexes" => views
+            .flat_map(|view| view.indexes().into_iter().map(|index| (view.text("name"), index)))
+            .map(|(view, (name, columns))| {
+                let index = CreateIndex { name: Some(name.clone()), view, columns, ..CreateIndex::default() };
+                row(&[&"public", &index.view, &name, &"", &index.text()])
             })
             .collect(),
         "pg_stat_views" => {

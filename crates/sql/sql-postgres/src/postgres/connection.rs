@@ -337,8 +337,7 @@ impl<'a> Connection<'a> {
             _ if portal.answer.is_some() => {}
             Some(Statement::Question(question) | Statement::Copy(question, _)) => {
                 Box::pin(self.make_views_for(question)).await?;
-                let task = Task::Rows(portal.parameters.clone());
-                let mut answer = self.wait(self.session.start(question, task)).await?;
+                let mut answer = self.answer(question, &portal.parameters).await?;
                 let fields = std::mem::take(&mut answer.fields);
                 match &portal.statement {
                     Some(Statement::Copy(_, options)) if options.is_binary() => self.check_kinds(&fields)?,
@@ -355,6 +354,16 @@ impl<'a> Connection<'a> {
         }
         let is_copy = matches!(portal.statement, Some(Statement::Copy(..)));
         Ok(portal.answer.as_ref().filter(|_| !is_copy).map(|answer| answer.columns.clone()))
+    }
+
+    async fn answer(&mut self, question: &Question, parameters: &[Parameter]) -> Result<Answer> {
+        if let Some(answer) = self.wait(self.session.look_up(question, parameters)).await? {
+            return Ok(answer);
+        }
+
+        let answer = self.wait(self.session.start(question, Task::Rows(parameters.to_vec()))).await?;
+        self.session.lookups.learn(question, &answer, self.session.settings.type_rules());
+        Ok(answer)
     }
 
     /// A binary `COPY` names no types. The client would read the bytes of a widened column as the type that it knows.

@@ -21,7 +21,7 @@ use ottla_http::server::{
 };
 use ottla_service::handover::{self, TlsSettings};
 use ottla_service::memory::QUERY_SERVICE;
-use ottla_service::{Caller, Peer, ServiceContext};
+use ottla_service::{Caller, Peer, ServiceClient, ServiceContext};
 use parking_lot::Mutex;
 use serde_json::json;
 use tokio::sync::{Notify, watch};
@@ -34,6 +34,7 @@ use crate::process::QueryProcess;
 use crate::session::{Place, Session};
 use crate::settings::{LEGACY, Settings, TypeRules};
 use crate::topics::CLIENT_ID;
+use crate::views::lookup::Lookups;
 
 const CONNECTIONS_MAX: usize = 500;
 
@@ -59,6 +60,8 @@ struct Inner {
     /// The default of its sessions.
     type_rules: TypeRules,
     process: OnceLock<Arc<QueryProcess>>,
+    /// The lookups of all sessions share its connections. It has no login.
+    sql_client: Option<ServiceClient>,
     /// What cancels the running question of each connection, by its process id and secret.
     cancels: Mutex<HashMap<(i32, i32), Arc<Notify>>>,
 }
@@ -73,7 +76,15 @@ impl QueryService {
         process_bytes: usize,
         type_rules: TypeRules,
     ) -> Self {
+        let sql_client = peers.sql.as_ref().map(|(peer, _)| {
+            let client = ServiceClient::new(&peer.url);
+            match &peer.tls {
+                Some(tls) => client.with_tls(Arc::clone(tls)),
+                None => client,
+            }
+        });
         Self(Arc::new(Inner {
+            sql_client,
             context,
             peers,
             limits,
@@ -113,13 +124,20 @@ impl QueryService {
             });
             process
         });
+        let lookups =
+            Lookups::new(self.0.sql_client.clone().map(
+                |client| match logins["sql"]["authorization"].as_str() {
+                    Some(header) => client.with_authorization(header.to_owned()),
+                    None => client,
+                },
+            ));
         let place = Place::Child(Arc::clone(process), logins.into());
 
         let mut settings = Settings::new(caller.principal.name());
         if self.0.type_rules == TypeRules::Legacy {
             settings.set(LEGACY.0, LEGACY.1)?;
         }
-        Ok(Session { place, settings, timeout: limits.timeout })
+        Ok(Session { place, settings, lookups, timeout: limits.timeout })
     }
 
     /// Whether the sessions of a caller have fields hidden from them.

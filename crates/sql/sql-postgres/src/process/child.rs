@@ -26,6 +26,7 @@ use crate::engine::{Engine, Limits};
 use crate::error::{QueryError, Result, code};
 use crate::session::{Place, Session};
 use crate::topics::{Cluster, Source};
+use crate::views::lookup::Lookups;
 
 /// The first argument of the binary that makes it this process.
 pub const COMMAND: &str = "__query";
@@ -150,7 +151,9 @@ impl Server {
     async fn answer(&self, request: &[u8], out: &mut WriteHalf<'_>, resumed: &Notify) -> Result<()> {
         let (logins, settings, question, task) = messages::read_request(request)?;
         let place = Place::Here(self.engine.clone(), self.cluster(&logins, &settings.user)?);
-        let mut answer = Session { place, settings, timeout: Duration::MAX }.start(&question, task).await?;
+        let mut answer = Session { place, settings, lookups: Lookups::default(), timeout: Duration::MAX }
+            .start(&question, task)
+            .await?;
         send(out, Tag::Description, &messages::description(&answer)).await?;
         loop {
             let rows = answer.next().await?;

@@ -114,20 +114,21 @@ pub(super) fn read_request(body: &[u8]) -> Result<(Value, Settings, Question, Ta
     Ok((logins, settings, Question::new(&text)?, task))
 }
 
-pub(super) fn description(Answer { parameters, columns, fields, .. }: &Answer) -> Vec<u8> {
+pub(super) fn description(Answer { parameters, columns, fields, lookup, .. }: &Answer) -> Vec<u8> {
     let parameters: Vec<_> = parameters.iter().map(Type::oid).collect();
     let columns: Vec<_> =
         columns.iter().map(|column| (&column.name, column.postgres_type.oid(), column.digits)).collect();
-    json!([parameters, columns, fields]).to_string().into_bytes()
+    json!([parameters, columns, fields, lookup]).to_string().into_bytes()
 }
 
 pub(super) fn read_description(body: &[u8]) -> io::Result<Description> {
-    let (parameters, columns, fields): (Vec<u32>, Vec<_>, _) = serde_json::from_slice(body)?;
+    let (parameters, columns, fields, lookup): (Vec<u32>, Vec<_>, _, _) = serde_json::from_slice(body)?;
     let column = |(name, oid, digits)| AnswerColumn { name, postgres_type: type_of(oid), digits };
     Ok(Description {
         parameters: parameters.into_iter().map(type_of).collect(),
         columns: columns.into_iter().map(column).collect(),
         fields,
+        lookup,
     })
 }
 

@@ -12,10 +12,11 @@ use ottla_client::{Admin, ClientError, TopicPartition};
 use ottla_record::Timestamp;
 use ottla_service::{KafkaLogin, ServiceClient};
 use ottla_wire::{ErrorCode, Uuid};
+use parking_lot::Mutex;
 
 use crate::error::{QueryError, Result, code};
 
-pub(crate) const CLIENT_ID: (&str, &str) = ("client.id", "ottla-query");
+pub(crate) const CLIENT_ID: (&str, &str) = ("client.id", ottla_sql_state::views::QUERY_CLIENT_ID);
 
 /// Where a session reads, and as which user.
 #[derive(Debug, Clone)]
@@ -40,6 +41,8 @@ pub(crate) struct Cluster {
     pub(crate) source: Source,
     admin: OnceLock<Admin>,
     own_admin: OnceLock<Admin>,
+    /// The names that were those of views. A query asks for such a view without listing all topics and streams.
+    pub(super) known_views: Mutex<BTreeSet<String>>,
 }
 
 /// A topic at one moment.
@@ -62,7 +65,12 @@ pub(super) struct Cleanup {
 
 impl Cluster {
     pub(crate) const fn new(source: Source) -> Self {
-        Self { source, admin: OnceLock::new(), own_admin: OnceLock::new() }
+        Self {
+            source,
+            admin: OnceLock::new(),
+            own_admin: OnceLock::new(),
+            known_views: Mutex::new(BTreeSet::new()),
+        }
     }
 
     pub(super) async fn topic_names(&self) -> Result<BTreeSet<String>> {

@@ -30,6 +30,13 @@ impl Moment {
 
     /// The view that a name stands for, if it is one.
     pub(crate) async fn view(&self, name: &str) -> Result<Option<Arc<ViewDescription>>> {
+        if self.cluster.known_views.lock().contains(name) {
+            match self.describe_view(name, !self.names.initialized()).await {
+                Ok(view) => return Ok(Some(view)),
+                Err(_) => _ = self.cluster.known_views.lock().remove(name),
+            }
+        }
+
         let names = self.names().await?;
         let (topic, _) = names.resolve(name)?;
         if names.declarations.is_none() || self.cluster.source.sql.is_none() {
@@ -54,9 +61,14 @@ impl Moment {
         if names.views.iter().all(|view| view.0["name"] != topic) {
             return Ok(None);
         }
-        let view = ViewClient(&self.cluster).describe(topic).await?;
+        self.cluster.known_views.lock().insert(topic.to_owned());
+        self.describe_view(topic, false).await.map(Some)
+    }
+
+    async fn describe_view(&self, name: &str, refreshes: bool) -> Result<Arc<ViewDescription>> {
+        let view = ViewClient(&self.cluster).describe(name, refreshes).await?;
         view.warnings.iter().for_each(|warning| self.notices.add(warning));
-        Ok(Some(view.into()))
+        Ok(view.into())
     }
 
     /// A table with PostgreSQL's meaning of its name: a view has its rows, and `history` its records.

@@ -6,10 +6,11 @@ use datafusion::arrow::array::{ArrayRef, RecordBatch, StringArray};
 use datafusion::arrow::datatypes::SchemaRef;
 use ottla_service::ServiceClient;
 use ottla_sql_state::Failure;
-use ottla_sql_state::state::Committed;
-use ottla_sql_state::views::{Circuit, CircuitTask, Definition, Progress, StoredRow, ViewRecord};
+use ottla_sql_state::state::{Committed, SortKeys};
+use ottla_sql_state::views::{Circuit, CircuitTask, Definition, Progress, Scan, StoredRow, ViewRecord};
 
 use super::delta::Formula;
+use super::index::{self, RowIndex};
 use super::operators::result::{Keys, ViewRows};
 use super::operators::{Operator, Place};
 use super::source::SourcePlan;
@@ -115,6 +116,19 @@ impl Circuit for ViewCircuit {
 
     fn row(&self, entries: &Committed, progress: &Progress, key: &[u8]) -> Result<StoredRow, Failure> {
         Ok(self.rows.row(self.result_space(), entries, progress, key)?)
+    }
+
+    fn index(&self, columns: &[String]) -> Result<Arc<dyn SortKeys>, Failure> {
+        Ok(Arc::new(RowIndex::new(self, columns)?))
+    }
+
+    fn scan(
+        &self,
+        entries: &Committed,
+        scan: &Scan,
+        each: &mut dyn FnMut(&[u8], Vec<u8>) -> bool,
+    ) -> Result<bool, Failure> {
+        Ok(index::scan(self, entries, scan, each)?)
     }
 
     fn each_row(

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use ottla_sql_state::views::{Definition, Shape};
+use ottla_service::ServiceClient;
+use ottla_sql_state::views::{Definition, Scan, Shape};
 use serde_json::{Value, json};
 
+use super::index_statement::IndexStatement;
 use super::statement::CreateView;
 use crate::error::{QueryError, Result, code};
 use crate::notices::Notices;
@@ -13,12 +15,20 @@ use crate::topics::Cluster;
 /// For requests that wait for no view.
 const TIMEOUT: Duration = Duration::from_secs(45);
 
+/// The name and the columns of each index.
+pub(crate) type Indexes = Vec<(String, Vec<String>)>;
+
 /// A view as its readers need it.
 #[derive(Debug)]
 pub(crate) struct ViewDescription {
     pub(crate) name: String,
     pub(crate) shape: Shape,
     pub(crate) tasks: i32,
+    /// The id of the query that has this shape. Servers of earlier releases do not tell it.
+    pub(crate) build: Option<String>,
+    pub(crate) indexes: Indexes,
+    /// Whether its rows have no key and never change. The stores do not have such rows.
+    pub(crate) only_appends: bool,
     /// `None` if the user may not see what the view reads.
     pub(crate) definition: Option<Definition>,
     /// Why its rows may differ from those of its query.
@@ -30,6 +40,10 @@ pub(crate) struct ViewDescription {
 pub(crate) struct ListedView(pub(crate) Value);
 
 impl ListedView {
+    pub(crate) fn indexes(&self) -> Indexes {
+        indexes_of(&self.0)
+    }
+
     /// A member as text; empty for null.
     pub(crate) fn text(&self, member: &str) -> String {
         match &self.0[member] {
@@ -40,41 +54,59 @@ impl ListedView {
     }
 }
 
+fn indexes_of(view: &Value) -> Indexes {
+    serde_json::from_value(view["indexes"].clone()).unwrap_or_default()
+}
+
 #[derive(Clone, Copy)]
 pub(crate) struct ViewClient<'a>(pub(crate) &'a Cluster);
 
-fn texts(list: &Value) -> Vec<String> {
+pub(super) fn texts(list: &Value) -> Vec<String> {
     list.as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
+}
+
+pub(super) async fn post(
+    server: Option<&ServiceClient>,
+    action: &str,
+    body: Value,
+    limit: Duration,
+) -> Result<Value> {
+    let failed = |cause: &dyn std::fmt::Display| {
+        QueryError::new(
+            code::CONNECTION,
+            format!("the SQL server, which keeps the views, cannot be asked: {cause}"),
+        )
+    };
+    let server = server.ok_or_else(|| failed(&"this node has no ottla.sql.listener"))?;
+    let asked = async {
+        let target = format!("/views/{action}");
+        let response = match action {
+            "list" | "describe" | "rows" | "scan" => server.post_pooled(&target, &body.to_string()).await?,
+            _ => server.post(&target, &body.to_string()).await?.text().await?.into_bytes(),
+        };
+        Ok::<_, std::io::Error>(serde_json::from_slice::<Value>(&response)?)
+    };
+    let answer = tokio::time::timeout(limit, Box::pin(asked)).await.map_err(|error| failed(&error))?;
+    let answer = answer.map_err(|error| failed(&error))?;
+    let code = match answer["error_code"].as_u64() {
+        None => return Ok(answer),
+        Some(40_400) => code::UNSUPPORTED,
+        Some(40_401) => code::NO_TABLE,
+        Some(40_402) => code::NO_SETTING,
+        Some(41_300) => code::LIMIT,
+        Some(40_900) => code::DUPLICATE_TABLE,
+        Some(40_901) => code::DEPENDENTS,
+        Some(40_902) => code::OTHER_DEFINITION,
+        Some(40_100..40_400) => code::DENIED,
+        Some(40_000..50_000) => code::INVALID,
+        Some(_) => code::CONNECTION,
+    };
+    Err(QueryError::new(code, answer["message"].as_str().unwrap_or_default()))
 }
 
 impl ViewClient<'_> {
     async fn post(self, action: &str, body: Value, limit: Duration) -> Result<Value> {
-        let failed = |cause: &dyn std::fmt::Display| {
-            QueryError::new(
-                code::CONNECTION,
-                format!("the SQL server, which keeps the views, cannot be asked: {cause}"),
-            )
-        };
-        let server =
-            self.0.source.sql.as_ref().ok_or_else(|| failed(&"this node has no ottla.sql.listener"))?;
-        let asked = async {
-            let mut response = server.post(&format!("/views/{action}"), &body.to_string()).await?;
-            Ok::<_, std::io::Error>(serde_json::from_str::<Value>(&response.text().await?)?)
-        };
-        let answer = tokio::time::timeout(limit, Box::pin(asked)).await.map_err(|error| failed(&error))?;
-        let answer = answer.map_err(|error| failed(&error))?;
-        let code = match answer["error_code"].as_u64() {
-            None => return Ok(answer),
-            Some(40_400) => code::UNSUPPORTED,
-            Some(40_401) => code::NO_TABLE,
-            Some(40_900) => code::DUPLICATE_TABLE,
-            Some(40_901) => code::DEPENDENTS,
-            Some(40_902) => code::OTHER_DEFINITION,
-            Some(40_100..40_400) => code::DENIED,
-            Some(40_000..50_000) => code::INVALID,
-            Some(_) => code::CONNECTION,
-        };
-        Err(QueryError::new(code, answer["message"].as_str().unwrap_or_default()))
+        post(self.0.source.sql.as_ref(), action, body, limit).await
     }
 
     /// The state of each view takes further requests.
@@ -88,14 +120,18 @@ impl ViewClient<'_> {
         }
     }
 
-    pub(crate) async fn describe(self, name: &str) -> Result<ViewDescription> {
-        let answer = self.post("describe", json!({ "name": name }), TIMEOUT).await?;
+    /// With `refreshes`, the server first runs the statements that other servers have stored.
+    pub(crate) async fn describe(self, name: &str, refreshes: bool) -> Result<ViewDescription> {
+        let answer = self.post("describe", json!({ "name": name, "refresh": refreshes }), TIMEOUT).await?;
         let shape = Shape::from_json(&answer["shape"]);
         Ok(ViewDescription {
             name: name.to_owned(),
             shape: shape
                 .ok_or_else(|| QueryError::new(code::INTERNAL, format!("the view {name} has no columns")))?,
             tasks: answer["tasks"].as_i64().unwrap_or(1) as i32,
+            build: answer["build"].as_str().map(str::to_owned),
+            indexes: indexes_of(&answer),
+            only_appends: answer["onlyAppends"] == true,
             definition: Definition::from_json(&answer["definition"]),
             warnings: texts(&answer["warnings"]),
         })
@@ -141,7 +177,35 @@ impl ViewClient<'_> {
     }
 
     /// The rows that the tasks have for these keys, each with its task.
-    pub(super) async fn rows(self, name: &str, keys: &[(i32, String)]) -> Result<Vec<String>> {
-        Ok(texts(&self.post("rows", json!({ "name": name, "keys": keys }), TIMEOUT).await?["rows"]))
+    pub(super) async fn rows(self, view: &ViewDescription, keys: &[(i32, String)]) -> Result<Vec<String>> {
+        let body = json!({ "name": view.name, "plannedFor": view.build, "keys": keys });
+        Ok(texts(&self.post("rows", body, TIMEOUT).await?["rows"]))
+    }
+
+    /// `None` if the index is not built, or the rows are too large.
+    pub(super) async fn scan(self, view: &ViewDescription, scan: &Scan) -> Result<Option<Vec<String>>> {
+        let body = json!({ "name": view.name, "plannedFor": view.build, "scan": scan.to_json() });
+        match self.post("scan", body, TIMEOUT).await {
+            Err(error) if error.code == code::LIMIT => Ok(None),
+            answer => Ok(serde_json::from_value(answer?["rows"].take()).ok()),
+        }
+    }
+
+    pub(super) async fn change_index(self, statement: &IndexStatement, notices: &Notices) -> Result<()> {
+        let (action, body) = match statement {
+            IndexStatement::Create(index) => (
+                "createIndex",
+                json!({
+                    "name": index.view, "index": index.name, "columns": index.columns, "unique": index.is_unique,
+                    "ifNotExists": index.if_not_exists, "concurrently": index.is_in_background,
+                }),
+            ),
+            IndexStatement::Drop { names, view, if_exists } => {
+                ("dropIndex", json!({ "name": view, "indexes": names, "ifExists": if_exists }))
+            }
+        };
+        let answer = self.post(action, body, Duration::from_secs(u32::MAX.into())).await?;
+        texts(&answer["warnings"]).into_iter().for_each(|warning| notices.add(warning));
+        Ok(())
     }
 }

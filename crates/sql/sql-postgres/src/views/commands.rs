@@ -3,20 +3,28 @@
 use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
+use datafusion::common::DFSchema;
+use datafusion::common::tree_node::TreeNode;
 use datafusion::datasource::provider_as_source;
-use datafusion::logical_expr::LogicalPlanBuilder;
+use datafusion::execution::memory_pool::MemoryConsumer;
+use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, lit};
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures_util::{StreamExt, TryFutureExt};
 use ottla_sql_state::views::Definition;
+use pgwire::api::Type;
 
+use super::change_filter::{ChangeFilter, RowCondition, Tested};
 use super::circuit::ViewCircuit;
 use super::client::{ViewClient, ViewDescription};
-use super::compile::session_json;
-use super::statement::{CreateView, ViewStatement};
+use super::compile::{condition, session_json};
+use super::json::Fields;
+use super::selection::Selection;
+use super::statement::{CreateView, ViewStatement, quoted};
 use super::subscription::Subscription;
 use super::transaction::no_rename;
 use super::{refusal, source};
-use crate::answer::AnswerColumn;
-use crate::dialect::{Need, TableName};
+use crate::answer::{AnswerColumn, Description};
+use crate::dialect::{Need, Parameter, TableName};
 use crate::error::{QueryError, Result, code};
 use crate::execution::Runner;
 use crate::planning::{Planner, Started};
@@ -26,14 +34,34 @@ use crate::topics::{Extras, View};
 /// The rows of a view are not sampled, so the batches of a snapshot are sized for wide ones.
 const SNAPSHOT_ROW_BYTES: usize = 8 << 10;
 
+/// The filter of one subscription may take this fraction of the memory of queries.
+const FILTER_SHARES: usize = 4;
+
 fn explained(circuit: &ViewCircuit) -> Result<Started> {
     let rows: RecordBatch = circuit.explained()?;
     let columns = rows.schema().fields().iter().map(|field| AnswerColumn::of_field(field)).collect();
-    Ok(Started { columns, fields: Vec::new(), first: vec![rows], rest: None })
+    Ok(Started { columns, first: vec![rows], ..Started::default() })
+}
+
+fn unsupported_filter() -> QueryError {
+    let message = "the condition of SUBSCRIBE must depend on the row alone; for now() or a subquery, subscribe to a view with that condition";
+    QueryError::new(code::UNSUPPORTED, message)
+}
+
+/// A query with the condition of a subscription.
+fn filter_query(view: &str, filter: &str) -> Result<Question> {
+    if Question::new(&format!("({filter}\n)"))?.mentions("select") {
+        return Err(unsupported_filter());
+    }
+    Question::new(&format!("SELECT 1 FROM {} WHERE ({filter}\n)", quoted(view)))
 }
 
 impl Planner {
-    pub(crate) async fn view_statement(&mut self, statement: &ViewStatement) -> Result<Started> {
+    pub(crate) async fn view_statement(
+        &mut self,
+        statement: &ViewStatement,
+        parameters: &[Parameter],
+    ) -> Result<Started> {
         let (cluster, notices) = (Arc::clone(&self.cluster), self.moment.notices.clone());
         let server = ViewClient(&cluster);
         match statement {
@@ -58,11 +86,12 @@ impl Planner {
                     self.described(name).await?.definition.as_ref().ok_or_else(hidden)?,
                 )?);
             }
-            ViewStatement::Subscribe { name, has_snapshot } => {
-                return self.subscribe(name, *has_snapshot).await;
+            ViewStatement::Subscribe { name, has_snapshot, filter } => {
+                return Box::pin(self.subscribe(name, *has_snapshot, filter.as_deref(), parameters)).await;
             }
+            ViewStatement::Index(statement) => server.change_index(statement, &notices).await?,
         }
-        Ok(Started { columns: Vec::new(), fields: Vec::new(), first: Vec::new(), rest: None })
+        Ok(Started::default())
     }
 
     async fn described(&self, name: &str) -> Result<Arc<ViewDescription>> {
@@ -118,12 +147,86 @@ impl Planner {
         }
     }
 
-    async fn subscribe(&self, name: &str, has_snapshot: bool) -> Result<Started> {
+    /// The columns of a subscription, and the types of its parameters.
+    pub(crate) async fn describe_subscription(
+        &mut self,
+        name: &str,
+        filter: Option<&str>,
+        types: Vec<Option<Type>>,
+    ) -> Result<Description> {
         let view = self.described(name).await?;
-        let subscription = Subscription::new(Arc::clone(&self.cluster), Arc::clone(&view), &self.context)?;
+        let parameters = match filter {
+            Some(filter) => {
+                Box::pin(self.describe(&filter_query(&view.name, filter)?, types)).await?.parameters
+            }
+            None => Vec::new(),
+        };
+
+        let subscription = Subscription::new(Arc::clone(&self.cluster), view, &self.context)?;
+        Ok(Description { parameters, columns: subscription.columns(), ..Description::default() })
+    }
+
+    async fn row_condition(
+        &mut self,
+        view: &ViewDescription,
+        fields: Fields,
+        filter: &str,
+        parameters: &[Parameter],
+    ) -> Result<RowCondition> {
+        // Otherwise now() would be the time of this statement for ever.
+        self.context.is_view = true;
+        let bound = Box::pin(self.bind(&filter_query(&view.name, filter)?, parameters, false)).await?;
+        let plan = self.runner().optimize(&bound.plan)?;
+        if plan.exists(|node| Ok(matches!(node, LogicalPlan::EmptyRelation(_))))? {
+            return Ok(RowCondition {
+                formula: condition(lit(false), &DFSchema::empty())?,
+                fields,
+                tested: Tested::Keys,
+            });
+        }
+
+        let selection = Selection::of(&plan).ok_or_else(unsupported_filter)?;
+        let key = view.shape.key.as_deref().unwrap_or_default();
+        let is_of_key =
+            selection.conditions.iter().flat_map(Expr::column_refs).all(|column| key.contains(&column.name));
+        let of_rows = if view.only_appends { Tested::AppendedRows } else { Tested::ChangingRows };
+        let tested = if is_of_key { Tested::Keys } else { of_rows };
+        Ok(RowCondition {
+            formula: selection.condition().ok_or_else(unsupported_filter)?,
+            fields: selection.table.fields,
+            tested,
+        })
+    }
+
+    async fn subscribe(
+        &mut self,
+        name: &str,
+        has_snapshot: bool,
+        filter: Option<&str>,
+        parameters: &[Parameter],
+    ) -> Result<Started> {
+        let view = self.described(name).await?;
+        let mut subscription =
+            Subscription::new(Arc::clone(&self.cluster), Arc::clone(&view), &self.context)?;
+        let condition = match filter {
+            Some(filter) => {
+                Some(self.row_condition(&view, subscription.fields.clone(), filter, parameters).await?)
+            }
+            None => None,
+        };
+        subscription.filter = condition.clone().map(|condition| {
+            ChangeFilter::new(
+                condition,
+                MemoryConsumer::new("the filter of SUBSCRIBE").register(&self.shared.environment.memory_pool),
+                self.shared.limits.memory_bytes / FILTER_SHARES,
+            )
+        });
+
         let (records, follower) = self.moment.follow_view(&view.name).await?;
         let mut snapshot = None;
-        if has_snapshot {
+        if has_snapshot
+            || condition.as_ref().is_some_and(|condition| condition.tested == Tested::ChangingRows)
+        {
             let runner =
                 Runner::new(&self.shared, self.context.zone(), SNAPSHOT_ROW_BYTES, self.cancellation.clone())
                     .with_one_thread();
@@ -131,18 +234,24 @@ impl Planner {
                 &LogicalPlanBuilder::scan("records", provider_as_source(records), None)?.build()?,
             )?;
             let shared = Arc::clone(&self.shared);
-            let taken = async move {
-                shared.snapshots.take(&view.name, async { Ok(runner.stream(&plan).await?) }).await
+            let query = async move {
+                let records = runner.stream(&plan).await?;
+                let Some(condition) = condition else { return Ok(records) };
+                let schema = records.schema();
+                Ok(Box::pin(RecordBatchStreamAdapter::new(
+                    schema,
+                    records.map(move |records| Ok(condition.select(&records?)?)),
+                )))
             };
+            let taken = async move { shared.snapshots.take(&view.name, query).await };
             snapshot = Some(taken.try_flatten_stream().boxed());
         }
-        let columns =
-            subscription.schema.fields().iter().map(|field| AnswerColumn::of_field(field)).collect();
+
+        let columns = subscription.columns();
         Ok(Started {
             columns,
-            fields: Vec::new(),
-            first: Vec::new(),
-            rest: Some(subscription.stream(snapshot, follower)),
+            rest: Some(subscription.stream(snapshot, has_snapshot, follower)),
+            ..Started::default()
         })
     }
 }

@@ -189,7 +189,7 @@ pub(super) fn formulas<'e>(
     exprs.into_iter().map(|expr| formula(expr, schema)).collect()
 }
 
-fn condition(expr: Expr, schema: &DFSchema) -> Result<Formula> {
+pub(super) fn condition(expr: Expr, schema: &DFSchema) -> Result<Formula> {
     Ok(Formula { data_type: DataType::Boolean, ..formula(&rules::in_order(expr), schema)? })
 }
 

@@ -55,6 +55,11 @@ pub(super) fn fields_of(shape: &Shape, context: &Context) -> Result<Fields> {
     shape.columns.iter().map(field).collect()
 }
 
+/// The fields with these names, in their order, if all exist.
+pub(super) fn fields_named(fields: &Fields, names: &[String]) -> Option<Fields> {
+    names.iter().map(|name| fields.iter().find(|(own, _)| own == name).cloned()).collect()
+}
+
 /// Writes rows as objects.
 pub(super) struct ObjectWriter {
     /// Each column with the text before its values.

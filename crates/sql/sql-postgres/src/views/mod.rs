@@ -4,8 +4,10 @@
 //! of it: DataFusion's expressions, and our `operators` on rows with weights. Streaming SQL runs the circuit's `task`s.
 //!
 //! In a session, a `statement` becomes a request of the `client` to that server. A view is read as a `table`, or by a
-//! `subscription`.
+//! `subscription`. A table chooses its `access` to the stores, which may use an `index`. A session caches the plan of a `lookup`.
 
+mod access;
+mod change_filter;
 mod changes;
 mod circuit;
 pub(crate) mod client;
@@ -15,10 +17,17 @@ mod compile;
 mod delta;
 mod exact_sum;
 mod grouping;
+mod index;
+pub(crate) mod index_statement;
 mod json;
+pub(crate) mod lookup;
+pub(crate) mod lookup_plan;
 pub(crate) mod now;
+#[cfg(test)]
+mod operator_tests;
 mod operators;
-#[cfg(feature = "testing")]
+pub(crate) mod selection;
+#[cfg(any(test, feature = "testing"))]
 pub mod simulation;
 pub(crate) mod snapshots;
 pub(crate) mod source;

@@ -83,7 +83,7 @@ impl Snapshots {
         while first_bytes < PIECE_BYTES {
             let Some(batch) = records.try_next().await? else { return Ok(stream::iter(first).boxed()) };
             first_bytes += pieces(&batch).iter().map(|(_, bytes)| bytes).sum::<usize>();
-            first.push(Ok(batch));
+            first.extend((batch.num_rows() > 0).then_some(Ok(batch)));
         }
         let mut records = stream::iter(first).chain(records);
 

@@ -1,5 +1,6 @@
 //! The statements about materialized views.
 
+use super::index_statement::IndexStatement;
 use crate::error::{QueryError, Result, code};
 
 const CREATE: &str = "CREATE [OR REPLACE] MATERIALIZED VIEW [IF NOT EXISTS] name [(columns)] [WITH (key = 'columns', partitions = n)] AS query";
@@ -23,7 +24,10 @@ pub(crate) enum ViewStatement {
     Subscribe {
         name: String,
         has_snapshot: bool,
+        /// The condition after `WHERE`.
+        filter: Option<String>,
     },
+    Index(IndexStatement),
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -39,7 +43,7 @@ pub(crate) struct CreateView {
     pub(crate) is_in_background: bool,
 }
 
-fn usage(right: &str) -> QueryError {
+pub(super) fn usage(right: &str) -> QueryError {
     QueryError::new(
         code::SYNTAX,
         format!("syntax error: write {right}; a name with a hyphen needs double quotes"),
@@ -51,7 +55,7 @@ pub(crate) fn quoted(name: &str) -> String {
 }
 
 /// Takes a name from the start of some words. As in queries, the dots in the name of a topic need no quotes.
-fn name(words: &mut &[&str]) -> Option<String> {
+pub(super) fn name(words: &mut &[&str]) -> Option<String> {
     let mut parts = vec![*words.split_off_first()?];
     while let [".", part, rest @ ..] = *words {
         parts.push(part);
@@ -64,12 +68,12 @@ fn name(words: &mut &[&str]) -> Option<String> {
     })
 }
 
-fn skips<'w>(words: &mut &[&'w str], start: &[&'w str]) -> bool {
+pub(super) fn skips<'w>(words: &mut &[&'w str], start: &[&'w str]) -> bool {
     words.strip_prefix(start).map(|rest| *words = rest).is_some()
 }
 
 /// Takes a list in parentheses, and returns its items.
-fn list<'a, 'w>(words: &mut &'a [&'w str]) -> Option<Vec<&'a [&'w str]>> {
+pub(super) fn list<'a, 'w>(words: &mut &'a [&'w str]) -> Option<Vec<&'a [&'w str]>> {
     let end = words.iter().position(|word| *word == ")").filter(|_| words[0] == "(")?;
     Some(words.split_off(..=end)?[1..end].split(|word| *word == ",").collect())
 }
@@ -109,10 +113,10 @@ impl ViewStatement {
             ["alter", "materialized", "view", ref from @ .., "rename", "to", to] => whole_name(from)
                 .map(|from| Self::Rename { from, to: to.to_owned() })
                 .ok_or_else(|| usage("the name of a view")),
-            ["subscribe", ref rest @ ..] => Self::subscribe(rest).ok_or_else(|| {
-                usage("SUBSCRIBE name [WITH (snapshot = false)], with the name of a materialized view")
+            ["subscribe", ref rest @ ..] => Self::subscribe(rest, &|range| text(range.start + 1..range.end + 1)).ok_or_else(|| {
+                usage("SUBSCRIBE name [WHERE condition] [WITH (snapshot = false)], with the name of a materialized view")
             }),
-            _ => return None,
+            _ => IndexStatement::read(words)?.map(Self::Index),
         })
     }
 
@@ -128,18 +132,21 @@ impl ViewStatement {
         })
     }
 
-    fn subscribe(mut words: &[&str]) -> Option<Self> {
+    fn subscribe(all: &[&str], text: &dyn Fn(std::ops::Range<usize>) -> String) -> Option<Self> {
+        let (mut words, has_snapshot) = match all {
+            [words @ .., "with", "(", "snapshot", "=", value, ")"] => (words, value.parse().ok()?),
+            words => (words, true),
+        };
+        let end = words.len();
         skips(&mut words, &["to"]);
         let name = name(&mut words)?;
-        match words {
-            [] | ["with", "(", "snapshot", "=", "true", ")"] => {
-                Some(Self::Subscribe { name, has_snapshot: true })
-            }
-            ["with", "(", "snapshot", "=", "false", ")"] => {
-                Some(Self::Subscribe { name, has_snapshot: false })
-            }
-            _ => None,
-        }
+
+        let filter = match words {
+            [] => None,
+            ["where", condition @ ..] if !condition.is_empty() => Some(text(end - condition.len()..end)),
+            _ => return None,
+        };
+        Some(Self::Subscribe { name, has_snapshot, filter })
     }
 
     /// What a cancelled statement leaves behind.
@@ -148,6 +155,7 @@ impl ViewStatement {
             Self::Create(_) => {
                 "canceling the wait, but the view may still be built and replace an earlier one; SHOW MATERIALIZED VIEWS tells, and DROP or CREATE OR REPLACE ends that"
             }
+            Self::Index(_) => "canceling the wait, but the server continues; pg_indexes lists the indexes",
             _ => {
                 "canceling the wait, but the server goes on; SHOW MATERIALIZED VIEWS has the state of each view"
             }
@@ -159,6 +167,8 @@ impl ViewStatement {
         match self {
             Self::Create(_) => Some("CREATE MATERIALIZED VIEW"),
             Self::Drop { .. } => Some("DROP MATERIALIZED VIEW"),
+            Self::Index(IndexStatement::Create(_)) => Some("CREATE INDEX"),
+            Self::Index(IndexStatement::Drop { .. }) => Some("DROP INDEX"),
             Self::Refresh(_) => Some("REFRESH MATERIALIZED VIEW"),
             Self::Rename { .. } => Some("ALTER MATERIALIZED VIEW"),
             Self::ExplainCreate(_) | Self::Explain(_) | Self::Subscribe { .. } => None,

@@ -8,12 +8,14 @@ use datafusion::arrow::datatypes::{DataType, SchemaRef};
 use datafusion::error::DataFusionError;
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use futures_util::{StreamExt, stream};
+use futures_util::{StreamExt, TryStreamExt, stream};
 
+use super::change_filter::ChangeFilter;
 use super::client::{ViewClient, ViewDescription};
 use super::json::{Fields, fields_of, read_objects};
 use super::snapshots::Snapshot;
 use super::table::schema;
+use crate::answer::AnswerColumn;
 use crate::error::{QueryError, Result, code};
 use crate::functions::Context;
 use crate::topics::{Cluster, Follower};
@@ -24,8 +26,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) struct Subscription {
     cluster: Arc<Cluster>,
     view: Arc<ViewDescription>,
-    fields: Fields,
-    pub(crate) schema: SchemaRef,
+    pub(super) fields: Fields,
+    pub(super) filter: Option<ChangeFilter>,
+    schema: SchemaRef,
 }
 
 impl Subscription {
@@ -45,20 +48,38 @@ impl Subscription {
             .map(|(name, data_type)| (name.to_owned(), data_type))
             .chain(fields.clone())
             .collect();
-        Ok(Self { cluster, view, fields, schema: schema(&all) })
+        Ok(Self { cluster, view, fields, filter: None, schema: schema(&all) })
     }
 
-    /// Both sources have the columns `_key`, `_time` and `_value`.
-    pub(crate) fn stream(self, snapshot: Option<Snapshot>, follower: Follower) -> SendableRecordBatchStream {
+    pub(super) fn columns(&self) -> Vec<AnswerColumn> {
+        self.schema.fields().iter().map(|field| AnswerColumn::of_field(field)).collect()
+    }
+
+    /// Both sources have the columns `_key`, `_time` and `_value`. A snapshot that is not sent only tells the filter which rows match.
+    pub(crate) fn stream(
+        self,
+        snapshot: Option<Snapshot>,
+        sends_snapshot: bool,
+        follower: Follower,
+    ) -> SendableRecordBatchStream {
         let schema = Arc::clone(&self.schema);
         let next = |mut follower: Follower| async move {
             Ok::<_, DataFusionError>(Some((follower.next().await?, follower)))
         };
-        let records = Box::pin(stream::iter(snapshot).flatten().chain(stream::try_unfold(follower, next)));
+        let first = stream::iter(snapshot).flatten().map_ok(move |records| (records, sends_snapshot));
+        let records =
+            Box::pin(first.chain(stream::try_unfold(follower, next).map_ok(|records| (records, true))));
         let rows = stream::try_unfold(
             (self, records, Instant::now()),
-            |(subscription, mut records, mut checked)| async move {
-                let Some(next) = records.next().await.transpose()? else { return Ok(None) };
+            |(mut subscription, mut records, mut checked)| async move {
+                let Some((mut next, is_sent)) = records.next().await.transpose()? else { return Ok(None) };
+                if let Some(filter) = &mut subscription.filter {
+                    next = filter.apply(&next)?;
+                }
+                if !is_sent {
+                    next = RecordBatch::new_empty(next.schema());
+                }
+
                 let (rows, misfits) = subscription.rows(&next)?;
                 if misfits > 0 || checked.elapsed() > CHECK_INTERVAL {
                     subscription
@@ -75,12 +96,21 @@ impl Subscription {
     /// The subscription goes on while the server does not answer.
     async fn check(&self, limit: Duration) -> Result<()> {
         let described =
-            tokio::time::timeout(limit, ViewClient(&self.cluster).describe(&self.view.name)).await;
+            tokio::time::timeout(limit, ViewClient(&self.cluster).describe(&self.view.name, false)).await;
         match described {
             Ok(Ok(now)) if !now.shape.extends(&self.view.shape) => Err(QueryError::new(
                 code::REMOVED,
                 format!("the view {} now has other columns; subscribe again", now.name),
             )),
+            // The filter does not know which of the replaced rows it has sent.
+            Ok(Ok(now))
+                if self.filter.is_some() && self.view.only_appends && now.build != self.view.build =>
+            {
+                Err(QueryError::new(
+                    code::REMOVED,
+                    format!("the view {} was rebuilt; subscribe again", now.name),
+                ))
+            }
             Ok(Err(error)) if error.code == code::NO_TABLE => Err(error),
             _ => Ok(()),
         }

@@ -1,24 +1,23 @@
-//! A view as a table of a query. The view's tasks answer for single keys; all rows are the latest records of its topic.
+//! A view as a table of a query. The stores of its tasks serve a query that needs few rows; all rows are the latest records of its topic.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use datafusion::arrow::array::{ArrayRef, AsArray, RecordBatch, StringArray, StructArray};
 use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::catalog::{MemTable, Session, TableProvider};
-use datafusion::common::{ScalarValue, TableReference};
+use datafusion::common::TableReference;
 use datafusion::datasource::provider_as_source;
 use datafusion::error::Result as FusionResult;
 use datafusion::logical_expr::{
-    BinaryExpr, ColumnarValue, Expr, LogicalPlan, LogicalPlanBuilder, Operator, TableProviderFilterPushDown,
-    TableType, ident,
+    ColumnarValue, Expr, LogicalPlan, LogicalPlanBuilder, TableProviderFilterPushDown, TableType, ident,
 };
 use datafusion::physical_plan::ExecutionPlan;
 
+use super::access::{self, Access, Demand};
 use super::client::{ViewClient, ViewDescription};
-use super::json::{Fields, fields_of, read_objects};
-use super::operators::result::KeyWriter;
-use super::operators::task_of;
+use super::json::{Fields, fields_named, fields_of, read_objects};
 use crate::dialect::plans;
 use crate::error::Result;
 use crate::functions::call::of_arrays;
@@ -27,14 +26,20 @@ use crate::functions::{Context, Typed};
 use crate::notices::Notices;
 use crate::topics::Cluster;
 
-/// With more keys than these, a query reads the topic.
-const KEYS_MAX: usize = 1000;
+/// A query that needs more rows than these reads the topic.
+const SCANNED_ROWS_MAX: usize = 20_000;
 
-#[derive(Debug)]
+/// A scan with too few matching rows is repeated with this many times the rows.
+const SCAN_GROWTH: usize = 8;
+
+#[derive(Debug, Clone)]
 pub(crate) struct ViewTable {
     cluster: Arc<Cluster>,
-    view: Arc<ViewDescription>,
-    fields: Fields,
+    pub(super) view: Arc<ViewDescription>,
+    pub(super) fields: Fields,
+    demand: Option<Demand>,
+    /// Two scans of the stores could see different commits, while those of the topic end at the same offsets.
+    pub(super) is_read_once: Arc<AtomicBool>,
     /// The latest records, with the column `_value`.
     records: Arc<dyn TableProvider>,
     /// The tasks know nothing of an earlier time.
@@ -50,54 +55,88 @@ impl ViewTable {
         context: &Context,
         notices: Notices,
     ) -> Result<Self> {
-        Ok(Self { cluster, fields: fields_of(&view.shape, context)?, view, records, is_current, notices })
+        Ok(Self {
+            cluster,
+            fields: fields_of(&view.shape, context)?,
+            view,
+            demand: None,
+            is_read_once: Arc::default(),
+            records,
+            is_current,
+            notices,
+        })
     }
 
-    fn key(&self) -> impl Iterator<Item = &(String, DataType)> {
-        self.view
-            .shape
-            .key
-            .iter()
-            .flatten()
-            .filter_map(|name| self.fields.iter().find(|(own, _)| own == name))
+    pub(super) fn with_demand(self, demand: Demand) -> Self {
+        Self { demand: Some(demand), ..self }
     }
 
-    /// The keys that some conditions leave, each with its task.
-    fn wanted_keys(&self, filters: &[Expr]) -> Option<Vec<(i32, String)>> {
-        let mut keys: Vec<Vec<&ScalarValue>> = self.view.shape.key.as_ref().map(|_| vec![Vec::new()])?;
-        for column in self.key() {
-            let values = filters.iter().find_map(|filter| wanted_values(filter, column))?;
-            keys = keys
-                .iter()
-                .flat_map(|key| values.iter().map(move |value| [key, &[*value][..]].concat()))
-                .take(KEYS_MAX + 1)
-                .collect();
+    /// The stores have only the current rows, and do not know of hidden fields.
+    pub(super) fn may_use_stores(&self) -> bool {
+        self.is_current && self.cluster.source.masks.of(&self.view.name).is_empty()
+    }
+
+    pub(super) fn key(&self) -> Option<Fields> {
+        fields_named(&self.fields, self.view.shape.key.as_ref()?)
+    }
+
+    fn indexes(&self) -> Vec<Fields> {
+        self.view.indexes.iter().filter_map(|(_, columns)| fields_named(&self.fields, columns)).collect()
+    }
+
+    /// At least the rows that the query needs, with the name of their source, if the stores can provide them.
+    async fn stored_rows(&self, filters: &[Expr], demand: Option<&Demand>) -> Option<(String, Vec<String>)> {
+        let key = self.key();
+        if let Some(keys) = key.as_ref().and_then(|key| access::wanted_keys(key, filters, self.view.tasks)) {
+            return Some((
+                "view_lookup".to_owned(),
+                ViewClient(&self.cluster).rows(&self.view, &keys).await.ok()?,
+            ));
         }
-        let (names, mut written): (Vec<&String>, _) =
-            (self.key().map(|(name, _)| name).collect(), Vec::new());
-        for key in &keys {
-            let values = key.iter().map(|value| value.to_array().ok()).collect::<Option<Vec<_>>>()?;
-            let (mut key, mut route) = Default::default();
-            KeyWriter::new(&names, &values).ok()?.write(&mut key, &mut route, 0);
-            written.push((task_of(&route, self.view.tasks), key));
+
+        if self.view.only_appends || !self.is_read_once.load(Ordering::Relaxed) {
+            return None;
         }
-        written.sort_unstable();
-        written.dedup();
-        (keys.len() <= KEYS_MAX).then_some(written)
+        for mut access in access::choose(&key.unwrap_or_default(), &self.indexes(), filters, demand) {
+            if let Some(rows) = self.scanned_rows(&mut access, demand).await.ok()? {
+                let source = access.scan.index.map(|columns| format!("view_index[{}]", columns.join(", ")));
+                return Some((source.unwrap_or_else(|| "view_store".to_owned()), rows));
+            }
+        }
+        None
     }
 
-    /// The records with the wanted keys, if their tasks answer. Those do not know of hidden fields.
-    async fn looked_up(&self, filters: &[Expr]) -> Option<Arc<dyn TableProvider>> {
-        let keys = self
-            .wanted_keys(filters)
-            .filter(|_| self.is_current && self.cluster.source.masks.of(&self.view.name).is_empty())?;
-        let rows = ViewClient(&self.cluster).rows(&self.view.name, &keys).await.ok()?;
-        let rows =
-            RecordBatch::try_from_iter([("_value", Arc::new(StringArray::from(rows)) as ArrayRef)]).ok()?;
-        Some(Arc::new(MemTable::try_new(rows.schema(), vec![vec![rows]]).ok()?))
+    /// `None` if the index is not built, or the scan has too many rows.
+    async fn scanned_rows(
+        &self,
+        access: &mut Access,
+        demand: Option<&Demand>,
+    ) -> Result<Option<Vec<String>>> {
+        let demand = demand.zip(access.sorted_keys);
+        let mut count = demand.map_or(SCANNED_ROWS_MAX, |(demand, _)| demand.count.saturating_add(1));
+        loop {
+            access.scan.count = count.min(SCANNED_ROWS_MAX);
+            let Some(rows) = ViewClient(&self.cluster).scan(&self.view, &access.scan).await? else {
+                return Ok(None);
+            };
+            let is_enough = rows.len() < access.scan.count
+                || demand.map_or(Ok(false), |(demand, sorted_keys)| {
+                    demand.is_met(&rows, &self.fields, sorted_keys)
+                })?;
+            if is_enough || count >= SCANNED_ROWS_MAX {
+                return Ok(is_enough.then_some(rows));
+            }
+            count *= SCAN_GROWTH;
+        }
     }
 
-    fn columns(&self, records: Arc<dyn TableProvider>, fields: Fields) -> Result<LogicalPlan> {
+    /// `EXPLAIN` shows the name of the `source`.
+    fn columns(
+        &self,
+        source: String,
+        records: Arc<dyn TableProvider>,
+        fields: Fields,
+    ) -> Result<LogicalPlan> {
         let records = LogicalPlanBuilder::scan(
             TableReference::bare(&*self.view.name),
             provider_as_source(records),
@@ -108,7 +147,7 @@ impl ViewTable {
             return plans::project(records, Vec::new());
         }
         let row_type = record_of(fields.iter().map(|(name, data_type)| (name.as_str(), data_type.clone())));
-        let row = Typed::new(ident("\0row"), row_type.clone());
+        let row = Typed::new(ident("row#"), row_type.clone());
         let column = |(index, (name, data_type)): (usize, &(String, DataType))| {
             let take = move |rows: &[ColumnarValue], count| {
                 Ok(Arc::clone(rows[0].to_array(count)?.as_struct().column(index)))
@@ -129,42 +168,15 @@ impl ViewTable {
             }
             Ok(Arc::new(StructArray::try_new(schema.fields().clone(), columns, None)?) as ArrayRef)
         };
-        let rows = of_arrays(
-            "view_row",
-            vec![Typed::new(ident("_value"), DataType::Utf8)],
-            row_type,
-            Box::new(read),
-        );
-        plans::project(plans::project(records, vec![rows.expr.alias("\0row")])?, columns)
+        let rows =
+            of_arrays(source, vec![Typed::new(ident("_value"), DataType::Utf8)], row_type, Box::new(read));
+        plans::project(plans::project(records, vec![rows.expr.alias("row#")])?, columns)
     }
 }
 
 pub(super) fn schema(fields: &[(String, DataType)]) -> SchemaRef {
     let fields = fields.iter().map(|(name, data_type)| Field::new(name, data_type.clone(), true));
     Arc::new(Schema::new(fields.collect::<Vec<_>>()))
-}
-
-/// The values that a condition leaves for a column. Doubles have two zeros, and so two keys for one value.
-fn wanted_values<'e>(
-    filter: &'e Expr,
-    column @ (name, data_type): &(String, DataType),
-) -> Option<Vec<&'e ScalarValue>> {
-    let is_column =
-        |expr: &Expr| expr.try_as_col().is_some_and(|own| own.name == *name) && !data_type.is_floating();
-    let value = |expr: &'e Expr| expr.as_literal().filter(|value| value.data_type() == *data_type);
-    match filter {
-        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) if is_column(left) => {
-            Some(vec![value(right)?])
-        }
-        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) if is_column(right) => {
-            Some(vec![value(left)?])
-        }
-        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Or, right }) => {
-            Some([wanted_values(left, column)?, wanted_values(right, column)?].concat())
-        }
-        Expr::InList(list) if !list.negated && is_column(&list.expr) => list.list.iter().map(value).collect(),
-        _ => None,
-    }
 }
 
 #[async_trait]
@@ -179,8 +191,9 @@ impl TableProvider for ViewTable {
 
     fn supports_filters_pushdown(&self, filters: &[&Expr]) -> FusionResult<Vec<TableProviderFilterPushDown>> {
         use TableProviderFilterPushDown::{Inexact, Unsupported};
-        let is_of_key = |filter: &Expr| self.key().any(|column| wanted_values(filter, column).is_some());
-        Ok(filters.iter().map(|filter| if is_of_key(filter) { Inexact } else { Unsupported }).collect())
+        let columns = [self.key().unwrap_or_default(), self.indexes().concat()].concat();
+        let narrows = |filter: &Expr| columns.iter().any(|column| access::narrows(filter, column));
+        Ok(filters.iter().map(|filter| if narrows(filter) { Inexact } else { Unsupported }).collect())
     }
 
     async fn scan(
@@ -188,13 +201,29 @@ impl TableProvider for ViewTable {
         state: &dyn Session,
         projection: Option<&Vec<usize>>,
         filters: &[Expr],
-        _: Option<usize>,
+        limit: Option<usize>,
     ) -> FusionResult<Arc<dyn ExecutionPlan>> {
-        let records = self.looked_up(filters).await.unwrap_or_else(|| Arc::clone(&self.records));
+        let limit = limit.filter(|_| filters.is_empty()).map(|count| Demand {
+            count,
+            order: Vec::new(),
+            condition: None,
+        });
+        let mut source = "view_row".to_owned();
+        let mut records = Arc::clone(&self.records);
+        if self.may_use_stores()
+            && let Some((name, rows)) =
+                self.stored_rows(filters, self.demand.as_ref().or(limit.as_ref())).await
+        {
+            let rows =
+                RecordBatch::try_from_iter([("_value", Arc::new(StringArray::from(rows)) as ArrayRef)])?;
+            records = Arc::new(MemTable::try_new(rows.schema(), vec![vec![rows]])?);
+            source = name;
+        }
+
         let fields = projection.map_or_else(
             || self.fields.clone(),
             |used| used.iter().map(|index| self.fields[*index].clone()).collect(),
         );
-        state.create_physical_plan(&self.columns(records, fields)?).await
+        state.create_physical_plan(&self.columns(source, records, fields)?).await
     }
 }

@@ -3,6 +3,7 @@
 //! A topic cannot be renamed, and so a view cannot. But dbt replaces a view by creating another one, swapping the names and dropping the old
 //! one, all in one transaction. So only the outcome of a transaction is carried out, and that is a replacement.
 
+use super::index_statement::IndexStatement;
 use super::statement::{CreateView, ViewStatement, quoted};
 use crate::error::{QueryError, Result, code};
 
@@ -32,6 +33,25 @@ fn drop_text(name: &str, if_exists: bool, cascades: bool) -> String {
     let (condition, cascade) =
         (if if_exists { "IF EXISTS " } else { "" }, if cascades { " CASCADE" } else { "" });
     format!("DROP MATERIALIZED VIEW {condition}{}{cascade}", quoted(name))
+}
+
+/// A view that is dropped and created again is `replaced`, and so still has its indexes. A new index takes the place of such a one.
+fn index_changes(statements: Vec<IndexStatement>, replaced: &[String]) -> Vec<ViewChange> {
+    let mut texts = Vec::new();
+    for mut statement in statements {
+        if let IndexStatement::Create(index) = &mut statement
+            && replaced.contains(&index.view)
+        {
+            let former = |name| {
+                IndexStatement::Drop { names: vec![name], view: Some(index.view.clone()), if_exists: true }
+                    .text()
+            };
+            texts.extend(index.name.clone().map(former));
+            index.if_not_exists |= index.name.is_none();
+        }
+        texts.push(statement.text());
+    }
+    texts.into_iter().map(|text| ViewChange { text, drop: None }).collect()
 }
 
 impl PendingViews {
@@ -65,15 +85,53 @@ impl PendingViews {
     pub(crate) fn take_creations(&mut self) -> Option<Self> {
         self.statements
             .iter()
-            .all(|statement| matches!(statement, ViewStatement::Create(view) if !view.replaces))
+            .all(|statement| {
+                matches!(
+                    statement,
+                    ViewStatement::Create(CreateView { replaces: false, .. })
+                        | ViewStatement::Index(IndexStatement::Create(_))
+                )
+            })
             .then(|| {
                 self.savepoints.iter_mut().for_each(|(_, count)| *count = 0);
                 Self { statements: std::mem::take(&mut self.statements), savepoints: Vec::new() }
             })
     }
 
+    /// The statements about indexes, as they must be after all others have run.
+    fn index_statements(&self) -> Vec<IndexStatement> {
+        let mut changes = Vec::new();
+        for statement in &self.statements {
+            changes.retain_mut(|change| {
+                match (change, statement) {
+                    (IndexStatement::Create(index), ViewStatement::Rename { from, to })
+                        if index.view == *from =>
+                    {
+                        index.view.clone_from(to)
+                    }
+                    (IndexStatement::Create(index), ViewStatement::Drop { names, .. }) => {
+                        return !names.contains(&index.view);
+                    }
+                    // The index may have gone with its view or its column.
+                    (
+                        IndexStatement::Drop { if_exists, .. },
+                        ViewStatement::Drop { .. } | ViewStatement::Create(_),
+                    ) => *if_exists = true,
+                    _ => {}
+                }
+                true
+            });
+            if let ViewStatement::Index(change) = statement {
+                changes.push(change.clone());
+            }
+        }
+
+        changes
+    }
+
     /// What all statements amount to.
     pub(crate) fn outcome(self) -> Result<Vec<ViewChange>> {
+        let indexes = self.index_statements();
         // Existing views with their new names; and those that go, with whether a new view may take their place.
         let (mut moved, mut dropped) = (Vec::<(String, String)>::new(), Vec::<(String, String, bool)>::new());
         let mut created = Vec::<CreateView>::new();
@@ -106,16 +164,23 @@ impl PendingViews {
             return Err(no_rename(name));
         }
         let mut creations = Vec::new();
+        let mut replaced = Vec::new();
         for mut view in created {
             let drop = dropped
                 .extract_if(.., |(_, name, is_replaceable)| *is_replaceable && *name == view.name)
                 .last();
             if drop.is_some() {
                 (view.replaces, view.if_not_exists) = (true, false);
+                replaced.push(view.name.clone());
             }
             creations.push(ViewChange { text: view.text(), drop: drop.map(|(text, ..)| text) });
         }
-        Ok(dropped.into_iter().map(|(text, ..)| ViewChange { text, drop: None }).chain(creations).collect())
+        Ok(dropped
+            .into_iter()
+            .map(|(text, ..)| ViewChange { text, drop: None })
+            .chain(creations)
+            .chain(index_changes(indexes, &replaced))
+            .collect())
     }
 }
 
@@ -150,6 +215,19 @@ mod tests {
             create materialized view if not exists "db"."public"."v__tmp" ("N") with (key = 'N') as select 1 with data;
             alter materialized view public.v rename to v__backup; alter materialized view v__tmp rename to v;
             drop materialized view if exists v__backup cascade"#,
+        ));
+    }
+
+    #[test]
+    fn indexes_follow_their_views() {
+        expect![[r#"
+            CREATE OR REPLACE MATERIALIZED VIEW "v" AS select 1
+            DROP INDEX IF EXISTS "i" ON "v"
+            CREATE INDEX "i" ON "v" ("b")
+        "#]]
+        .assert_eq(&outcome(
+            "create index on v (a); drop materialized view v; create materialized view t as select 1;
+            create index i on t (b); alter materialized view t rename to v",
         ));
     }
 

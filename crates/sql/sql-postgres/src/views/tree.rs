@@ -83,6 +83,20 @@ impl Space {
         bytes
     }
 
+    /// The key in the store of the root to which a page belongs, if that is of this collection. An entry outside a tree is its own root.
+    pub(super) fn root_of(self, page: &[u8]) -> Option<Vec<u8>> {
+        let (space @ [.., kind], rest) = page.split_first_chunk::<5>()?;
+        if space[..2] != (self.0 as u16).to_be_bytes() || space[2..4] != (self.1 as u16).to_be_bytes() {
+            return None;
+        }
+
+        let mut key = Reader(rest);
+        if kind & 2 != 0 {
+            key.long().ok()?;
+        }
+        Some([&space[..4], &[kind & !2], key.0].concat())
+    }
+
     pub(super) fn tree(self, key: &[u8]) -> Tree {
         Tree { root: self.key(key) }
     }
@@ -412,5 +426,19 @@ mod tests {
             state.commit(0).unwrap();
         }
         assert_eq!(state.first(0), None);
+    }
+
+    #[test]
+    fn page_names_its_root() {
+        let tree = Space(3, 0).tree(b"key");
+        let mut number = Vec::new();
+        write_integer(&mut number, 300);
+
+        for page in [tree.root.clone(), tree.page_key(&number)] {
+            assert_eq!(
+                [Space(3, 0), Space(3, 1), Space(2, 0)].map(|space| space.root_of(&page)),
+                [Some(tree.root.clone()), None, None]
+            );
+        }
     }
 }

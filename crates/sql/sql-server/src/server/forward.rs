@@ -33,7 +33,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const SUMMARY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How long to wait for servers whose answers are not needed.
-const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(2);
+pub(super) const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(2);
 
 /// A query for other servers.
 pub(super) struct Forwarded<'a> {

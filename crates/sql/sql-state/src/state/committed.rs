@@ -7,17 +7,19 @@
 //! | 0 | | the [`Checkpoint`] |
 //! | 2 × store + 1 | key of the entry | time and values, as in the changelog |
 //! | 2 × store + 2 | time, key of the entry | empty; this index finds expired windows |
+//! | 254 | an entry of a [secondary index](super::sorted_indexes) | |
 //!
-//! The index has at least one time of each entry that is not later than the entry's own. When this time expires but the
+//! The index of windows has at least one time of each entry that is not later than the entry's own. When this time expires but the
 //! entry does not, the index gets the entry's own time.
 
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 
 use super::codec::time_of;
+use super::sorted_indexes::SortedIndexes;
 use super::vector_index::VectorIndex;
 use super::{Batch, Change, KeyValues, Order, StoreError, StoreId, Stored, key_behind, stored};
 
@@ -87,7 +89,9 @@ type ReadValue<'a> = dyn Fn() -> Result<Stored, StoreError> + 'a;
 /// The committed entries of a task, for its operators and for pull queries.
 #[derive(Debug, Clone)]
 pub struct Committed {
-    entries: Arc<dyn KeyValues>,
+    pub(super) entries: Arc<dyn KeyValues>,
+    /// Each write holds this lock.
+    pub(super) sorted: Arc<RwLock<SortedIndexes>>,
     /// Each was added by the first search in its column.
     indexes: Arc<Mutex<Vec<Arc<VectorIndex>>>>,
 }
@@ -96,7 +100,7 @@ const fn entry_prefix(store: StoreId) -> u8 {
     2 * store as u8 + 1
 }
 
-fn entry_key(store: StoreId, key: &[u8]) -> Vec<u8> {
+pub(super) fn entry_key(store: StoreId, key: &[u8]) -> Vec<u8> {
     [&[entry_prefix(store)], key].concat()
 }
 
@@ -120,7 +124,7 @@ impl Committed {
     /// If there are too many stores. No statement can cause this.
     pub(crate) fn new(entries: Arc<dyn KeyValues>, stores: usize) -> Self {
         assert!(stores <= STORES_MAX, "a task has {stores} stores");
-        Self { entries, indexes: Arc::default() }
+        Self { entries, sorted: Arc::default(), indexes: Arc::default() }
     }
 
     pub fn get(&self, store: StoreId, key: &[u8]) -> Result<Option<Stored>, StoreError> {
@@ -206,7 +210,7 @@ impl Committed {
             keys.map(<[u8]>::to_vec).collect()
         };
         let changed: Vec<_> = indexes.iter().map(|index| (Arc::clone(index), keys_of(index))).collect();
-        self.entries.write(batch)?;
+        self.sorted.write().write(self, batch)?;
         drop(indexes);
         changed.into_iter().try_for_each(|(index, keys)| index.update(self, keys))
     }
@@ -259,6 +263,11 @@ impl Committed {
             false
         })?;
         Ok(first)
+    }
+
+    /// Fails if the task was deleted or opened again, so that a read before this call may have missed entries.
+    pub fn check_is_open(&self) -> Result<(), StoreError> {
+        self.entries.write(Batch::new())
     }
 
     /// Another process has taken over the task.

@@ -11,6 +11,7 @@ mod committed;
 mod disk;
 mod memory;
 mod recent;
+mod sorted_indexes;
 mod task_state;
 #[cfg(test)]
 mod tests;
@@ -23,6 +24,7 @@ use std::time::Instant;
 pub use self::committed::{Checkpoint, Committed, Position, StoreSpec};
 pub use self::disk::StateDirectory;
 pub use self::memory::Memory;
+pub use self::sorted_indexes::{SORT_KEY_BYTES_MAX, SortKeys, VisitRow, prefix_range};
 pub use self::task_state::{Change, TaskState};
 pub use self::vector_index::{VectorIndex, VectorMemory};
 use crate::Value;
@@ -78,7 +80,7 @@ pub trait State {
 /// State cannot be read or written.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("cannot read or write the state of the query: {0}")]
-pub struct StoreError(pub(crate) String);
+pub struct StoreError(pub String);
 
 fn stored(bytes: &[u8]) -> Result<Stored, StoreError> {
     codec::read_record(bytes).map_err(|error| StoreError(error.to_string()))

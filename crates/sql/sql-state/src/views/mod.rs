@@ -5,6 +5,7 @@
 
 mod definition;
 mod progress;
+mod scan;
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -15,11 +16,15 @@ use ottla_service::ServiceClient;
 
 pub use self::definition::{Definition, Shape, Truncation, ViewSource};
 pub use self::progress::{Progress, Staleness};
+pub use self::scan::Scan;
 use crate::Failure;
-use crate::state::{Committed, State};
+use crate::state::{Committed, SortKeys, State};
 
 /// How the id of a view's query begins. The name of the view and a random part follow.
 pub const QUERY_PREFIX: &str = "MV_";
+
+/// The `client.id` with which queries read topics, and by which quotas find them.
+pub const QUERY_CLIENT_ID: &str = "ottla-query";
 
 /// Plans a view. The error says why it cannot be kept up to date.
 pub type Compile = fn(&Definition) -> Result<Arc<dyn Circuit>, String>;
@@ -45,6 +50,18 @@ pub trait Circuit: Debug + Send + Sync {
 
     /// The row with this key of a record, among the entries of a task.
     fn row(&self, entries: &Committed, progress: &Progress, key: &[u8]) -> Result<StoredRow, Failure>;
+
+    /// The definition of an index on these columns. The error says why there can be none.
+    fn index(&self, columns: &[String]) -> Result<Arc<dyn SortKeys>, Failure>;
+
+    /// Calls `each` with the position and the value of the rows that a task has for a scan, until it returns `false`. Returns `false` if the
+    /// index is not built.
+    fn scan(
+        &self,
+        entries: &Committed,
+        scan: &Scan,
+        each: &mut dyn FnMut(&[u8], Vec<u8>) -> bool,
+    ) -> Result<bool, Failure>;
 
     /// Calls `each` with the rows among the entries of a task, until it returns `false`.
     fn each_row(

@@ -110,7 +110,7 @@ pub struct PersistentQuery {
 impl PersistentQuery {
     /// Whether it keeps a materialized view up to date. Its sink is then no stream or table.
     pub fn is_view(&self) -> bool {
-        self.id.starts_with(crate::views::QUERY_PREFIX)
+        self.id.starts_with(ottla_sql_state::views::QUERY_PREFIX)
     }
 }
 

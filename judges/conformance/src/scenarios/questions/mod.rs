@@ -49,7 +49,14 @@ pub(super) const VIEW_FAILOVER: Scenario = Scenario {
     about: "materialized views beside PostgreSQL, on three nodes that are killed",
     is_of_our_tools: true,
     run: |bed, report| {
-        run(bed, report, &[&[Part { name: "failover", program: "views.failover", node: NodeKind::Three }]])
+        run(
+            bed,
+            report,
+            &[&[
+                Part { name: "failover", program: "views.failover", node: NodeKind::Three },
+                Part { name: "reads", program: "view_reads.failover", node: NodeKind::Three },
+            ]],
+        )
     },
 };
 
@@ -105,6 +112,8 @@ const PARTS: &[&[Part]] = &[
 const VIEW_PARTS: &[&[Part]] = &[
     &[
         Part { name: "generated", program: "views", node: NodeKind::Plain(&[]) },
+        Part { name: "answers", program: "view_answers", node: NodeKind::Plain(&[]) },
+        Part { name: "reads", program: "view_reads", node: NodeKind::WithViews },
         Part { name: "secured", program: "view_users.secured", node: NodeKind::Secured },
     ],
     &[

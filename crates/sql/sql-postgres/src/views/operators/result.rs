@@ -87,6 +87,24 @@ impl ViewRows {
         Ok(row.map_or(StoredRow::Missing, StoredRow::Value))
     }
 
+    /// The row with this key in the store, and the number of its copies.
+    pub(in crate::views) fn stored_row(
+        &self,
+        space: Space,
+        entries: &dyn Entries,
+        key: &[u8],
+    ) -> Result<Option<(Vec<u8>, i64)>> {
+        if let Keys::Columns(_) = self.keys {
+            let tree = space.tree(&key[space.key(&[]).len()..]);
+            return Ok(tree.first(entries, Direction::Forward)?.map(|row| (row, 1)));
+        }
+
+        let Some(entry) = entries.bytes(key)? else { return Ok(None) };
+        let mut reader = Reader(&entry);
+        let copies = reader.long()?;
+        Ok((copies > 0).then(|| (reader.0.to_vec(), copies)))
+    }
+
     pub(in crate::views) fn each_row(
         &self,
         space: Space,

@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use ottla_service::{Caller, ServiceClient};
 use ottla_sql::plan::{Origin, QueryNames, Rules};
 use ottla_sql_state::views::{Compile, Definition};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
+use tokio::sync::{Notify, Semaphore};
 
+use super::indexes::Index;
 use super::progress::CachedState;
 use crate::server::commands::Command;
 use crate::server::engine::Engine;
@@ -19,6 +22,10 @@ use crate::tasks::{Job, Turn, ViewJob};
 pub(in crate::server) struct Views {
     pub(super) compile: Option<Compile>,
     all: Mutex<BTreeMap<String, View>>,
+    /// Wakes the builder of indexes.
+    pub(super) indexes_changed: Notify,
+    /// Limits the scans that read the stores at the same time.
+    pub(super) scans: Arc<Semaphore>,
 }
 
 #[derive(Debug, Clone)]
@@ -27,6 +34,7 @@ pub(in crate::server) struct View {
     pub(in crate::server) current: Arc<Build>,
     /// It takes over once it has caught up.
     pub(in crate::server) next: Option<Arc<Build>>,
+    pub(super) indexes: Arc<Vec<Index>>,
 }
 
 /// One query of a view.
@@ -43,6 +51,8 @@ pub(in crate::server) struct Build {
     /// The id of the build by which this server would replace it.
     pub(super) next_id: String,
     pub(super) state: CachedState,
+    /// Whether a query has asked this server for rows in the order of the key.
+    pub(super) needs_key_index: AtomicBool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,11 +73,24 @@ pub(in crate::server) enum ViewCommand {
     Drop {
         name: String,
     },
+    CreateIndex {
+        view: String,
+        index: Index,
+    },
+    DropIndex {
+        view: String,
+        index: String,
+    },
 }
 
 impl Views {
     pub(in crate::server) fn new(compile: Option<Compile>) -> Self {
-        Self { compile, all: Mutex::default() }
+        Self {
+            compile,
+            all: Mutex::default(),
+            indexes_changed: Notify::new(),
+            scans: Arc::new(Semaphore::new(super::lookups::SCANS_MAX)),
+        }
     }
 
     pub(in crate::server) fn get(&self, name: &str) -> Option<View> {
@@ -76,6 +99,13 @@ impl Views {
 
     pub(in crate::server) fn all(&self) -> Vec<View> {
         self.all.lock().values().cloned().collect()
+    }
+
+    fn change_indexes(&self, view: &str, change: impl FnOnce(&mut Vec<Index>)) {
+        if let Some(view) = self.all.lock().get_mut(view) {
+            change(Arc::make_mut(&mut view.indexes));
+        }
+        self.indexes_changed.notify_one();
     }
 
     pub(in crate::server) fn clear(&self) {
@@ -149,6 +179,7 @@ impl Build {
             starts,
             obstacle: Mutex::default(),
             state: CachedState::default(),
+            needs_key_index: AtomicBool::new(false),
         }
     }
 
@@ -186,6 +217,10 @@ impl ViewCommand {
             }
             Self::Swap { name, id } => json!({ "action": "swap", "name": name, "id": id }),
             Self::Drop { name } => json!({ "action": "drop", "name": name }),
+            Self::CreateIndex { view, index } => {
+                json!({ "action": "createIndex", "name": view, "index": index.name, "columns": index.columns })
+            }
+            Self::DropIndex { view, index } => json!({ "action": "dropIndex", "name": view, "index": index }),
         };
         json!({ "version": 1, "statement": "DROP TYPE IF EXISTS `materialized view`;", "properties": {}, "view": view }).to_string().into()
     }
@@ -204,6 +239,14 @@ impl ViewCommand {
             },
             "swap" => Self::Swap { name: text("name")?, id: text("id")? },
             "drop" => Self::Drop { name: text("name")? },
+            "createIndex" => Self::CreateIndex {
+                view: text("name")?,
+                index: Index {
+                    name: text("index")?,
+                    columns: serde_json::from_value(view["columns"].clone()).ok()?,
+                },
+            },
+            "dropIndex" => Self::DropIndex { view: text("name")?, index: text("index")? },
             _ => return None,
         })
     }
@@ -219,22 +262,29 @@ impl ViewCommand {
                     tracing::warn!(view = name, error, "a materialized view cannot start");
                 }
                 let view = match &old {
-                    Some(old) => View { current: Arc::clone(&old.current), next: Some(build) },
-                    None => View { current: build, next: None },
+                    Some(old) => View { next: Some(build), ..old.clone() },
+                    None => View { current: build, next: None, indexes: Arc::default() },
                 };
                 views.all.lock().insert(name, view);
                 old.and_then(|old| old.next).into_iter().collect()
             }
             Self::Swap { name, id } => match views.get(&name) {
-                Some(View { current, next: Some(next) }) if next.id == id => {
+                Some(View { current, next: Some(next), mut indexes }) if next.id == id => {
                     *next.job.turn.lock() = Turn::After(current.group.clone());
-                    views.all.lock().insert(name, View { current: next, next: None });
+                    Arc::make_mut(&mut indexes).retain(|index| index.fits(&next.definition().shape));
+                    views.all.lock().insert(name, View { current: next, next: None, indexes });
                     vec![current]
                 }
                 _ => Vec::new(),
             },
             Self::Drop { name } => {
                 views.all.lock().remove(&name).iter().flat_map(View::builds).cloned().collect()
+            }
+            Self::CreateIndex { view, index } => {
+                return views.change_indexes(&view, |indexes| indexes.push(index));
+            }
+            Self::DropIndex { view, index } => {
+                return views.change_indexes(&view, |indexes| indexes.retain(|other| other.name != index));
             }
         };
         for build in ended {
@@ -257,7 +307,10 @@ mod tests {
             owner: Caller::local_anonymous(),
             starts,
         };
-        for command in [build, ViewCommand::Drop { name: "v".to_owned() }] {
+        let index = Index { name: "i".to_owned(), columns: vec!["a".to_owned()] };
+        let create_index = ViewCommand::CreateIndex { view: "v".to_owned(), index };
+        let drop_index = ViewCommand::DropIndex { view: "v".to_owned(), index: "i".to_owned() };
+        for command in [build, create_index, drop_index, ViewCommand::Drop { name: "v".to_owned() }] {
             assert!(
                 Command::from_bytes(&command.to_bytes())
                     .unwrap()

@@ -1,21 +1,59 @@
-//! Reads the rows with some keys from the stores of a view, here or on other servers. After an error the caller reads the view's topic.
+//! Reads rows from the stores of a view, here or on other servers. After an error the caller reads the view's topic.
+//!
+//! A forwarded request names the `build`, and is answered only from this process.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use ottla_sql_state::views::{Progress, StoredRow};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use ottla_sql::state::Committed;
+use ottla_sql_state::views::{Circuit, Progress, QUERY_CLIENT_ID, Scan, StoredRow};
 use serde_json::{Value, json};
 
 use super::Build;
 use crate::rights::Rights;
 use crate::server::engine::Engine;
-use crate::server::error::ApiError;
-use crate::server::forward::{self, MISDIRECTED};
+use crate::server::error::{ApiError, TOO_LARGE};
+use crate::server::forward::{self, MISDIRECTED, STRAGGLER_TIMEOUT};
+use crate::tasks::Job;
 
 /// How long to wait for a commit, and for another server.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// `keys` has each key with its task. A forwarded request names the `build`, and is answered only from this process.
+/// The scans that read the stores at the same time.
+pub(super) const SCANS_MAX: usize = 4;
+
+/// What one server returns for a scan. The commits of a task wait while it is read.
+const SCAN_BYTES_MAX: usize = 4 << 20;
+
+/// The memory of a row beside its text.
+const ROW_OVERHEAD: usize = 128;
+
+/// The answers by the index of a key, or by the number of a task.
+type Found = BTreeMap<usize, Value>;
+
+fn elsewhere() -> ApiError {
+    ApiError::new(MISDIRECTED, "a task of the view is being moved")
+}
+
+/// The job, if it is of the build for which the caller has planned its request.
+fn job_of(engine: &Engine, build: &Build, body: &Value) -> Result<Arc<Job>, ApiError> {
+    let is_same =
+        ["build", "plannedFor"].iter().all(|member| body[member].as_str().is_none_or(|id| id == build.id));
+    build.running(engine).filter(|_| is_same).ok_or_else(elsewhere)
+}
+
+async fn local_store(build: &Build, job: &Job, task: i32) -> Result<Option<Committed>, ApiError> {
+    let Some((runner, entries)) = job.stores.get(task) else { return Ok(None) };
+    // A caller that has seen a commit must find its rows.
+    drop(tokio::time::timeout(TIMEOUT, build.job.commits[runner].lock()).await.map_err(|_| elsewhere())?);
+    Ok(Some(entries))
+}
+
+/// Returns the rows with the `keys`, each of which comes with its task.
 pub(super) async fn rows(
     engine: &Engine,
     rights: &Rights,
@@ -23,53 +61,145 @@ pub(super) async fn rows(
     body: &Value,
 ) -> Result<Value, ApiError> {
     rights.require_rows(&build.definition().name)?;
-    let elsewhere = || ApiError::new(MISDIRECTED, "a task of the view is being moved");
     let keys: Vec<(i32, String)> = serde_json::from_value(body["keys"].clone())
         .map_err(|error| ApiError::bad_request(error.to_string()))?;
-    let job = build
-        .running(engine)
-        .filter(|_| body["build"].as_str().is_none_or(|id| id == build.id))
-        .ok_or_else(elsewhere)?;
+    let job = job_of(engine, build, body)?;
     let circuit = build.job.circuit().await.map_err(ApiError::failed)?;
-    // By the index of the key.
-    let mut found = BTreeMap::<usize, Option<String>>::new();
+
+    let mut found = Found::new();
     for (index, (task, key)) in keys.iter().enumerate() {
-        let Some((runner, entries)) = job.stores.get(*task) else { continue };
-        // A caller that has seen a commit must find its rows.
-        drop(tokio::time::timeout(TIMEOUT, build.job.commits[runner].lock()).await.map_err(|_| elsewhere())?);
+        let Some(entries) = local_store(build, &job, *task).await? else { continue };
         let row = circuit
             .row(&entries, &Progress::default(), key.as_bytes())
             .map_err(|failure| ApiError::failed(failure.0))?;
-        found.insert(index, if let StoredRow::Value(row) = row { String::from_utf8(row).ok() } else { None });
+        if row == StoredRow::Missing {
+            entries.check_is_open().map_err(|_| elsewhere())?;
+        }
+        found.insert(
+            index,
+            if let StoredRow::Value(row) = row { String::from_utf8(row).ok().into() } else { Value::Null },
+        );
     }
     if body["build"].is_string() {
         return Ok(json!({ "found": Vec::from_iter(found) }));
     }
-    if found.len() < keys.len() {
-        let forwarded = json!({ "name": build.definition().name, "build": build.id, "keys": keys });
-        let members = forward::members(engine, &build.group).await?;
-        let mut asked = Vec::new();
-        for (host, has_logins) in members.iter() {
-            asked.push(forward::post(
-                engine,
-                host,
-                has_logins.then_some(rights.caller()),
-                "/views/rows",
-                &forwarded,
-                TIMEOUT,
+
+    ask_others(engine, rights, build, ("/views/rows", body), &mut found, keys.len()).await?;
+    Ok(Value::from_iter([("rows", found.into_values().filter(Value::is_string).collect::<Value>())]))
+}
+
+/// Returns the rows of a `scan`, or null if its index is not built yet.
+pub(super) async fn scan(
+    engine: &Engine,
+    rights: &Rights,
+    build: &Build,
+    body: &Value,
+) -> Result<Value, ApiError> {
+    let scan =
+        Scan::from_json(&body["scan"]).ok_or_else(|| ApiError::bad_request("the body has no valid scan"))?;
+    // `CREATE INDEX` only asks whether the index is built, and an owner need not be allowed to read.
+    if !scan.ranges.is_empty() {
+        rights.require_rows(&build.definition().name)?;
+        let node = engine.clients.context().cluster.node();
+        if node.is_some_and(|node| node.has_fetch_quota(rights.caller(), QUERY_CLIENT_ID)) {
+            return Err(ApiError::new(
+                MISDIRECTED,
+                "the caller has a fetch quota, so it must read the view's topic",
             ));
         }
-        for answer in futures_util::future::join_all(asked).await.into_iter().flatten() {
-            let mut answer: Value = serde_json::from_str(&answer).unwrap_or_default();
-            found.extend(
-                serde_json::from_value::<Vec<(usize, Option<String>)>>(answer["found"].take())
-                    .unwrap_or_default(),
-            );
+        let is_of_key = scan.index.is_some() && scan.index == build.definition().shape.key;
+        if is_of_key && !build.needs_key_index.swap(true, Ordering::Relaxed) {
+            engine.views.indexes_changed.notify_one();
         }
     }
-    if found.len() < keys.len() {
-        engine.peers.forget(&build.group);
-        return Err(elsewhere());
+
+    let job = job_of(engine, build, body)?;
+    let circuit = Arc::clone(build.job.circuit().await.map_err(ApiError::failed)?);
+    let mut stores = Vec::new();
+    for task in 0..build.job.tasks {
+        stores.extend(local_store(build, &job, task).await?.map(|entries| (task as usize, entries)));
     }
-    Ok(json!({ "rows": found.into_values().flatten().collect::<Vec<_>>() }))
+
+    let turn = Arc::clone(&engine.views.scans).acquire_owned().await;
+    let local = scan.clone();
+    let read = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        scan_stores(&*circuit, &stores, &local)
+    });
+    let mut found = read.await.map_err(|error| ApiError::failed(error.to_string()))??;
+    if body["build"].is_string() {
+        return Ok(json!({ "found": Vec::from_iter(found) }));
+    }
+
+    ask_others(engine, rights, build, ("/views/scan", body), &mut found, build.job.tasks as usize).await?;
+    let tasks: Option<Vec<Vec<(String, String)>>> =
+        found.into_values().map(|rows| serde_json::from_value(rows).ok()).collect();
+    Ok(Value::from_iter([("rows", tasks.map(|tasks| scan.merge(tasks.into_iter().flatten().collect())))]))
+}
+
+/// The rows of each task with their positions, or null if it lacks the index.
+fn scan_stores(circuit: &dyn Circuit, stores: &[(usize, Committed)], scan: &Scan) -> Result<Found, ApiError> {
+    let mut found = Found::new();
+    let mut bytes = 0;
+    for (task, entries) in stores {
+        let mut rows = Vec::new();
+        let is_built = circuit.scan(entries, scan, &mut |position, row| {
+            bytes += 2 * position.len() + row.len() + ROW_OVERHEAD;
+            rows.push(json!([hex::encode(position), String::from_utf8_lossy(&row)]));
+            rows.len() < scan.count && bytes <= SCAN_BYTES_MAX
+        });
+        if bytes > SCAN_BYTES_MAX {
+            return Err(ApiError::new(TOO_LARGE, format!("a scan may return {SCAN_BYTES_MAX} bytes")));
+        }
+        found.insert(*task, is_built.map_err(|failure| ApiError::failed(failure.0))?.then_some(rows).into());
+    }
+    Ok(found)
+}
+
+/// Forwards a request until there are `count` answers.
+async fn ask_others(
+    engine: &Engine,
+    rights: &Rights,
+    build: &Build,
+    (path, body): (&str, &Value),
+    found: &mut Found,
+    count: usize,
+) -> Result<(), ApiError> {
+    if found.len() == count {
+        return Ok(());
+    }
+    let mut forwarded = body.clone();
+    forwarded["name"] = build.definition().name.as_str().into();
+    forwarded["build"] = build.id.as_str().into();
+
+    let members = forward::members(engine, &build.group).await?;
+    let mut answers = FuturesUnordered::new();
+    for (host, has_logins) in members.iter() {
+        answers.push(forward::post(
+            engine,
+            host,
+            has_logins.then_some(rights.caller()),
+            path,
+            &forwarded,
+            TIMEOUT,
+        ));
+    }
+
+    while let Some(answer) = answers.next().await {
+        let mut answer: Value = match answer {
+            Ok(text) => serde_json::from_str(&text).unwrap_or_default(),
+            Err(error) if error.code == TOO_LARGE => return Err(error),
+            Err(_) => continue,
+        };
+        found.extend(
+            serde_json::from_value::<Vec<(usize, Value)>>(answer["found"].take()).unwrap_or_default(),
+        );
+        if found.len() == count {
+            // A server that hangs does not delay rows that it does not have. The others get a moment, or their connections would close.
+            let _ = tokio::time::timeout(STRAGGLER_TIMEOUT, answers.count()).await;
+            return Ok(());
+        }
+    }
+    engine.peers.forget(&build.group);
+    Err(elsewhere())
 }

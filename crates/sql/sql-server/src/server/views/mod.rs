@@ -6,9 +6,12 @@
 //! - [`statements`] checks what a user asks for, and writes these commands.
 //! - [`progress`] tells from the committed offsets how far a build is, and waits for it.
 //! - [`supervisor`] swaps a build in that has caught up, and starts a new one for a view that has gone stale.
-//! - [`lookups`] reads single rows from the stores.
+//! - [`lookups`] reads rows from the stores.
+//! - [`indexes`] has the statements about indexes, which the [`index_builder`] carries out.
 
 mod catalogue;
+mod index_builder;
+mod indexes;
 mod lookups;
 mod progress;
 mod statements;
@@ -28,6 +31,7 @@ use crate::rights::Rights;
 
 /// The codes of errors, from which the port for queries makes PostgreSQL's.
 const NO_VIEW: u32 = 40401;
+const NO_INDEX: u32 = 40402;
 const EXISTS: u32 = 40900;
 const DEPENDENTS: u32 = 40901;
 const TOO_DIFFERENT: u32 = 40902;
@@ -39,24 +43,20 @@ pub(super) async fn respond(
     body: &Value,
 ) -> Result<Value, ApiError> {
     let name = body["name"].as_str().unwrap_or_default();
-    // The requests of one query follow its `list`.
-    if !["describe", "rows"].contains(&action) {
+    // The first request of a query is a `list`, or asks for a refresh.
+    if !["describe", "rows", "scan"].contains(&action) || body["refresh"] == true {
         engine.refresh().await;
     }
     match action {
         "list" => Ok(list(engine, rights, body["states"] == true).await),
         "describe" => describe(engine, rights, &seen(engine, rights, name)?).await,
-        "create" | "drop" => {
+        "create" | "drop" | "createIndex" | "dropIndex" => {
             // A connection that closes must not end it half way.
-            let (engine, rights, body, creates) =
-                (Arc::clone(engine), rights.clone(), body.clone(), action == "create");
-            let task = tokio::spawn(async move {
-                if creates {
-                    Box::pin(statements::create(&engine, &rights, &body)).await
-                } else {
-                    Box::pin(statements::remove(&engine, &rights, &body)).await
-                }
-            });
+            let engine = Arc::clone(engine);
+            let rights = rights.clone();
+            let body = body.clone();
+            let action = action.to_owned();
+            let task = tokio::spawn(async move { change(&engine, &rights, &action, &body).await });
             task.await.map_err(|_| ApiError::failed("the statement has met a bug"))?
         }
         "wait" => {
@@ -66,8 +66,28 @@ pub(super) async fn respond(
                 json!({ "warnings": progress::state(engine, &view.current, true).await?.warnings(engine, rights, &view) }),
             )
         }
-        "rows" => lookups::rows(engine, rights, &seen(engine, rights, name)?.current, body).await,
+        "rows" => {
+            let view = seen(engine, rights, name)?;
+            let mut answer = lookups::rows(engine, rights, &view.current, body).await?;
+            if body["warnings"] == true && body["build"].is_null() {
+                answer["warnings"] = warnings(engine, rights, &view).await.into();
+            }
+            Ok(answer)
+        }
+        "scan" => lookups::scan(engine, rights, &seen(engine, rights, name)?.current, body).await,
         _ => Err(ApiError::new(40400, format!("there is no POST /views/{action}"))),
+    }
+}
+
+async fn change(engine: &Engine, rights: &Rights, action: &str, body: &Value) -> Result<Value, ApiError> {
+    match action {
+        "create" => Box::pin(statements::create(engine, rights, body)).await,
+        "drop" => Box::pin(statements::remove(engine, rights, body)).await,
+        "createIndex" => {
+            let view = seen(engine, rights, body["name"].as_str().unwrap_or_default())?;
+            Box::pin(indexes::create(engine, rights, &view, body)).await
+        }
+        _ => Box::pin(indexes::remove(engine, rights, body)).await,
     }
 }
 
@@ -88,6 +108,7 @@ async fn list(engine: &Engine, rights: &Rights, has_states: bool) -> Value {
             "partitions": build.job.tasks,
             "sources": definition.topics().into_iter().filter(|topic| rights.may_describe(topic)).collect::<Vec<_>>().join(", "),
             "query_id": build.id,
+            "indexes": view.indexes_json(),
             "definition": rights.sees_statement(&build.origin).then_some(&definition.query),
         });
         if has_states {
@@ -115,16 +136,23 @@ async fn list(engine: &Engine, rights: &Rights, has_states: bool) -> Value {
     json!({ "views": items })
 }
 
-async fn describe(engine: &Engine, rights: &Rights, view: &View) -> Result<Value, ApiError> {
-    let (build, definition) = (&view.current, view.current.definition());
-    let warnings = match progress::state(engine, build, false).await {
+async fn warnings(engine: &Engine, rights: &Rights, view: &View) -> Vec<String> {
+    match progress::state(engine, &view.current, false).await {
         Ok(state) => state.warnings(engine, rights, view),
         Err(error) => vec![format!("the view {} may be behind: {error}", view.name())],
-    };
+    }
+}
+
+async fn describe(engine: &Engine, rights: &Rights, view: &View) -> Result<Value, ApiError> {
+    let (build, definition) = (&view.current, view.current.definition());
+
     Ok(json!({
         "shape": definition.shape.to_json(),
         "tasks": build.job.tasks,
         "definition": rights.sees_statement(&build.origin).then(|| definition.to_json()),
-        "warnings": warnings,
+        "warnings": warnings(engine, rights, view).await,
+        "build": build.id,
+        "onlyAppends": build.job.circuit().await.is_ok_and(|circuit| !circuit.keeps_rows()),
+        "indexes": view.indexes_json(),
     }))
 }

@@ -35,7 +35,7 @@ const WRITE_ATTEMPTS: usize = 6;
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(20);
 
-fn invalid(message: String) -> ApiError {
+pub(super) fn invalid(message: String) -> ApiError {
     ApiError::new(40001, message)
 }
 

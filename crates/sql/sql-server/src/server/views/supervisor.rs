@@ -29,6 +29,10 @@ enum Duty {
 
 /// Never ends.
 pub(in crate::server) async fn supervise(engine: Arc<Engine>) {
+    tokio::join!(supervise_builds(Arc::clone(&engine)), super::index_builder::run(&engine));
+}
+
+async fn supervise_builds(engine: Arc<Engine>) {
     // By the id of the build.
     let (mut duties, mut tasks) = (HashMap::<String, AbortHandle>::new(), JoinSet::new());
     loop {

@@ -1,0 +1,155 @@
+//! Replays PostgreSQL's recorded answers through the operators, with one to four tasks and their changes in any order.
+//!
+//! The scripts have the tables `a` and `b`, each with the columns `id`, `k` and `v`. The scenario `views` checks them against PostgreSQL,
+//! and records them again if `RECORD_ANSWERS` is set.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use futures_util::FutureExt;
+use ottla_client::TopicPartition;
+use ottla_client::consumer::PartitionRecords;
+use ottla_record::{Offset, Timestamp};
+use ottla_sql_state::views::{Definition, ViewSource};
+use serde_json::{Value, json};
+use sqllogictest::{DB, DBOutput, DefaultColumnType, Runner};
+
+use super::simulation::SimulatedView;
+use crate::times::Zone;
+
+const PARTITIONS: i32 = 3;
+
+#[derive(Default)]
+struct Database {
+    seed: u64,
+    views: BTreeMap<String, SimulatedView>,
+    next_offset: i64,
+}
+
+fn source(table: &str) -> ViewSource {
+    let columns = json!([
+        ["id", "long", ["field", "id"], "guessed"],
+        ["k", "text", ["field", "k"], "guessed"],
+        ["v", "long", ["field", "v"], "guessed"],
+        ["_key", "text", "key", "fixed"],
+        ["_time", ["instant", 1000], "time", "fixed"]
+    ]);
+    let layout = json!({ "columns": columns, "keyFormat": "plain", "valueSchemas": false, "enveloped": false, "typeHeaders": false, "changes": false, "ignoresCase": false });
+    ViewSource {
+        written: json!(["name", table]),
+        topic: table.to_owned(),
+        is_latest: true,
+        layout,
+        view: None,
+        truncations: Vec::new(),
+    }
+}
+
+/// Reads lists of simple constants in parentheses.
+fn tuples(text: &str) -> Vec<Vec<Value>> {
+    serde_json::from_str(&format!("[{}]", text.replace('(', "[").replace(')', "]").replace('\'', "\"")))
+        .unwrap()
+}
+
+impl Database {
+    fn execute(&mut self, statement: &str) -> Result<(), String> {
+        let statement = statement.split("\non conflict").next().unwrap();
+        match statement.splitn(5, ' ').collect::<Vec<_>>()[..] {
+            ["create", "view", name, "as", query] => {
+                let sources = ["a", "b"].map(source).into();
+                let definition = Definition {
+                    query: query.to_owned(),
+                    sources,
+                    session: json!({ "zone": "UTC" }),
+                    ..Definition::default()
+                };
+                let view =
+                    SimulatedView::new(&definition, (self.seed % 4) as i32 + 1, PARTITIONS, self.seed)?;
+                self.views.insert(name.to_owned(), view);
+                Ok(())
+            }
+            ["insert", "into", table, "values", rows] => tuples(rows).iter().try_for_each(|row| {
+                self.produce(
+                    table,
+                    &row[0],
+                    Some(json!({ "id": row[0], "k": row[1], "v": row[2] }).to_string().as_bytes()),
+                )
+            }),
+            ["delete", "from", table, "where", condition]
+                if let Some(ids) = condition.strip_prefix("id in ") =>
+            {
+                tuples(ids)[0].iter().try_for_each(|id| self.produce(table, id, None))
+            }
+            _ => Err("the simulation lacks this statement".to_owned()),
+        }
+    }
+
+    fn produce(&mut self, table: &str, id: &Value, value: Option<&[u8]>) -> Result<(), String> {
+        self.next_offset += 1;
+        let partition = TopicPartition::new(table, id.as_i64().unwrap() as i32 % PARTITIONS);
+        let record = PartitionRecords::single(
+            partition,
+            Offset(self.next_offset),
+            Timestamp(self.next_offset),
+            id.to_string().as_bytes(),
+            value,
+        );
+
+        let records: Vec<_> = record.iter().collect();
+        self.views
+            .values_mut()
+            .try_for_each(|view| view.read(&records).now_or_never().expect("no registry is asked"))
+    }
+}
+
+impl DB for Database {
+    type Error = io::Error;
+    type ColumnType = DefaultColumnType;
+
+    fn run(&mut self, statement: &str) -> io::Result<DBOutput<DefaultColumnType>> {
+        let Some(view) = statement.strip_prefix("table ").and_then(|name| self.views.get_mut(name)) else {
+            return self
+                .execute(statement)
+                .map(|()| DBOutput::StatementComplete(0))
+                .map_err(io::Error::other);
+        };
+
+        let (types, rows) = view.table().map_err(io::Error::other)?;
+        let texts = |index| {
+            rows.row(index)
+                .map(|cell| cell.text(&Zone::default()).unwrap_or_else(|| "NULL".to_owned()))
+                .collect()
+        };
+        Ok(DBOutput::Rows {
+            types: vec![DefaultColumnType::Text; types.len()],
+            rows: (0..rows.count()).map(texts).collect(),
+        })
+    }
+}
+
+fn replay(script: &str) {
+    for seed in 0..4 {
+        let mut runner = Runner::new(|| async move { Ok(Database { seed, ..Database::default() }) });
+        runner.run_script(script).unwrap_or_else(|error| panic!("with seed {seed}: {error}"));
+    }
+}
+
+#[test]
+fn joins_equal_postgresql() {
+    replay(include_str!("answers/joins.slt"));
+}
+
+#[test]
+fn aggregates_equal_postgresql() {
+    replay(include_str!("answers/aggregates.slt"));
+}
+
+#[test]
+fn windows_equal_postgresql() {
+    replay(include_str!("answers/windows.slt"));
+}
+
+#[test]
+fn subqueries_equal_postgresql() {
+    replay(include_str!("answers/subqueries.slt"));
+}
