@@ -30,6 +30,7 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
         "sql",
         "questions",
         "nexmark",
+        "view-reads",
         "connectors",
         "mirror",
         "mqtt",

@@ -11,7 +11,7 @@
 //! PostgreSQL with Debezium, [`mirror`] the mirror with `MirrorMaker` 2. [`hostile`] and [`console`] measure a node under disturbing load.
 //! [`production`] has the loads of services, with TLS and a warm JVM, and [`isolation`] what clients notice of the work for other partitions.
 //! [`questions`] compares SQL over a topic with a plain read of it, and [`tiered`] reads of remote segments with local ones.
-//! [`nexmark`] compares materialized views with Apache Flink.
+//! [`nexmark`] compares materialized views with Apache Flink, and [`view_reads`] their reads with PostgreSQL.
 //! [`restart`] measures the start after `kill -9`, and [`live`] how far a board and an alert are behind.
 
 pub mod allocations;
@@ -43,6 +43,7 @@ pub mod sql;
 pub mod tiered;
 pub mod transactions;
 mod turns;
+pub mod view_reads;
 pub mod zones;
 
 pub use benches::BENCHES;

@@ -27,6 +27,7 @@ use ottla_bench::restart::{self, RestartOptions};
 use ottla_bench::sql::{self, SqlOptions};
 use ottla_bench::tiered::{self, TieredOptions};
 use ottla_bench::transactions::{self, TransactionsOptions};
+use ottla_bench::view_reads::{self, ViewReadsOptions};
 use ottla_bench::zones::{self, ZonesOptions};
 use ottla_bench::{BENCHES, Scale, Session};
 
@@ -89,6 +90,8 @@ enum SideBySide {
     Questions(QuestionsOptions),
     /// Materialized views on Nexmark's queries, compared with Apache Flink; a large state, and the delay to a subscriber
     Nexmark(NexmarkOptions),
+    /// Reads of a materialized view by key and by index, compared with PostgreSQL
+    ViewReads(ViewReadsOptions),
     /// The built-in connector for PostgreSQL, compared with Debezium
     Connectors(ConnectorsOptions),
     /// The mirror of another cluster, compared with `MirrorMaker` 2
@@ -128,6 +131,7 @@ fn main() -> anyhow::Result<()> {
             SideBySide::Sql(options) => sql::run(options),
             SideBySide::Questions(options) => questions::run(options),
             SideBySide::Nexmark(options) => nexmark::run(options),
+            SideBySide::ViewReads(options) => view_reads::run(options),
             SideBySide::Connectors(options) => connectors::run(options),
             SideBySide::Mirror(options) => mirror::run(options),
             SideBySide::Tiered(options) => tiered::run(options),
