@@ -22,6 +22,7 @@ use ottla_http::server::{
 use ottla_service::handover::{self, TlsSettings};
 use ottla_service::memory::QUERY_SERVICE;
 use ottla_service::{Caller, Peer, ServiceClient, ServiceContext};
+use ottla_sql_state::views::LocalViews;
 use parking_lot::Mutex;
 use serde_json::json;
 use tokio::sync::{Notify, watch};
@@ -34,7 +35,7 @@ use crate::process::QueryProcess;
 use crate::session::{Place, Session};
 use crate::settings::{LEGACY, Settings, TypeRules};
 use crate::topics::CLIENT_ID;
-use crate::views::lookup::Lookups;
+use crate::views::lookup::{Lookups, ViewServer};
 
 const CONNECTIONS_MAX: usize = 500;
 
@@ -49,6 +50,8 @@ pub struct Peers {
     pub registry: Option<(Peer, Option<TlsSettings>)>,
     /// The server of streaming SQL.
     pub sql: Option<(Peer, Option<TlsSettings>)>,
+    /// The rows that this server has in the same process.
+    pub views: LocalViews,
 }
 
 #[derive(Debug)]
@@ -124,13 +127,16 @@ impl QueryService {
             });
             process
         });
-        let lookups =
-            Lookups::new(self.0.sql_client.clone().map(
-                |client| match logins["sql"]["authorization"].as_str() {
-                    Some(header) => client.with_authorization(header.to_owned()),
-                    None => client,
-                },
-            ));
+        let sql_client =
+            self.0.sql_client.clone().map(|client| match logins["sql"]["authorization"].as_str() {
+                Some(header) => client.with_authorization(header.to_owned()),
+                None => client,
+            });
+        let lookups = Lookups::new(sql_client.map(|client| ViewServer {
+            client,
+            local: peers.views.clone(),
+            caller: caller.clone(),
+        }));
         let place = Place::Child(Arc::clone(process), logins.into());
 
         let mut settings = Settings::new(caller.principal.name());

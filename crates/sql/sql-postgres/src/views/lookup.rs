@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use datafusion::arrow::array::{ArrayRef, Int64Array, StringArray};
 use datafusion::arrow::datatypes::DataType;
-use ottla_service::ServiceClient;
-use ottla_sql_state::views::Shape;
+use ottla_service::{Caller, ServiceClient};
+use ottla_sql_state::views::{FoundRow, LocalViews, RowKey, Shape};
 use pgwire::api::Type;
 use serde_json::{Value, json};
 
@@ -34,12 +34,12 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// The plans of a session, by their texts.
 #[derive(Default)]
 pub(crate) struct Lookups {
-    server: Option<ServiceClient>,
+    server: Option<Arc<ViewServer>>,
     plans: HashMap<Arc<str>, Arc<Lookup>>,
 }
 
 pub(crate) struct Lookup {
-    server: ServiceClient,
+    server: Arc<ViewServer>,
     view: String,
     build: String,
     tasks: i32,
@@ -52,9 +52,28 @@ pub(crate) struct Lookup {
     type_rules: TypeRules,
 }
 
+/// The node's SQL server, for one caller.
+pub(crate) struct ViewServer {
+    pub(crate) client: ServiceClient,
+    pub(crate) local: LocalViews,
+    pub(crate) caller: Caller,
+}
+
+impl ViewServer {
+    async fn row(&self, key: RowKey<'_>) -> Option<FoundRow> {
+        if let Some(found) = self.local.row(&self.caller, key) {
+            return Some(found);
+        }
+
+        let request = json!({ "name": key.view, "plannedFor": key.build, "keys": [[key.task, key.key]], "warnings": true });
+        let response = post(Some(&self.client), "rows", request, TIMEOUT).await.ok()?;
+        Some(FoundRow { row: texts(response.get("rows")?).pop(), warnings: texts(&response["warnings"]) })
+    }
+}
+
 impl Lookups {
-    pub(crate) fn new(server: Option<ServiceClient>) -> Self {
-        Self { server, plans: HashMap::new() }
+    pub(crate) fn new(server: Option<ViewServer>) -> Self {
+        Self { server: server.map(Arc::new), plans: HashMap::new() }
     }
 
     pub(crate) fn get(&self, question: &Question, type_rules: TypeRules) -> Option<Arc<Lookup>> {
@@ -75,7 +94,7 @@ impl Lookups {
 }
 
 impl Lookup {
-    fn new(server: &ServiceClient, answer: &Answer, type_rules: TypeRules) -> Option<Self> {
+    fn new(server: &Arc<ViewServer>, answer: &Answer, type_rules: TypeRules) -> Option<Self> {
         let (view, build, tasks, shape, parameters, names): (_, _, _, Value, _, Vec<String>) =
             serde_json::from_value(answer.lookup.clone()?).ok()?;
         if (1..names.len()).any(|index| names[..index].contains(&names[index])) {
@@ -88,7 +107,7 @@ impl Lookup {
         let key = fields_named(&all, &shape.key?)?;
         let fields = fields_named(&all, &names)?;
         Some(Self {
-            server: server.clone(),
+            server: Arc::clone(server),
             view,
             build,
             tasks,
@@ -107,20 +126,20 @@ impl Lookup {
             .iter()
             .zip(&self.parameters)
             .map(|((_, data_type), index)| key_value(parameters.get(*index)?, data_type));
-        let key = record_key(&self.key, &values.collect::<Option<Vec<_>>>()?, self.tasks)?;
+        let (task, key) = record_key(&self.key, &values.collect::<Option<Vec<_>>>()?, self.tasks)?;
 
-        let request = json!({ "name": self.view, "plannedFor": self.build, "keys": [key], "warnings": true });
-        let response = post(Some(&self.server), "rows", request, TIMEOUT).await.ok()?;
-        let rows = response["rows"].as_array()?.iter().map(Value::as_str);
-        if rows.clone().flatten().any(|row| row.len() > ROW_BYTES_MAX) {
+        let FoundRow { row, warnings } =
+            self.server.row(RowKey { view: &self.view, build: &self.build, task, key: &key }).await?;
+        if row.as_ref().is_some_and(|row| row.len() > ROW_BYTES_MAX) {
             return None;
         }
 
+        let rows = row.as_deref().into_iter().map(Some);
         let count = rows.len();
         let (columns, 0) = read_objects(rows, &self.fields).ok()? else { return None };
         let mut answer = Answer::of_batch(&batch(&schema(&self.fields), columns, count).ok()?).ok()?;
         answer.columns.clone_from(&self.columns);
-        texts(&response["warnings"]).into_iter().for_each(|warning| answer.notices.add(warning));
+        warnings.into_iter().for_each(|warning| answer.notices.add(warning));
         Some(answer)
     }
 }

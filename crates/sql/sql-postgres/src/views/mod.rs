@@ -42,6 +42,7 @@ mod windows;
 
 use std::sync::Arc;
 
+pub use ottla_sql_state::views::LocalViews;
 use ottla_sql_state::views::{Circuit, Definition};
 
 use self::circuit::ViewCircuit;

@@ -40,7 +40,7 @@ use std::time::{Duration, Instant};
 
 use ottla_http::server::{ConnectionOptions, Guard, Running, Service, Threads};
 use ottla_service::{Peer, ServiceContext};
-use ottla_sql_state::views::Compile;
+use ottla_sql_state::views::{Compile, LocalViews};
 use tokio::sync::watch;
 
 use self::clients::Clients;
@@ -65,13 +65,13 @@ pub struct SqlServer {
     context: ServiceContext,
     registry: Option<RegistrySettings>,
     connect: Option<ConnectAddress>,
-    compile: Option<Compile>,
+    views: Option<(Compile, LocalViews)>,
 }
 
 impl SqlServer {
     /// The server of a node.
     pub const fn new(config: ServerConfig, context: ServiceContext) -> Self {
-        Self { config, context, registry: None, connect: None, compile: None }
+        Self { config, context, registry: None, connect: None, views: None }
     }
 
     /// With the node's Kafka Connect, for statements about connectors.
@@ -86,10 +86,10 @@ impl SqlServer {
         Self { connect: Some(ConnectAddress::Closed), ..self }
     }
 
-    /// With the planner of materialized views.
+    /// With the planner of materialized views. The server offers their rows through `local`.
     #[must_use]
-    pub fn with_views(self, compile: Compile) -> Self {
-        Self { compile: Some(compile), ..self }
+    pub fn with_views(self, compile: Compile, local: LocalViews) -> Self {
+        Self { views: Some((compile, local)), ..self }
     }
 
     /// Its configuration.
@@ -124,10 +124,12 @@ impl Service for SqlServer {
 }
 
 async fn run(server: SqlServer, listener: Listener, stopped: watch::Receiver<bool>) -> io::Result<()> {
-    let SqlServer { config, context, registry, connect, compile } = server;
+    let SqlServer { config, context, registry, connect, views } = server;
+    let (compile, local) = views.unzip();
     let clients = Clients::new(context.clone(), registry, connect);
     let engine =
         Arc::new(Engine::new(config, clients, compile, listener.address().port()).map_err(io::Error::other)?);
+    local.iter().for_each(|local| local.set(&engine));
     let measured = Arc::downgrade(&engine);
     context
         .metrics

@@ -90,7 +90,7 @@ impl SqlServer {
             context,
             registry,
             connect,
-            compile: None,
+            views: None,
         })
     }
 }

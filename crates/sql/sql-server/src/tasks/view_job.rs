@@ -74,6 +74,10 @@ impl ViewJob {
         }
     }
 
+    pub(crate) fn planned_circuit(&self) -> Option<&dyn Circuit> {
+        self.circuit.get()?.as_deref().ok()
+    }
+
     /// It is planned at its first use, since most commands that a server reads at its start are about views that have gone.
     pub(crate) async fn circuit(&self) -> Result<&Arc<dyn Circuit>, String> {
         let plan = || async {

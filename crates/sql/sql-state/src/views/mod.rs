@@ -4,6 +4,7 @@
 //! place of the operators of a plan.
 
 mod definition;
+mod local;
 mod progress;
 mod scan;
 
@@ -15,6 +16,7 @@ use ottla_client::consumer::ConsumerRecord;
 use ottla_service::ServiceClient;
 
 pub use self::definition::{Definition, Shape, Truncation, ViewSource};
+pub use self::local::{FoundRow, LocalViews, RowKey, RowSource};
 pub use self::progress::{Progress, Staleness};
 pub use self::scan::Scan;
 use crate::Failure;

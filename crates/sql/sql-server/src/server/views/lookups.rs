@@ -9,11 +9,14 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use ottla_service::Caller;
 use ottla_sql::state::Committed;
-use ottla_sql_state::views::{Circuit, Progress, QUERY_CLIENT_ID, Scan, StoredRow};
+use ottla_sql_state::views::{
+    Circuit, FoundRow, Progress, QUERY_CLIENT_ID, RowKey, RowSource, Scan, StoredRow,
+};
 use serde_json::{Value, json};
 
-use super::Build;
+use super::{Build, progress};
 use crate::rights::Rights;
 use crate::server::engine::Engine;
 use crate::server::error::{ApiError, TOO_LARGE};
@@ -53,6 +56,32 @@ async fn local_store(build: &Build, job: &Job, task: i32) -> Result<Option<Commi
     Ok(Some(entries))
 }
 
+fn read_row(circuit: &dyn Circuit, entries: &Committed, key: &str) -> Result<Option<String>, ApiError> {
+    match circuit
+        .row(entries, &Progress::default(), key.as_bytes())
+        .map_err(|failure| ApiError::failed(failure.0))?
+    {
+        StoredRow::Value(row) => Ok(String::from_utf8(row).ok()),
+        StoredRow::Exists | StoredRow::Missing => {
+            entries.check_is_open().map(|()| None).map_err(|_| elsewhere())
+        }
+    }
+}
+
+impl RowSource for Engine {
+    fn local_row(&self, caller: &Caller, key: RowKey<'_>) -> Option<FoundRow> {
+        let rights = self.rights(caller);
+        let is_allowed = rights.may_describe(key.view) && rights.may_read_rows(key.view);
+        let view = self.views.get(key.view).filter(|view| is_allowed && view.current.id == key.build)?;
+        let build = &view.current;
+        let (runner, entries) = build.running(self)?.stores.get(key.task)?;
+        let warnings = progress::cached_state(build)?.warnings(self, &rights, &view);
+
+        let _no_commit = build.job.commits[runner].try_lock().ok()?;
+        Some(FoundRow { row: read_row(build.job.planned_circuit()?, &entries, key.key).ok()?, warnings })
+    }
+}
+
 /// Returns the rows with the `keys`, each of which comes with its task.
 pub(super) async fn rows(
     engine: &Engine,
@@ -69,16 +98,7 @@ pub(super) async fn rows(
     let mut found = Found::new();
     for (index, (task, key)) in keys.iter().enumerate() {
         let Some(entries) = local_store(build, &job, *task).await? else { continue };
-        let row = circuit
-            .row(&entries, &Progress::default(), key.as_bytes())
-            .map_err(|failure| ApiError::failed(failure.0))?;
-        if row == StoredRow::Missing {
-            entries.check_is_open().map_err(|_| elsewhere())?;
-        }
-        found.insert(
-            index,
-            if let StoredRow::Value(row) = row { String::from_utf8(row).ok().into() } else { Value::Null },
-        );
+        found.insert(index, read_row(&**circuit, &entries, key)?.into());
     }
     if body["build"].is_string() {
         return Ok(json!({ "found": Vec::from_iter(found) }));

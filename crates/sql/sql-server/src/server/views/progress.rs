@@ -85,11 +85,18 @@ async fn ends(engine: &Engine, topics: &[&str], isolation: IsolationLevel) -> Re
     list_offsets_with(engine.admin(), &partitions, OffsetSpec::Latest, isolation).await
 }
 
+pub(super) fn cached_state(build: &Build) -> Option<State> {
+    build
+        .state
+        .lock()
+        .as_ref()
+        .filter(|(since, _)| since.elapsed() < STATE_KEPT)
+        .map(|(_, state)| state.clone())
+}
+
 pub(super) async fn state(engine: &Engine, build: &Build, must_be_new: bool) -> Result<State, ApiError> {
-    if let Some((_, state)) =
-        build.state.lock().as_ref().filter(|(since, _)| !must_be_new && since.elapsed() < STATE_KEPT)
-    {
-        return Ok(state.clone());
+    if let Some(state) = cached_state(build).filter(|_| !must_be_new) {
+        return Ok(state);
     }
     let topics = build.definition().topics();
     let offsets = async {

@@ -35,6 +35,7 @@ use ottla_console::Questions;
 use ottla_http::server::{Listener, Standby};
 use ottla_service::memory::NodeMemory;
 use ottla_service::{Cluster, Keys, Peer, ServiceContext};
+use ottla_sql_postgres::views::LocalViews;
 use ottla_wire::service_ports::{ServicePort, ServicePorts};
 
 use self::admission::Admission;
@@ -168,6 +169,7 @@ struct Site<'a> {
     sql: Arc<OnceLock<SqlPeer>>,
     /// Answers the console's questions, once their service is open.
     questions: OnceCell<Arc<dyn Questions>>,
+    views: LocalViews,
     connect: ConnectMetrics,
     keys: Option<Keys>,
 }
@@ -259,6 +261,7 @@ impl Platform {
             local_peers: Vec::new(),
             sql: Arc::default(),
             questions: OnceCell::new(),
+            views: LocalViews::default(),
             connect: ConnectMetrics::default(),
             keys,
         };

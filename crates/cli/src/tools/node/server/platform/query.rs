@@ -51,7 +51,7 @@ pub(super) fn open(
     };
     let service = QueryService::new(
         context,
-        Peers { registry: peer("registry"), sql: peer("sql") },
+        Peers { registry: peer("registry"), sql: peer("sql"), views: site.views.clone() },
         limits,
         memory.process_bytes,
         if site.config.keeps(Legacy::QueryTypes) { TypeRules::Legacy } else { TypeRules::Current },

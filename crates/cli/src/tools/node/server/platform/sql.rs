@@ -37,7 +37,8 @@ pub(super) fn open(
     let would_expose_connect = site.local_peers.contains(&"connect")
         && !listener.address().ip().is_loopback()
         && !context.cluster.has_acls();
-    let mut server = SqlServer::new(sql, context).with_views(ottla_sql_postgres::views::compile);
+    let mut server =
+        SqlServer::new(sql, context).with_views(ottla_sql_postgres::views::compile, site.views.clone());
     if would_expose_connect {
         server = server.with_closed_connect();
     } else if let Some(connect) = site.peer("connect") {
