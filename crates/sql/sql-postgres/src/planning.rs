@@ -71,6 +71,7 @@ impl Planner {
             now: jiff::Timestamp::now().as_microsecond(),
             tables: Arc::default(),
             is_view: false,
+            has_first_view_rules: false,
             notices,
         };
         Self {

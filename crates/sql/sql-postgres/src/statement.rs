@@ -218,6 +218,15 @@ impl Statement {
             ["show", "materialized", "views"] => Self::Question(Question::new(
                 "SELECT name, state, behind, left_out, key, partitions, owner, problem FROM pg_stat_views ORDER BY 1",
             )?),
+            ["show", "indexes" | "index", ref rest @ ..] => {
+                let view = rest.get(1..).map_or_else(
+                    || "tablename".to_owned(),
+                    |name| format!("'{}'", name.concat().replace('\'', "''")),
+                );
+                Self::Question(Question::new(&format!(
+                    "SELECT tablename, indexname, indexdef FROM pg_indexes WHERE tablename = {view} ORDER BY 1, 2"
+                ))?)
+            }
             ["table", ..] => Self::Question(Question::new(&format!("SELECT * FROM {}", after(tokens, 1)))?),
             ["copy", ..] => copy(tokens)?,
             ["begin" | "start", ..] => Self::Begin {

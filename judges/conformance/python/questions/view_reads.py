@@ -2,13 +2,14 @@
 
 import json
 import re
+import time
 from collections import Counter
 from collections.abc import Callable
 from random import Random
 
 from psycopg import Connection
 
-from bed import QUICK, SEED, Node, Postgres, Table, check, refusal, until
+from bed import BOOTSTRAP, OTTLA, QUICK, SEED, Node, Postgres, Table, check, output, refusal, until
 from compare import ask, assert_equal
 from views import Nodes, patiently
 
@@ -23,7 +24,7 @@ INDEXES = ["name, price", "ratio", "paid, at", "price", "day, share", "share"]
 NAMES = ["", "a", "ab", "a,", 'a"b', "B", "é", "a}"]
 SHOPS = [-10, -1, 0, 1, 2, 10, 11, 100]
 CONSTANTS: dict[str, Callable[[Random], object]] = {
-    "shop": lambda random: random.choice(SHOPS),
+    "shop": lambda random: random.choice([*SHOPS, 1.5, -0.5]),
     "id": lambda random: random.randrange(ROWS),
     "name": lambda random: f"'{random.choice(NAMES)}'",
     "ratio": lambda random: random.choice([0, "'-0'", 1.5, -2, "'NaN'"]),
@@ -75,6 +76,7 @@ class Items:
 
     def condition(self, column: str) -> str:
         forms = ["{c} = {0}"] * 4 + ["{c} in ({0}, {1}, null, {0})", "{c} is null", "{c} > {0}", "{0} >= {c}", "{c} < {0}", "{c} between {0} and {1}", "{c} <> {0}"]
+        forms += ["{c} is not null", "{c} in ({0}, {1}, {0}, {0})", "({c}, shop) > ({0}, 1)", "({c} < {0} or {c} = {1})", "{c} = any('{{}}')"] + ["{c} = any(array[{0}, null, {1}])", "{c} = any(array[{0}, {1}])"] * (column == "name")
         return self.random.choice(forms).format(*(CONSTANTS[column](self.random) for _ in range(2)), c=column)
 
     def compare_one(self, ours: Connection) -> str:
@@ -109,6 +111,10 @@ class Items:
             "keyed where price between 1 and 1.5": "view_index[price]",
             "keyed where paid and at < now()": "view_index[paid, at]",
             "keyed where day > now()": "view_index[day, share]",
+            "keyed where (shop, id) > (1, 7)": "view_index[shop, id]",
+            "keyed where shop < 1.5": "view_index[shop, id]",
+            "keyed where price is not null order by price desc nulls last limit 3": "view_index[price]",
+            "bag where name = any('{a,b}')": "view_index[name]",
             "bag where name = 'a'": "view_index[name]",
             "keyed where id = 7": "view_row",
             "keyed where price = 1 and id > (select min(id) from keyed)": "view_row",
@@ -163,6 +169,23 @@ def filtered_subscription_has_the_matching_rows(items: Items, ours: Connection) 
         assert refusal(ours, f"subscribe keyed where {condition}").sqlstate == "0A000", condition
 
 
+def subscriber_gets_an_error_in_place_of_wrong_changes(items: Items, ours: Connection) -> None:
+    view = "create or replace materialized view scores with (key = 'id') as select id, {} as score from latest('items')"
+    ours.execute("set statement_timeout = '60s'")
+    ours.execute(view.format("1").encode())
+    ours.execute("declare changes cursor with hold for subscribe scores where score > 0")
+    left = ask(ours, "select count(*) from scores").rows[0][0]
+    while left:
+        left -= len(ask(ours, "fetch all changes").rows)
+    ours.execute(view.format("1.5").encode())
+    assert "other columns" in str(refusal(ours, "fetch all changes"))
+
+    output(OTTLA, "configs", "--bootstrap-server", BOOTSTRAP, "--alter", "--topic", "scores", "--add-config", "delete.retention.ms=1")
+    ours.execute("declare paused cursor with hold for subscribe scores; fetch paused")
+    time.sleep(11)
+    assert "may miss deletions" in str(refusal(ours, "fetch all paused;" * ROWS))
+
+
 def index_statements_name_their_problems(_: Items, ours: Connection) -> None:
     for statement, cause in {
         "create index bag_names on keyed (id)": "already exists",
@@ -175,7 +198,7 @@ def index_statements_name_their_problems(_: Items, ours: Connection) -> None:
 
     ours.execute("begin; create index undone on bag (shop); rollback; create index kept on bag (shop)")
     ours.execute("create or replace materialized view bag as select shop from latest('items')")
-    assert ask(ours, "select indexname from pg_indexes where tablename = 'bag'").rows == [("kept",)]
+    assert [row[1] for row in ask(ours, "show indexes from bag").rows] == ["kept"]
     until(lambda: source_of(ours, "select * from bag where shop = 1") == "view_index[shop]", "the index of the new view")
     ours.execute("drop index kept; drop index if exists kept")
     assert source_of(ours, "select * from bag where shop = 1") == "view_row"
@@ -190,7 +213,7 @@ def run() -> None:
                 items.change(200)
                 items.compare(ours, 30 if QUICK else 200)
 
-    for case in [cached_lookup_follows_its_view, filtered_subscription_has_the_matching_rows, index_statements_name_their_problems]:
+    for case in [cached_lookup_follows_its_view, filtered_subscription_has_the_matching_rows, subscriber_gets_an_error_in_place_of_wrong_changes, index_statements_name_their_problems]:
         with check(case.__name__.replace("_", " ")), node.connect() as ours:
             case(items, ours)
 

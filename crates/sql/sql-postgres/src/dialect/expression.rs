@@ -513,7 +513,8 @@ impl Binder<'_> {
             }
             return Ok(Typed::condition(terms.pop().unwrap_or_else(|| lit(false))));
         }
-        let mut values = self.context.comparable([value, rows.concat()].concat(), Operator::Eq)?;
+        let items = self.listed_beside(&value[0], rows.concat())?;
+        let mut values = self.context.comparable([value, items].concat(), Operator::Eq)?;
         let value = values.remove(0);
         // DataFusion's list tells 0 from -0, and its optimiser forgets nulls in it.
         if value.data_type.is_floating()
@@ -528,6 +529,24 @@ impl Binder<'_> {
         Ok(Typed::condition(
             key(value).expr.in_list(values.into_iter().map(|item| key(item).expr).collect(), false),
         ))
+    }
+
+    /// Unlike `=`, a list with several constants compares them with a `real` in that type.
+    fn listed_beside(&self, value: &Typed, items: Vec<Typed>) -> Result<Vec<Typed>> {
+        let is_constant = |item: &Typed| !item.expr.any_column_refs();
+        let constants = || items.iter().filter(|item| is_constant(item));
+        let is_real = value.data_type == DataType::Float32
+            && constants().count() > 1
+            && constants().all(|item| item.data_type != DataType::Float64);
+        if !is_real || self.context.has_first_view_rules {
+            return Ok(items);
+        }
+
+        let converted = |item: Typed| match is_constant(&item) && item.data_type.is_numeric() {
+            true => self.context.cast(item, &DataType::Float32),
+            false => Ok(item),
+        };
+        items.into_iter().map(converted).collect()
     }
 
     /// `left operator ANY (right)`, or with `is_all` `left operator ALL (right)`.

@@ -165,12 +165,17 @@ impl Context {
             None => value.data_type.clone(),
         };
         let (value, array) = (self.cast(value, &item)?, self.cast(array, &list_of(item.clone()))?);
-        // A scan reads less for a list of partitions or offsets.
+        // A scan reads less for a list of partitions, offsets or keys. The plans of stored views must not change.
         if let (Operator::Eq, Some(ScalarValue::List(list))) = (operator, array.literal())
-            && item.is_integer()
+            && (item.is_integer() || item == DataType::Utf8 && !self.is_view)
             && list.is_valid(0)
-            && (1..1000).contains(&list.values().len())
+            // The optimiser forgets nulls in a list.
+            && (list.values().null_count() == 0 || self.has_first_view_rules)
+            && (if self.is_view { 1..1000 } else { 0..1001 }).contains(&list.values().len())
         {
+            if list.values().is_empty() {
+                return Ok(Typed::condition(Typed::constant(false).expr));
+            }
             let item = |index| Ok(Typed::constant(ScalarValue::try_from_array(list.values(), index)?).expr);
             let items = (0..list.values().len()).map(item).collect::<Result<_>>()?;
             return Ok(Typed::condition(value.expr.in_list(items, false)));

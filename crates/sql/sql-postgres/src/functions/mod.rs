@@ -67,6 +67,8 @@ pub(crate) struct Context {
     pub(crate) tables: Arc<OnceLock<BTreeMap<String, i32>>>,
     /// Whether the query is that of a materialized view.
     pub(crate) is_view: bool,
+    /// Whether that view was created before lists of constants got their present meaning. It must take back the same rows that it has added.
+    pub(crate) has_first_view_rules: bool,
     pub(crate) notices: Notices,
 }
 

@@ -225,6 +225,7 @@ mod tests {
             now: 0,
             tables: Default::default(),
             is_view: false,
+            has_first_view_rules: false,
             notices: Default::default(),
         };
         for (signature, _) in TABLES.iter().copied().flatten() {

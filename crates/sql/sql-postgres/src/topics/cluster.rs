@@ -118,15 +118,21 @@ impl Cluster {
 
     /// Assumes the worst if the user may not see the topic's configuration.
     pub(super) async fn cleanup(&self, topic: &str) -> Result<Cleanup> {
-        let resources = [ConfigResource::new(ConfigResourceType::Topic, topic.to_owned())];
-        let options = DescribeConfigsOptions::default();
-        let described = admin(&self.admin, &self.source.login)?.describe_configs(&resources, &options).await;
-        let Some(Ok(entries)) = described.into_values().next() else { return Ok(Cleanup::default()) };
-        let value = |name: &str| entries.iter().find(|entry| &*entry.name == name)?.value.as_deref();
+        let entries = configuration(admin(&self.admin, &self.source.login)?, topic).await;
+        let value = |name: &str| entries.get(name);
         Ok(Cleanup {
             only_compacts: value("cleanup.policy").is_some_and(|policy| policy.trim() == "compact"),
             compaction_lag_ms: value("min.compaction.lag.ms").and_then(|lag| lag.parse().ok()).unwrap_or(0),
         })
+    }
+
+    /// `delete.retention.ms` of a topic, if the node or the user may see it.
+    pub(super) async fn tombstone_retention_ms(&self, topic: &str) -> Option<i64> {
+        let admin = match &self.source.own_login {
+            Some(login) => admin(&self.own_admin, login),
+            None => admin(&self.admin, &self.source.login),
+        };
+        configuration(admin.ok()?, topic).await.get("delete.retention.ms")?.parse().ok()
     }
 
     /// The id of a topic, and the number of its partitions.
@@ -167,6 +173,14 @@ fn admin<'a>(place: &'a OnceLock<Admin>, login: &KafkaLogin) -> Result<&'a Admin
         .admin_config(&[CLIENT_ID])
         .map_err(|error| QueryError::new(code::CONNECTION, error.to_string()))?;
     Ok(place.get_or_init(|| Admin::new(config)))
+}
+
+/// The settings of a topic; none if they cannot be read.
+async fn configuration(admin: &Admin, topic: &str) -> BTreeMap<String, String> {
+    let resources = [ConfigResource::new(ConfigResourceType::Topic, topic.to_owned())];
+    let described = admin.describe_configs(&resources, &DescribeConfigsOptions::default()).await;
+    let entries = described.into_values().flatten().flatten();
+    entries.filter_map(|entry| Some((entry.name.to_string(), entry.value?.to_string()))).collect()
 }
 
 async fn names(admin: &Admin) -> Result<Vec<String>> {

@@ -17,10 +17,19 @@ use crate::times::Zone;
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// Kafka's default of `delete.retention.ms`.
+const TOMBSTONE_RETENTION_MS: i64 = 86_400_000;
+
+/// A subscriber may always be this far behind, since a commit can take that long.
+const DELAY_MS_MIN: i64 = 10_000;
+
 pub(crate) struct Follower {
     consumer: Box<Consumer>,
     topic: Arc<Topic>,
     zone: Zone,
+    /// How far a subscriber may be behind before compaction can remove tombstones that it has not read.
+    delay_ms_max: i64,
+    polled_at_ms: i64,
 }
 
 impl Follower {
@@ -36,7 +45,13 @@ impl Follower {
                 .seek(&partition(number), Offset(offsets.end))
                 .map_err(|error| explained(&topic, error))?;
         }
-        Ok(Self { consumer, topic, zone })
+
+        let delay_ms_max = cluster
+            .tombstone_retention_ms(&topic.name)
+            .await
+            .unwrap_or(TOMBSTONE_RETENTION_MS)
+            .max(DELAY_MS_MIN);
+        Ok(Self { consumer, topic, zone, delay_ms_max, polled_at_ms: ottla_io::now_ms() })
     }
 
     /// The next records as `_key`, `_time` and `_value`. There may be none.
@@ -46,6 +61,16 @@ impl Follower {
         if !records.is_empty() {
             // The subscriber may stall, and must not be granted memory for its next record meanwhile.
             self.consumer.stop_waiting();
+        }
+
+        let previous_poll = std::mem::replace(&mut self.polled_at_ms, ottla_io::now_ms());
+        let oldest = records.iter().map(|record| record.timestamp().0).fold(previous_poll, i64::min);
+        if self.polled_at_ms.saturating_sub(oldest) > self.delay_ms_max {
+            let message = format!(
+                "the subscriber is further behind than delete.retention.ms of {}, so it may miss deletions; subscribe again",
+                self.topic.name
+            );
+            return Err(QueryError::new(code::REMOVED, message));
         }
 
         let known = self.consumer.client().metadata().cluster();

@@ -113,6 +113,9 @@ fn loose_bound(
                 scale,
             )
         }
+        (ScalarValue::Decimal128(Some(digits), _, scale), _) if column.is_signed_integer() => {
+            i64::try_from(digits / 10_i128.checked_pow(u32::try_from(*scale).ok()?)?).ok()?.into()
+        }
         _ => return None,
     };
     Some((operator, bound))
@@ -161,7 +164,7 @@ fn wanted_values(filter: &Expr, column: &Column) -> Option<Vec<ScalarValue>> {
 
 /// Whether a condition can narrow a scan by this column.
 pub(super) fn narrows(filter: &Expr, column: &Column) -> bool {
-    comparison(filter, column).is_some() || wanted_values(filter, column).is_some()
+    value_range(filter, column).is_some() || wanted_values(filter, column).is_some()
 }
 
 /// The values that some conditions leave for the first columns of a key or an index.
@@ -283,41 +286,60 @@ impl Access {
     fn by_index(columns: &[Column], filters: &[Expr], demand: Option<&Demand>) -> Option<Self> {
         let prefixes = Prefixes::new(columns.iter(), filters);
         let next = columns.get(prefixes.length);
-        let bounds: Vec<_> = filters.iter().filter_map(|filter| comparison(filter, next?)).collect();
-        let ranges = prefixes
-            .values
-            .iter()
-            .map(|prefix| bounded_range(prefix, &bounds).ok())
-            .collect::<Option<_>>()?;
+        let range_of = |filter| value_range(filter, next?);
+        let bounds = filters.iter().filter_map(range_of).reduce(intersection);
+        let is_narrowed =
+            filters.iter().any(|filter| !matches!(filter, Expr::IsNotNull(_)) && range_of(filter).is_some());
 
-        let without_nulls = next.filter(|_| !bounds.is_empty());
+        let mut ranges = Vec::new();
+        for prefix in &prefixes.values {
+            let prefix = sort_key(prefix).ok()?;
+            ranges.push(match &bounds {
+                Some(Range { start, end }) => [&prefix[..], start].concat()..[&prefix[..], end].concat(),
+                None => prefix_range(prefix),
+            });
+        }
+
+        let without_nulls = next.filter(|_| bounds.is_some());
         let sorted =
             demand.and_then(|demand| demand.sorted_keys(columns.split_at(prefixes.fixed), without_nulls));
         Some(Self {
             scan: new_scan(Some(columns), ranges, sorted.map_or(Order::LowestFirst, |(_, order)| order)),
             sorted_keys: sorted.map(|(count, _)| count),
-            narrowness: 2 * prefixes.length + usize::from(!bounds.is_empty()),
+            narrowness: 2 * prefixes.length + usize::from(is_narrowed),
         })
     }
 }
 
-/// The sort keys with these first values, whose next value is within the bounds.
-fn bounded_range(prefix: &[ArrayRef], bounds: &[(Operator, ScalarValue)]) -> Result<Range<Vec<u8>>> {
-    let mut range = prefix_range(sort_key(prefix)?);
-    if !bounds.is_empty() {
-        range.end = [&range.start[..], &[NULL]].concat();
-    }
-
-    for (operator, value) in bounds {
-        let equal = prefix_range(sort_key(&[prefix, &[value.to_array()?]].concat())?);
-        match operator {
-            Operator::Gt => range.start = range.start.max(equal.end),
-            Operator::GtEq => range.start = range.start.max(equal.start),
-            Operator::Lt => range.end = range.end.min(equal.start),
-            _ => range.end = range.end.min(equal.end),
+/// A range of encoded values that has all for which a condition can hold, if that excludes null.
+fn value_range(filter: &Expr, column: &Column) -> Option<Range<Vec<u8>>> {
+    match filter {
+        Expr::IsNotNull(tested) => is_column(tested, column).then(|| Vec::new()..vec![NULL]),
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::And, right }) => {
+            [left, right].into_iter().filter_map(|term| value_range(term, column)).reduce(intersection)
+        }
+        // A comparison of rows, as for the next page, has this form.
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Or, right }) => {
+            let left = value_range(left, column)?;
+            let right = value_range(right, column)?;
+            Some(left.start.min(right.start)..left.end.max(right.end))
+        }
+        _ => {
+            let (operator, value) = comparison(filter, column).filter(|(_, value)| !value.is_null())?;
+            let equal = prefix_range(sort_key(&[value.to_array().ok()?]).ok()?.split_off(1));
+            Some(match operator {
+                Operator::Gt => equal.end..vec![NULL],
+                Operator::GtEq => equal.start..vec![NULL],
+                Operator::Lt => Vec::new()..equal.start,
+                Operator::LtEq => Vec::new()..equal.end,
+                _ => equal,
+            })
         }
     }
-    Ok(range)
+}
+
+fn intersection(one: Range<Vec<u8>>, other: Range<Vec<u8>>) -> Range<Vec<u8>> {
+    one.start.max(other.start)..one.end.min(other.end)
 }
 
 impl Demand {

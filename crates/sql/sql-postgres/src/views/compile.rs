@@ -68,7 +68,7 @@ pub(super) struct Compiler<'a> {
 /// What a definition stores of the session that creates it.
 pub(super) fn session_json(context: &Context) -> Value {
     let Settings { user, database, .. } = &*context.settings;
-    json!({ "user": user, "database": database, "zone": context.settings.get("timezone").ok(), "now": context.now })
+    json!({ "user": user, "database": database, "zone": context.settings.get("timezone").ok(), "now": context.now, "rules": 2 })
 }
 
 pub(super) fn context_of(session: &Value) -> Result<Context> {
@@ -82,6 +82,7 @@ pub(super) fn context_of(session: &Value) -> Result<Context> {
         now,
         tables: Arc::default(),
         is_view: true,
+        has_first_view_rules: session["rules"].is_null(),
         notices: Default::default(),
     })
 }

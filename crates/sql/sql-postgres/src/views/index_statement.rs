@@ -3,7 +3,7 @@
 use super::statement::{list, name, quoted, skips, usage};
 use crate::error::Result;
 
-const CREATE: &str = "CREATE [UNIQUE] INDEX [CONCURRENTLY] [IF NOT EXISTS] [name] ON view (column, …), without expressions or WHERE";
+const CREATE: &str = "CREATE [UNIQUE] INDEX [CONCURRENTLY] [IF NOT EXISTS] [name] ON view (column [DESC], …), without expressions, WHERE, operator classes, another order of nulls, or a method other than btree or hash";
 const DROP: &str = "DROP INDEX [IF EXISTS] name, … [ON view]";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,10 +83,18 @@ impl CreateIndex {
 
         // An index is read in either direction, and gives whole rows.
         for item in list(&mut words)? {
-            let ([column, "asc" | "desc", nulls @ ..] | [column, nulls @ ..]) = item else { return None };
-            index
-                .columns
-                .push(matches!(nulls, [] | ["nulls", "first" | "last"]).then(|| (*column).to_owned())?);
+            let (
+                column,
+                []
+                | ["asc" | "desc"]
+                | ["nulls", "last"]
+                | ["asc", "nulls", "last"]
+                | ["desc", "nulls", "first"],
+            ) = item.split_first()?
+            else {
+                return None;
+            };
+            index.columns.push((*column).to_owned());
         }
         if skips(&mut words, &["include"]) {
             list(&mut words)?;
@@ -121,7 +129,7 @@ mod tests {
     fn forms_of_postgresql_are_read() {
         for (text, plain) in [
             (
-                "create index on public.v (a desc nulls last, \"B\") include (c)",
+                "create index on public.v (a desc nulls first, \"B\") include (c)",
                 r#"CREATE INDEX ON "v" ("a", "B")"#,
             ),
             (
@@ -132,7 +140,15 @@ mod tests {
         ] {
             assert_eq!([read(text).unwrap(), read(plain).unwrap()], [plain; 2]);
         }
-        for rest in ["", "on v", "on v ()", "on v (lower(a))", "on v (a) where b", "on v using gin (a)"] {
+        for rest in [
+            "",
+            "on v",
+            "on v ()",
+            "on v (a desc nulls last)",
+            "on v (lower(a))",
+            "on v (a) where b",
+            "on v using gin (a)",
+        ] {
             assert_eq!(read(&format!("create index {rest}")), None, "{rest}");
         }
     }

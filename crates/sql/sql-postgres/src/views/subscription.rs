@@ -73,17 +73,21 @@ impl Subscription {
             (self, records, Instant::now()),
             |(mut subscription, mut records, mut checked)| async move {
                 let Some((mut next, is_sent)) = records.next().await.transpose()? else { return Ok(None) };
+                // A row that seems to leave the filter may be one of a replacement with other columns.
+                let mut is_doubtful = false;
                 if let Some(filter) = &mut subscription.filter {
                     next = filter.apply(&next)?;
+                    is_doubtful = next.column(2).null_count() > 0;
                 }
                 if !is_sent {
                     next = RecordBatch::new_empty(next.schema());
                 }
 
                 let (rows, misfits) = subscription.rows(&next)?;
-                if misfits > 0 || checked.elapsed() > CHECK_INTERVAL {
+                is_doubtful |= misfits > 0;
+                if is_doubtful || checked.elapsed() > CHECK_INTERVAL {
                     subscription
-                        .check(if misfits > 0 { CHECK_INTERVAL } else { CHECK_INTERVAL / 20 })
+                        .check(if is_doubtful { CHECK_INTERVAL } else { CHECK_INTERVAL / 20 })
                         .await?;
                     checked = Instant::now();
                 }
