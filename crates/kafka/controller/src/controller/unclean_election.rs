@@ -137,8 +137,8 @@ impl PartitionChange<'_> {
         self.log_end(one).zip(self.log_end(other)).is_some_and(|(one, other)| one.is_ahead_of(other))
     }
 
-    /// An unconfirmed epoch does not count if a replica with all acknowledged records has an earlier one in its place. The batch is then
-    /// corrupt, or was not acknowledged.
+    /// An unconfirmed epoch does not count if an earlier one is in its place in a replica that has all acknowledged records, or that has
+    /// committed that place. The batch is then corrupt, or was not acknowledged.
     fn log_end(&self, replica: i32) -> Option<LogEnd> {
         let end = self.reported_end(replica)?;
         if end.alternative_epoch < 0 {
@@ -152,8 +152,7 @@ impl PartitionChange<'_> {
         };
         let is_contradicted = others().all(|(_, theirs)| theirs.epoch != end.epoch)
             && others().any(|(other, theirs)| {
-                self.had_all_records(other)
-                    && !theirs.is_lost
+                (self.had_all_records(other) && !theirs.is_lost || theirs.high_watermark >= end.offset)
                     && theirs.epoch < end.epoch
                     && !alternative.is_ahead_of(theirs)
             });
