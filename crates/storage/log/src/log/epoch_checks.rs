@@ -103,7 +103,9 @@ impl Log {
     }
 
     fn epoch_of_last_batch_alone(&self) -> Option<EpochEntry> {
-        let last_offset = Offset(self.log_end_offset.0 - 1);
+        // A power loss can keep a new, empty segment and lose the end of the one before it.
+        let last_hole = self.damage.holes().last().filter(|hole| hole.end == self.log_end_offset);
+        let last_offset = Offset(last_hole.map_or(self.log_end_offset, |hole| hole.start).0 - 1);
         self.leader_epochs
             .latest_entry()
             .filter(|latest| self.batch_start(last_offset) == Some(latest.start_offset))
@@ -198,8 +200,12 @@ mod tests {
 
     /// Recovers a log with these batches, whose file has [`EPOCHS`].
     fn recovered(epochs: &[i32], length: usize) -> (Rig, Log) {
+        recovered_from(&segments(epochs, length))
+    }
+
+    fn recovered_from(segments: &[(String, Vec<u8>)]) -> (Rig, Log) {
         let rig = Rig::new();
-        segments(epochs, length).iter().for_each(|(name, bytes)| rig.write(name, bytes));
+        segments.iter().for_each(|(name, bytes)| rig.write(name, bytes));
         rig.write("leader-epoch-checkpoint", b"0\n3\n2 0\n5 5\n6 6\n");
 
         let options = OpenOptions {
@@ -257,6 +263,21 @@ mod tests {
             let (_, log) = recovered(epochs, 3);
             assert_eq!((epochs_of(&log), log.damage.needs_repair()), (epochs.to_vec(), false));
         }
+    }
+
+    #[test]
+    fn last_batch_before_a_hole_has_an_unconfirmed_epoch() {
+        let mut files = segments(&[2, 2, 10], 3);
+        files.push((format!("{:020}.log", 5), Vec::new()));
+        let (_, mut log) = recovered_from(&files);
+        assert_eq!(log.damage.hole_from(Offset(0)), Some(Offset(3)..Offset(5)));
+        assert_eq!(
+            log.alternative_epoch(),
+            Some(EpochEntry { epoch: LeaderEpoch(2), start_offset: Offset(2) })
+        );
+
+        log.drop_corrupt_epoch(LeaderEpoch(6));
+        assert_eq!(epochs_of(&log), [2; 5]);
     }
 
     #[test]
