@@ -44,8 +44,8 @@ pub struct Damage {
     pub(crate) lacks_aborts: bool,
     /// The end offset with which the log was loaded.
     pub(super) loaded_end: Offset,
-    /// Whether loading has taken the latest epoch from the last batch alone.
-    pub(super) has_unconfirmed_epoch: bool,
+    /// The latest epoch, if loading has taken it from the last batch alone. It is stored, since the file of the epochs may get it too.
+    pub(super) unconfirmed_epoch: Option<LeaderEpoch>,
     /// See [`Log::alternative_epoch`].
     pub(super) alternative_epoch: Option<EpochEntry>,
     /// The offsets within holes at which followers have fetched. They cannot append a batch that spans their end.
@@ -179,6 +179,11 @@ impl Damage {
                 continue;
             }
 
+            if let Some(epoch) = line.strip_prefix("unconfirmed ").and_then(|epoch| epoch.parse().ok()) {
+                damage.unconfirmed_epoch = Some(LeaderEpoch(epoch));
+                continue;
+            }
+
             let listed = line.strip_prefix("abort ").and_then(parse_override);
             if let Some((offset, producer)) = listed.filter(|(offset, _)| (0..i64::MAX).contains(&offset.0)) {
                 damage.add_override(offset, producer);
@@ -201,7 +206,13 @@ impl Damage {
         let epochs = self.unsure_epochs_from.map(|offset| format!("epochs {offset}\n"));
         let overrides =
             self.overrides.iter().map(|(offset, producer)| format!("abort {offset}:{}\n", producer.0));
-        lines.chain(epochs).chain(overrides).chain(self.lacks_tail.then(|| "tail\n".to_owned())).collect()
+        let unconfirmed = self.unconfirmed_epoch.map(|epoch| format!("unconfirmed {epoch}\n"));
+        lines
+            .chain(epochs)
+            .chain(unconfirmed)
+            .chain(overrides)
+            .chain(self.lacks_tail.then(|| "tail\n".to_owned()))
+            .collect()
     }
 
     /// Applies a change even if it cannot be stored: segments are often removed by hand because the volume is full.

@@ -18,13 +18,18 @@ fn differ_in_one_bit(one: LeaderEpoch, other: LeaderEpoch) -> bool {
 impl Log {
     /// Compares the epochs that recovery has found with the stored ones.
     pub(super) fn check_recovered_epochs(&mut self) {
-        if !self.leader_epochs.is_dirty() {
+        if !self.leader_epochs.is_dirty() && self.damage.unconfirmed_epoch.is_none() {
             return;
         }
         let Ok(mut stored) = LeaderEpochCache::open(Arc::clone(&self.disk), Arc::clone(&self.dir)) else {
             return;
         };
         stored.truncate_from_start(self.log_start_offset);
+        if let Some(doubted) =
+            stored.latest_entry().filter(|latest| Some(latest.epoch) == self.damage.unconfirmed_epoch)
+        {
+            stored.truncate_from_end(doubted.start_offset);
+        }
 
         while let Some((corrupt, next)) = self.contradicted_batch(&stored) {
             tracing::error!(partition = %self.partition, offset = %corrupt, "a batch has a corrupt leader epoch");
@@ -36,7 +41,8 @@ impl Log {
         }
 
         let unconfirmed = self.epoch_of_last_batch_alone().filter(|found| !stored.entries().contains(found));
-        self.damage.has_unconfirmed_epoch = unconfirmed.is_some();
+        // Most logs begin with epoch 0, which cannot win an election.
+        self.set_unconfirmed_epoch(unconfirmed.map(|found| found.epoch).filter(|epoch| epoch.0 > 0));
         self.damage.alternative_epoch = unconfirmed.and_then(|found| {
             let before = self.leader_epochs.previous_epoch(found.epoch);
             let epoch = stored.epoch_for_offset(found.start_offset).max(before)?;
@@ -118,7 +124,7 @@ impl Log {
     }
 
     fn has_unconfirmed_epoch(&self) -> bool {
-        self.damage.has_unconfirmed_epoch && self.log_end_offset == self.damage.loaded_end
+        self.damage.unconfirmed_epoch.is_some() && self.log_end_offset == self.damage.loaded_end
     }
 
     /// The header of the batch that has an [alternative epoch](Self::alternative_epoch), if it can be read.
@@ -138,7 +144,13 @@ impl Log {
 
     /// Accepts the epoch of the last batch, since the replica leads or has compared it with its leader's.
     pub fn confirm_last_epoch(&mut self) {
-        self.damage.has_unconfirmed_epoch = false;
+        self.set_unconfirmed_epoch(None);
+    }
+
+    fn set_unconfirmed_epoch(&mut self, epoch: Option<LeaderEpoch>) {
+        if self.damage.unconfirmed_epoch != epoch {
+            self.damage.note(&*self.disk, &self.dir, |damage| damage.unconfirmed_epoch = epoch);
+        }
     }
 
     /// Drops an epoch above `highest` if recovery has taken it from the last batch alone, and has that batch repaired. It would win an
@@ -208,6 +220,11 @@ mod tests {
         segments.iter().for_each(|(name, bytes)| rig.write(name, bytes));
         rig.write("leader-epoch-checkpoint", b"0\n3\n2 0\n5 5\n6 6\n");
 
+        let log = open(&rig);
+        (rig, log)
+    }
+
+    fn open(rig: &Rig) -> Log {
         let options = OpenOptions {
             config: Arc::default(),
             clean_shutdown: false,
@@ -224,8 +241,7 @@ mod tests {
             clean_to: Offset(0),
             last_header: None,
         };
-        let (log, _) = Log::open_with(Arc::clone(&rig.disk), &rig.dir, &options, Some(salvage), &[]).unwrap();
-        (rig, log)
+        Log::open_with(Arc::clone(&rig.disk), &rig.dir, &options, Some(salvage), &[]).unwrap().0
     }
 
     fn epochs_of(log: &Log) -> Vec<i32> {
@@ -278,6 +294,20 @@ mod tests {
 
         log.drop_corrupt_epoch(LeaderEpoch(6));
         assert_eq!(epochs_of(&log), [2; 5]);
+    }
+
+    #[test]
+    fn storing_an_epoch_does_not_confirm_it() {
+        let (rig, mut log) = recovered(&[2, 2, 3], 3);
+        log.store_leader_epochs();
+        drop(log);
+
+        let mut log = open(&rig);
+        assert_eq!(log.alternative_epoch().map(|batch| batch.epoch), Some(LeaderEpoch(2)));
+        log.confirm_last_epoch();
+        log.store_leader_epochs();
+        drop(log);
+        assert_eq!(open(&rig).alternative_epoch(), None);
     }
 
     #[test]

@@ -837,6 +837,10 @@ fn diverging_records_do_not_replace_the_lost_start_of_an_epoch() {
     let end = 4 * batch(1).len() as u64;
     rig.disk.corrupt(&file(6, FileKind::Log), end - 2..end, Corruption::FlipBit).unwrap();
 
+    // The node has crashed between the append and the write of this file.
+    let epochs = file(6, FileKind::Log).with_file_name("leader-epoch-checkpoint");
+    rig.disk.write_atomically(&epochs, b"0\n1\n0 0\n").unwrap();
+
     // The flush stores the start that recovery has guessed for the epoch.
     let rig = restart(rig);
     rig.partition(0).with_log(|log| log.flush(NOW)).unwrap();
@@ -887,6 +891,18 @@ fn corrupt_epoch_of_the_last_batch_is_corrected() {
         assert!(!repair(&rig, None));
         assert_eq!(rig.partition(0).all_batches(), intact);
     }
+}
+
+#[test]
+fn flip_does_not_move_the_start_of_a_new_epoch() {
+    let rig = filled(NODE);
+    assign(&rig, &assignment(1));
+    (0..2).for_each(|_| rig.append(0, 1));
+    let segment = rig.disk.open(&file(6, FileKind::Log), OpenMode::Write).unwrap();
+    segment.write_all_at(&0_i32.to_be_bytes(), 3 * batch(1).len() as u64 + 12).unwrap();
+
+    let epoch = restart(rig).partition(0).with_log(|log| log.leader_epochs().epoch_for_offset(Offset(9)));
+    assert_eq!(epoch, Some(LeaderEpoch(1)));
 }
 
 #[test]

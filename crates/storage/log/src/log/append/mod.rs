@@ -100,6 +100,11 @@ impl Log {
 
     /// Updates the offsets and the producers' state after every append.
     fn finish_append(&mut self) {
+        // As in Kafka, an epoch is stored before its first records are acknowledged. Only the file can reveal a flip in their headers.
+        if self.has_unstored_epoch() {
+            self.store_leader_epochs();
+        }
+
         self.producers.update_map_end_offset(self.log_end_offset);
         self.follow_log_end_with_high_watermark();
         self.update_first_unstable_offset();
