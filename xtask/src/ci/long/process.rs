@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, bail};
 
@@ -13,7 +13,7 @@ use super::schedule::SHARD_TIME;
 use super::shard::Shard;
 use crate::shell::{self, NOT_RUN};
 
-/// After this time a shard counts as hung. Its first run also installs its clients, or builds an earlier release.
+/// After this time a shard counts as hung. Its first run also installs its clients.
 const TIME_LIMIT: Duration = SHARD_TIME.saturating_mul(2);
 
 /// The program beside the tested binary whose vectors the scenario `embeddings` compares.
@@ -126,12 +126,25 @@ impl Running<'_> {
         let Some(status) = self.child.try_wait()? else { return Ok(None) };
 
         let exceeded = Some(self.limit).filter(|limit| self.started.elapsed() >= *limit);
+        if exceeded.is_some()
+            && has_built_release(
+                &shell::target_dir().join("releases"),
+                SystemTime::now() - self.started.elapsed(),
+            )
+        {
+            return Ok(Some((Verdict::NotRun, "its time went into building an earlier release".to_owned())));
+        }
         Ok(Some(outcome(status.code(), exceeded, &self.output())))
     }
 
     pub(super) fn output(&self) -> String {
         String::from_utf8_lossy(&fs::read(&self.log).unwrap_or_default()).into_owned()
     }
+}
+
+/// Whether a build of an earlier release has begun or ended since a time. Each happens once, so a shard that hangs fails in a later run.
+fn has_built_release(releases: &Path, since: SystemTime) -> bool {
+    fs::metadata(releases).and_then(|folder| folder.modified()).is_ok_and(|modified| modified > since)
 }
 
 /// The note has no text of an error, which would bring the paths of one machine into the ledger.
