@@ -12,8 +12,12 @@ use ottla_wire::api::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 use ottla_wire::{ErrorCode, KafkaString};
 
 use crate::client::{CallOptions, Client, Target};
+use crate::consumer::ConsumerGroupMetadata;
+use crate::consumer::assignor::MemberSubscription;
+use crate::consumer::protocol::{encode_assignment, encode_subscription};
 use crate::coordinator::CoordinatorKind;
 use crate::error::ClientError;
+use crate::{CallError, TopicPartition};
 
 /// How long a member may take to leave.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -140,6 +144,40 @@ impl GroupMember {
             let synced = self.call(request, |response| response.error_code.into()).await?;
             Ok(synced.assignment)
         })
+    }
+
+    /// Joins a group of the type `consumer`, and assigns these partitions to this member alone.
+    ///
+    /// # Errors
+    ///
+    /// `REBALANCE_IN_PROGRESS` if the group has other members, and else as for [`join`](Self::join).
+    pub async fn claim(
+        &mut self,
+        partitions: &[TopicPartition],
+    ) -> Result<ConsumerGroupMetadata, ClientError> {
+        let mut topics: Vec<_> = partitions.iter().map(|partition| partition.topic.clone()).collect();
+        topics.dedup();
+        let subscription =
+            encode_subscription(&MemberSubscription { topics, ..MemberSubscription::default() });
+        let joined = self.join(subscription.map_err(CallError::from)?).await?;
+        if joined.members.len() != 1 {
+            return Err(ErrorCode::RebalanceInProgress.into());
+        }
+
+        let assignment = encode_assignment(partitions).map_err(CallError::from)?;
+        self.sync(vec![(self.member_id.clone(), assignment)]).await?;
+        Ok(ConsumerGroupMetadata {
+            group_id: self.config.group_id.clone(),
+            generation_id: self.generation_id,
+            member_id: self.member_id.clone(),
+            group_instance_id: self.config.group_instance_id.clone(),
+        })
+    }
+
+    /// The same member with another client. Only joining blocks a connection, so many members can send their heartbeats over one.
+    #[must_use]
+    pub fn with_client(&self, client: Client) -> Self {
+        Self { client, config: self.config.clone(), member_id: self.member_id.clone(), ..*self }
     }
 
     /// Says that the member lives.

@@ -21,6 +21,7 @@ mod api_versions;
 mod by_leader;
 mod client_quotas;
 mod config_resource;
+mod consistent_ends;
 mod create_partitions;
 mod create_topics;
 mod delegation_tokens;

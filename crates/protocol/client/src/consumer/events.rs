@@ -101,6 +101,16 @@ impl Consumer {
     ///
     /// There is no subscription, the consumer was woken up, or a permanent error occurred. The next poll continues.
     pub fn poll(&mut self, timeout: Duration) -> BoxFuture<'_, Result<ConsumerRecords, ConsumerError>> {
+        self.poll_up_to(usize::MAX, timeout, false)
+    }
+
+    /// With `ends_at_markers`, it also returns without records when a position has advanced.
+    pub(super) fn poll_up_to(
+        &mut self,
+        count: usize,
+        timeout: Duration,
+        ends_at_markers: bool,
+    ) -> BoxFuture<'_, Result<ConsumerRecords, ConsumerError>> {
         Box::pin(async move {
             self.check_open()?;
             if self.subscription.is_empty() {
@@ -121,8 +131,12 @@ impl Consumer {
                 self.advance_group(now).await?;
                 self.handle_shared(now)?;
                 self.update_positions(now)?;
-                let records = self.collect(now)?;
-                if !records.is_empty() || now >= deadline {
+                let before = ends_at_markers.then(|| self.position_sum());
+                let records = self.collect(count.min(self.config.max_poll_records), now)?;
+                if !records.is_empty()
+                    || before.is_some_and(|before| before != self.position_sum())
+                    || now >= deadline
+                {
                     return Ok(records);
                 }
                 if !self.deferred.is_empty() {
@@ -229,8 +243,7 @@ impl Consumer {
     }
 
     /// Takes the records that have arrived, and asks for more.
-    fn collect(&mut self, now: Instant) -> Result<ConsumerRecords, ConsumerError> {
-        let max = self.config.max_poll_records;
+    fn collect(&mut self, max: usize, now: Instant) -> Result<ConsumerRecords, ConsumerError> {
         if !self.fetcher.is_shared() {
             let records = self.fetcher.collect(max, &mut self.subscription)?;
             self.send_fetches(now);

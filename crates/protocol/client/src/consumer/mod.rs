@@ -5,6 +5,7 @@
 //! calls of the consumer; only heartbeats continue between calls.
 
 pub mod assignor;
+mod bounded;
 mod commits;
 mod config;
 mod error;
@@ -19,7 +20,7 @@ mod offset_reset;
 mod offsets;
 mod position;
 mod positions;
-mod protocol;
+pub(crate) mod protocol;
 mod rebalance;
 mod reconcile;
 mod records;

@@ -49,6 +49,10 @@ impl ConsumerRecords {
         &self.partitions
     }
 
+    pub(super) fn partitions_mut(&mut self) -> &mut [PartitionRecords] {
+        &mut self.partitions
+    }
+
     /// All records, in order within each partition.
     pub fn iter(&self) -> impl Iterator<Item = ConsumerRecord<'_>> {
         self.partitions.iter().flat_map(PartitionRecords::iter)
@@ -75,6 +79,7 @@ pub(crate) struct BatchData {
     pub(crate) timestamp_type: TimestampType,
     /// Whether records have timestamps; messages of magic 0 have none.
     pub(crate) has_timestamp: bool,
+    pub(crate) is_transactional: bool,
 }
 
 /// A range of a batch's bytes.
@@ -151,6 +156,7 @@ impl PartitionRecords {
             leader_epoch: None,
             timestamp_type: TimestampType::CreateTime,
             has_timestamp: true,
+            is_transactional: false,
         };
         let key = Span::new(0, key.len() as u32);
         let value = value.map_or(Span::NULL, |value| Span::new(key.len, value.len() as u32));
@@ -217,6 +223,16 @@ impl PartitionRecords {
     fn parts(&self, record: &RecordData) -> impl DoubleEndedIterator<Item = Range<usize>> {
         let headers = self.headers_of(record).iter().flat_map(|header| [header.key, header.value]);
         [record.key, record.value].into_iter().chain(headers).filter_map(Span::range)
+    }
+
+    /// Removes the records from an offset on.
+    pub(super) fn truncate(&mut self, end: Offset) {
+        self.records.truncate(self.index_of(end));
+    }
+
+    /// Whether a transaction has written any of the records.
+    pub fn has_transactions(&self) -> bool {
+        self.batches.iter().any(|batch| batch.is_transactional)
     }
 
     /// The index of the first record at or after an offset.
@@ -423,6 +439,7 @@ mod tests {
             leader_epoch: None,
             timestamp_type: TimestampType::CreateTime,
             has_timestamp: true,
+            is_transactional: false,
         };
         let header = |value| HeaderData { key: Span::new(16, 4), value };
         let record = |offset, headers| RecordData {

@@ -41,21 +41,21 @@ pub(crate) struct Pool {
     lost: Arc<Notify>,
 }
 
-/// The pools that have the connections of a shared consumer.
+/// The pools that have the connections of a shared consumer or producer.
 struct Lenders {
-    /// Many consumers share it.
+    /// Many clients share it.
     general: Arc<Pool>,
-    /// Its own, since a rebalance blocks the connection.
-    coordinator: Arc<Pool>,
+    /// A consumer's own, since a rebalance blocks the connection.
+    coordinator: Option<Arc<Pool>>,
     /// Drives the connections of both.
     runtime: Handle,
 }
 
 impl Lenders {
     const fn of(&self, purpose: Purpose) -> &Arc<Pool> {
-        match purpose {
-            Purpose::General => &self.general,
-            Purpose::Coordinator => &self.coordinator,
+        match (purpose, &self.coordinator) {
+            (Purpose::Coordinator, Some(own)) => own,
+            _ => &self.general,
         }
     }
 }
@@ -99,9 +99,19 @@ impl Pool {
         let config = Arc::new(config);
         let new = || Self::new(Arc::clone(&config), Arc::clone(&lender.connector));
         Self {
-            lenders: Some(Lenders { general: Arc::clone(lender), coordinator: Arc::new(new()), runtime }),
+            lenders: Some(Lenders {
+                general: Arc::clone(lender),
+                coordinator: Some(Arc::new(new())),
+                runtime,
+            }),
             ..new()
         }
+    }
+
+    /// A pool that has all its connections from the lender. No request on them may wait for other clients, as JoinGroup does.
+    pub(crate) fn borrowing_all(config: ClientConfig, lender: &Arc<Self>) -> Self {
+        let lenders = Lenders { general: Arc::clone(lender), coordinator: None, runtime: Handle::current() };
+        Self { lenders: Some(lenders), ..Self::new(Arc::new(config), Arc::clone(&lender.connector)) }
     }
 
     pub(crate) const fn config(&self) -> &Arc<ClientConfig> {
@@ -278,7 +288,7 @@ impl Pool {
 
     /// Closes all connections.
     pub(crate) fn close(&self) {
-        self.lenders.iter().for_each(|lenders| lenders.coordinator.close());
+        self.lenders.iter().flat_map(|lenders| &lenders.coordinator).for_each(|own| own.close());
         for (_, slot) in self.slots.lock().drain() {
             if let Some((_, connection)) = slot.current.lock().take() {
                 connection.close();

@@ -7,6 +7,7 @@
 mod answer;
 mod batch;
 mod config;
+mod connections;
 mod delivery;
 mod error;
 mod identity;
@@ -33,6 +34,7 @@ use ottla_wire::KafkaString;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
+pub use self::connections::ProducerConnections;
 pub use config::{Acks, ProducerConfig, ProducerOptions};
 pub use delivery::{Delivery, RecordMetadata};
 pub use error::ProduceError;
@@ -45,6 +47,7 @@ use crate::client::Client;
 use crate::config::ConfigError;
 use crate::error::ClientError;
 use crate::metadata::{MetadataOptions, TopicMetadata};
+use crate::net::Pool;
 use crate::net::{Backoff, Connector, Tcp};
 use crate::partitioner::{Load, partition_of_key};
 use crate::topic_partition::TopicPartition;
@@ -149,11 +152,21 @@ impl Producer {
         options: ProducerOptions,
         connector: Box<dyn Connector>,
     ) -> Self {
+        let pool = Pool::new(Arc::new(config.client.clone()), connector.into());
+        Self::with_pool(config, options, pool, Arc::default())
+    }
+
+    fn with_pool(
+        config: ProducerConfig,
+        options: ProducerOptions,
+        pool: Pool,
+        spare: shared::SpareBuilders,
+    ) -> Self {
         let metadata = MetadataOptions {
             allow_auto_create: options.allow_auto_create_topics,
             topic_idle: Some(config.metadata_max_idle),
         };
-        let client = Client::with_connector(config.client.clone(), metadata, connector);
+        let client = Client::with_pool(pool, metadata);
         let rules = Rules {
             linger: config.linger,
             delivery_timeout: config.delivery_timeout,
@@ -166,7 +179,7 @@ impl Producer {
             skips_invalid: options.skip_invalid_records && config.transactional_id.is_some(),
             is_one_at_a_time: !config.enable_idempotence && config.max_in_flight == 1,
         };
-        let shared = Arc::new(Shared::new(config, rules, client));
+        let shared = Arc::new(Shared::new(config, rules, client, spare));
         let watcher = tokio::spawn(watch(Arc::clone(&shared)));
         shared.keep_task(watcher.abort_handle());
         if shared.transactions.is_some() {

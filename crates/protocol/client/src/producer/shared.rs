@@ -26,6 +26,8 @@ use crate::metadata::Cluster;
 /// How many batch builders are kept to reuse their memory.
 const SPARE_BUILDERS: usize = 64;
 
+pub(super) type SpareBuilders = Arc<Mutex<Vec<BatchBuilder>>>;
+
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) config: ProducerConfig,
@@ -47,7 +49,7 @@ pub(super) struct Shared {
     pub(super) fatal: Mutex<Option<ProduceError>>,
     pub(super) metrics: ProducerMetrics,
     broker_queues: Mutex<HashMap<i32, Arc<BrokerQueue>>>,
-    spare: Mutex<Vec<BatchBuilder>>,
+    spare: SpareBuilders,
     /// `None` once the producer is closed.
     tasks: Mutex<Option<Vec<AbortHandle>>>,
     runtime: Handle,
@@ -73,7 +75,7 @@ impl BrokerQueue {
 }
 
 impl Shared {
-    pub(super) fn new(config: ProducerConfig, rules: Rules, client: Client) -> Self {
+    pub(super) fn new(config: ProducerConfig, rules: Rules, client: Client, spare: SpareBuilders) -> Self {
         let memory = config.buffer_memory.min(Semaphore::MAX_PERMITS);
         let transactions = config
             .transactional_id
@@ -92,7 +94,7 @@ impl Shared {
             fatal: Mutex::new(None),
             metrics: ProducerMetrics::default(),
             broker_queues: Mutex::default(),
-            spare: Mutex::default(),
+            spare,
             tasks: Mutex::new(Some(Vec::new())),
             runtime: Handle::current(),
             config,

@@ -232,6 +232,7 @@ impl Fetched {
             leader_epoch: Some(batch.partition_leader_epoch).filter(|epoch| epoch.is_some()),
             timestamp_type: batch.timestamp_type(),
             has_timestamp: batch.magic != Magic::V0,
+            is_transactional: batch.attributes.is_transactional(),
         };
         Ok(OpenBatch { data, records: found, headers, done: 0, next_offset: batch.next_offset() })
     }

@@ -79,3 +79,20 @@ async fn unexpected_list_offsets_error_is_retried() {
     let error = consumer.end_offsets(&[partition(0)]).await.unwrap_err();
     assert!(error.to_string().starts_with("TOPIC_AUTHORIZATION_FAILED"), "{error}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn bounded_polls_leave_later_records() {
+    let broker = Broker::new(&[&["a", "b", "c"], &["d"]]);
+    let mut consumer = broker.consumer(&[GROUP[1]]);
+    consumer.assign([partition(0), partition(1)]).await.unwrap();
+
+    for (ends, expected) in [([2, 0], "ab"), ([2, 1], "d"), ([3, 1], "c")] {
+        assert!(consumer.wait_for_progress(SECOND).await.unwrap());
+        let ends = (0..).map(partition).zip(ends.map(Offset)).collect();
+        let mut values = Vec::<u8>::new();
+        while let Some(records) = consumer.poll_before(&ends, SECOND).await.unwrap() {
+            values.extend(records.iter().flat_map(|record| record.value().unwrap()));
+        }
+        assert_eq!(values, expected.as_bytes());
+    }
+}
