@@ -170,6 +170,11 @@ pub trait Source: Send {
         None
     }
 
+    /// Whether it has returned only some of the records of a transaction in the other system. They are committed together with the rest.
+    fn splits_transaction(&self) -> bool {
+        false
+    }
+
     /// Whether it was to take only a snapshot, and has returned all of that.
     fn has_ended(&self) -> bool {
         false

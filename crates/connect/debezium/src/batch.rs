@@ -37,12 +37,18 @@ impl From<TaskError> for SnapshotError {
 pub trait Steps: Send {
     /// Reads the next message or row. Returns none if there is none in time.
     fn step(&mut self, wait: Duration) -> impl Future<Output = Result<Option<Step>, TaskError>> + Send;
+
+    /// Whether the steps so far have returned records of a transaction that may have more.
+    fn is_in_transaction(&self) -> bool {
+        false
+    }
 }
 
 /// The next records, about as many as have room; none if none comes for some seconds.
 pub async fn next_batch(source: &mut impl Steps, room: usize) -> Result<Vec<SourceRecord>, TaskError> {
     let mut deadline = Instant::now() + IDLE;
     let (mut used, mut records) = (0, Vec::new());
+    let began_in_transaction = source.is_in_transaction();
     while used < room {
         let wait = match records.is_empty() {
             true => deadline.saturating_duration_since(Instant::now()),
@@ -55,6 +61,10 @@ pub async fn next_batch(source: &mut impl Steps, room: usize) -> Result<Vec<Sour
         }
         used += bytes;
         records.extend(more);
+        // Otherwise no batch of a busy log might end between two transactions, where the task can commit.
+        if began_in_transaction && !source.is_in_transaction() {
+            break;
+        }
     }
     Ok(records)
 }
@@ -75,6 +85,29 @@ mod tests {
                 source_offset: offset,
             };
             Ok(Some((0, vec![record])))
+        }
+    }
+
+    /// Counts its steps. Each transaction has five.
+    struct Transactions(usize);
+
+    impl Steps for Transactions {
+        async fn step(&mut self, _: Duration) -> Result<Option<Step>, TaskError> {
+            self.0 += 1;
+            Ok(Some((1, Vec::new())))
+        }
+
+        fn is_in_transaction(&self) -> bool {
+            !self.0.is_multiple_of(5)
+        }
+    }
+
+    #[tokio::test]
+    async fn batch_that_begins_within_a_transaction_ends_with_it() {
+        let mut log = Transactions(0);
+        for end in [7, 10, 17, 20] {
+            next_batch(&mut log, 7).await.unwrap();
+            assert_eq!(log.0, end);
         }
     }
 

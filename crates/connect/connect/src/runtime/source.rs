@@ -21,6 +21,9 @@ use super::truncates::{self, Obstacle, truncated_table};
 /// thirty times as much memory.
 const ROOM: usize = 64 << 10;
 
+const SPLIT_TRANSACTION: &str = "a transaction of the database took more than half of the transaction timeout to copy, so consumers and \
+    views have seen it in parts; nothing is lost, and producer.override.transaction.timeout.ms raises the limit";
+
 type Start = fn(TaskContext) -> Work<'static, Box<dyn Source>>;
 
 /// Runs the task until it is told to stop.
@@ -51,6 +54,7 @@ pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start)
         overlaps,
         recreated: RecreatedTopics::default(),
         warnings,
+        splits_transaction: false,
     };
     reading.run(task, source).await
 }
@@ -65,6 +69,8 @@ struct Reading {
     overlaps: Overlaps,
     recreated: RecreatedTopics,
     warnings: Warnings,
+    /// Whether the written records end within a transaction of the source.
+    splits_transaction: bool,
 }
 
 impl Reading {
@@ -72,7 +78,9 @@ impl Reading {
         let ended = self.copy(task, &mut *source).await;
         if ended.is_ok() {
             // Records that are read but not committed would only be read again.
-            if let Err(error) = self.writer.commit(task).await {
+            if self.hold_limit().is_none()
+                && let Err(error) = self.writer.commit(task).await
+            {
                 tracing::debug!(
                     ?error,
                     connector = task.id.connector,
@@ -103,6 +111,7 @@ impl Reading {
             for record in batch {
                 self.write(task, record).await?;
             }
+            self.splits_transaction = source.splits_transaction();
             if is_idle
                 && let Some(offset) = source.idle_offset()
                 && let Some(partition) = &self.partition
@@ -114,7 +123,11 @@ impl Reading {
             }
             // Users see a warning before the offset that passes its cause is stored.
             task.show().await;
-            self.writer.commit_if_due(task).await?;
+            match self.hold_limit() {
+                Some(limit) if Instant::now() < limit => {}
+                Some(_) => self.commit(task).await?,
+                None => self.writer.commit_if_due(task).await?,
+            }
             let mut works = is_idle && SourceProgress::is_idle(took, begin.elapsed());
             if let Some(offset) = self.writer.take_committed() {
                 source.committed(&offset);
@@ -124,6 +137,18 @@ impl Reading {
                 task.works().await;
             }
         }
+    }
+
+    /// Until when a commit waits, so that readers see a transaction of the source as a whole.
+    fn hold_limit(&self) -> Option<Instant> {
+        self.writer.hold_limit().filter(|_| self.splits_transaction)
+    }
+
+    async fn commit(&mut self, task: &Task) -> Result<(), TaskError> {
+        if self.hold_limit().is_some() {
+            self.warnings.incident("split-transaction", SPLIT_TRANSACTION);
+        }
+        self.writer.commit(task).await
     }
 
     /// The next records; none if the task is told to stop. Commits meanwhile, since the source may wait for long. A call
@@ -136,12 +161,12 @@ impl Reading {
         let mut orders = task.orders.clone();
         let mut next = source.next(ROOM);
         let batch = loop {
-            let due = self.writer.idle_due();
+            let due = self.hold_limit().or_else(|| self.writer.idle_due());
             tokio::select! {
                 // Records that are there go into the open transaction.
                 biased;
                 batch = &mut next => break batch?,
-                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.writer.commit(task).await?,
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.commit(task).await?,
                 changed = orders.changed() => {
                     if changed.is_err() || task.is_stopped() {
                         return Ok(None);
@@ -151,8 +176,8 @@ impl Reading {
             }
         };
         drop(next);
-        // A paused task holds the records that had been on their way.
-        while *task.orders.borrow() == Order::Pause {
+        // A paused task holds the records that had been on their way. It first completes a transaction that it has begun to write.
+        while *task.orders.borrow() == Order::Pause && self.hold_limit().is_none() {
             source.pause();
             self.writer.commit(task).await?;
             task.show().await;

@@ -29,6 +29,9 @@ use super::worker::{Worker, kafka_error};
 /// The least timeout of a transaction. For so long the open one of a dead task hides what follows it.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// A commit waits for the end of the source's transaction until this fraction of the transaction timeout has passed.
+const HOLD_FRACTION: u32 = 2;
+
 /// How long the producer may take to close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -213,6 +216,12 @@ impl SourceWriter {
         let open = self.open.as_ref()?;
         let since_last = self.last_end.map_or(Duration::MAX, |end| end.elapsed());
         Some(Instant::now() + self.boundary.idle_wait(open.since.elapsed(), since_last))
+    }
+
+    /// Until when the open records can wait for the rest of their transaction in the source.
+    pub(super) fn hold_limit(&self) -> Option<Instant> {
+        let open = self.open.as_ref().filter(|_| self.is_transactional)?;
+        Some(open.since + self.producer.config().transaction_timeout / HOLD_FRACTION)
     }
 
     /// Commits if it is time to.

@@ -59,6 +59,7 @@ mod vectors;
 
 use ottla_connect_core::{BuiltIn, Checks, ConnectorClass, Source, StartTask, TaskContext, TaskError, Work};
 use ottla_connect_data::{SourceOffset, SourceRecord, Value};
+use ottla_debezium::batch::Steps as _;
 
 pub use crate::databases::mysql::Product;
 pub use charset::Collations;
@@ -135,6 +136,10 @@ impl Source for BinlogSource {
 
     fn idle_offset(&mut self) -> Option<SourceOffset> {
         self.idle_offset()
+    }
+
+    fn splits_transaction(&self) -> bool {
+        self.is_in_transaction()
     }
 
     fn idle_partition(&self) -> Option<SourceOffset> {

@@ -300,6 +300,10 @@ impl BinlogSource {
 }
 
 impl Steps for BinlogSource {
+    fn is_in_transaction(&self) -> bool {
+        matches!(&self.phase, Phase::Streaming(streaming) if streaming.stream.has_unfinished_records())
+    }
+
     async fn step(&mut self, wait: Duration) -> Result<Option<Step>, TaskError> {
         if !self.ready.is_empty() {
             return Ok(Some((0, std::mem::take(&mut self.ready))));

@@ -139,6 +139,11 @@ enum StatementEvent {
 }
 
 impl Stream {
+    /// Whether the open transaction has records.
+    pub(super) const fn has_unfinished_records(&self) -> bool {
+        self.progress.is_in_transaction && self.has_sent
+    }
+
     /// A stream that goes on behind `position`, where the transactions in `gtids` are done.
     pub fn new(
         settings: Arc<Settings>,

@@ -52,6 +52,7 @@ mod watch;
 
 use ottla_connect_core::{BuiltIn, Source, StartTask, TaskContext, Work};
 use ottla_connect_data::{SourceOffset, SourceRecord};
+use ottla_debezium::batch::Steps as _;
 
 pub use keys::{needs_java, without_effect};
 pub use lsn::{InvalidLsn, Lsn};
@@ -85,6 +86,10 @@ impl Source for PostgresSource {
 
     fn idle_offset(&mut self) -> Option<SourceOffset> {
         self.idle_offset()
+    }
+
+    fn splits_transaction(&self) -> bool {
+        self.is_in_transaction()
     }
 
     fn idle_partition(&self) -> Option<SourceOffset> {

@@ -422,6 +422,10 @@ impl PostgresSource {
 }
 
 impl Steps for PostgresSource {
+    fn is_in_transaction(&self) -> bool {
+        matches!(&self.phase, Phase::Streaming(streaming) if streaming.stream.has_unfinished_records())
+    }
+
     async fn step(&mut self, wait: Duration) -> Result<Option<Step>, TaskError> {
         match self.phase {
             Phase::Copying(_) => {

@@ -107,6 +107,11 @@ pub enum StreamError {
 }
 
 impl Stream {
+    /// Whether the open transaction has records.
+    pub(super) fn has_unfinished_records(&self) -> bool {
+        self.is_in_transaction && self.rows == Rows::Sent
+    }
+
     /// A stream that goes on behind `position`.
     pub fn new(settings: Arc<Settings>, run_id: &str, types: Types, position: Position) -> Self {
         let resume = Resume::behind(&position);

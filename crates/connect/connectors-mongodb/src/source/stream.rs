@@ -16,6 +16,8 @@ use super::settings::{After, List, PipelineOrder, Settings};
 pub(super) struct Stream {
     /// Behind the last change that has become records, or that needs none.
     pub(super) position: Position,
+    /// The session and number of the last change's transaction. No event marks its end, so it lasts until another change or an empty batch.
+    pub(super) transaction: Option<(RawDocumentBuf, i64)>,
     waiting: VecDeque<RawDocumentBuf>,
     /// Of one change, whose last fragment is still to come.
     fragments: Vec<RawDocumentBuf>,
@@ -30,6 +32,7 @@ impl Stream {
 
     /// Takes the next batch of the cursor, once all of the last one is handled.
     pub(super) fn handle_batch(&mut self, changes: VecDeque<RawDocumentBuf>, answer: &RawDocument) {
+        self.transaction.take_if(|_| changes.is_empty() && self.fragments.is_empty());
         self.waiting = changes;
         self.end = end_token(answer);
     }
@@ -48,6 +51,14 @@ impl Stream {
             if change.is_partial {
                 continue;
             }
+            let transaction = change.session.map(ToOwned::to_owned).zip(change.transaction);
+            if self.transaction.take_if(|open| Some(&*open) != transaction.as_ref()).is_some() {
+                // An empty step lets the batch end between the two.
+                self.fragments.pop().into_iter().for_each(|fragment| self.waiting.push_front(fragment));
+                return Ok(Some(Step::default()));
+            }
+            self.transaction = transaction;
+
             let position = Position::behind(change.token.ok_or("a change has no resume token")?.to_owned());
             let records = events.change(&change, &position, requests, now)?;
             self.position = position;
@@ -175,6 +186,27 @@ mod tests {
                 self.stream.position.token.as_ref().map(|token| token.get_str("_data").unwrap().to_owned()),
             )
         }
+    }
+
+    #[test]
+    fn transaction_ends_before_another_change_or_with_an_empty_batch() {
+        let of_transaction = |number: i64| {
+            let mut change = change("delete");
+            change.append(mongodb::bson::raw::cstr!("lsid"), rawdoc! {"id": 1});
+            change.append(mongodb::bson::raw::cstr!("txnNumber"), number);
+            change
+        };
+        let mut bed = Bed::new(&[]);
+        bed.stream.handle_batch([1, 1, 2].map(of_transaction).into(), &rawdoc! {});
+
+        let mut open = Vec::new();
+        while bed.stream.poll(&mut bed.events, &mut Requests::default(), Timestamp(0)).unwrap().is_some() {
+            open.push(bed.stream.transaction.as_ref().map(|(_, number)| *number));
+        }
+        assert_eq!(open, [Some(1), Some(1), None, Some(2)]);
+
+        bed.batch([], "2");
+        assert_eq!(bed.stream.transaction, None);
     }
 
     fn change(operation: &str) -> RawDocumentBuf {

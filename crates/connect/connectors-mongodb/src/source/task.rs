@@ -344,6 +344,10 @@ fn stored(context: &TaskContext, settings: &Settings) -> Result<Option<Position>
 }
 
 impl Steps for MongoSource {
+    fn is_in_transaction(&self) -> bool {
+        self.snapshot.is_none() && self.stream.transaction.is_some()
+    }
+
     async fn step(&mut self, wait: Duration) -> Result<Option<Step>, TaskError> {
         if let Some(snapshot) = &mut self.snapshot {
             if let Some(step) = snapshot.next(&self.server, &mut self.events, &mut self.requests).await? {
@@ -372,6 +376,10 @@ impl Source for MongoSource {
             }
             Ok(records)
         })
+    }
+
+    fn splits_transaction(&self) -> bool {
+        self.is_in_transaction()
     }
 
     fn has_ended(&self) -> bool {
