@@ -142,6 +142,7 @@ pub(crate) const SCENARIOS: &[Entry] = &[
     entry(cloud_sources::SCENARIO, Changed(&[Connect]), &[], 90),
     entry(questions::HEAVY, Changed(&[Sql]), &[], 90),
     entry(questions::VIEW_FAILOVER, Changed(&[Sql]), &[], 90),
+    entry(questions::VIEW_EPOCHS, Changed(&[Sql]), &[], 150),
     entry(embeddings::SCENARIO, Changed(&[Sql]), &[Network], 60),
     entry(features::SCENARIO, Changed(&[Sql]), &[], 90),
     entry(webhooks::SCENARIO, Changed(&[Services]), &[Python, Kcat], 60),

@@ -11,6 +11,8 @@ pub enum Legacy {
     ConsoleLogin,
     /// `ottla.console.masks` does not count at the ports of SQL.
     ConsoleMasks,
+    /// The tasks of each materialized view spread over all nodes, and commit independently.
+    DistributedViews,
     /// Connectors whose classes were not built in at first run in Java.
     JavaConnectors,
     /// No star in the key of a stream is a wildcard.
@@ -36,6 +38,7 @@ impl Legacy {
         "connector-create",
         "console-login",
         "console-masks",
+        "distributed-views",
         "java-connectors",
         "literal-stars",
         "query-types",

@@ -47,6 +47,9 @@ pub trait HostNode: Send + Sync + 'static {
     /// A setting that a topic has of its own.
     fn topic_setting(&self, topic: &str, key: &str) -> Option<String>;
 
+    /// The id of a topic and the leader epoch of each partition, as far as the node knows them. It takes no request.
+    fn topic_epochs(&self, topic: &str) -> Option<(ottla_wire::Uuid, Vec<i32>)>;
+
     /// The fields that are hidden from the caller.
     fn masks(&self, caller: &Caller) -> crate::Masks;
 

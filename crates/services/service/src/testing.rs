@@ -114,6 +114,10 @@ impl HostNode for FakeNode {
 
     fn audit(&self, _: AuditEvent) {}
 
+    fn topic_epochs(&self, _: &str) -> Option<(ottla_wire::Uuid, Vec<i32>)> {
+        None
+    }
+
     fn topic_setting(&self, topic: &str, key: &str) -> Option<String> {
         self.settings
             .iter()

@@ -240,7 +240,7 @@ def play_on_cluster(nodes, number, count):
         query, name = round.query(), f"{round.name}v{len(views)}"
         try:
             answers = round.answers(query)
-            statement = round.statement(name, query, len(answers[0].names), f"with (partitions = {random.randint(1, 4)})")
+            statement = round.statement(name, query, len(answers[0].names), f"with (partitions = {random.randint(1, 4)}, distributed = {len(views) % 4 == 3})")
             patiently(random.choice(nodes.servers), round.zone, lambda connection: connection.execute(f"{statement} with no data"))
             views[name] = statement, answers
         except (psycopg.DataError, psycopg.NotSupportedError, psycopg.ProgrammingError, psycopg.errors.QueryCanceled, psycopg.errors.CardinalityViolation) as error:

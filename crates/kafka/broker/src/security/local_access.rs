@@ -130,6 +130,12 @@ impl LocalAccess {
         self.broker.upgrade()?.metadata.peek().configs().value(&resource, key).map(ToString::to_string)
     }
 
+    /// The id of a topic, and the leader epoch of each partition.
+    pub fn topic_epochs(&self, topic: &str) -> Option<(ottla_wire::Uuid, Vec<i32>)> {
+        let topic = Arc::clone(self.broker.upgrade()?.metadata.peek().topics().topic_by_name(topic)?);
+        Some((topic.id, topic.partitions.values().map(|partition| partition.leader_epoch.0).collect()))
+    }
+
     /// Whether a quota limits the bytes that a user fetches with this client id.
     pub fn has_fetch_quota(&self, principal: &Principal, client_id: &str) -> bool {
         let Some(broker) = self.broker.upgrade() else { return false };

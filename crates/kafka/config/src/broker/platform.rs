@@ -96,7 +96,7 @@ section! {
         /// `User:ANONYMOUS` where Kafka's listeners do.
         http_login: String = Key::string("ottla.http.login", "auto").one_of(&["auto", "required"]).internal(),
         /// Meanings of earlier releases to keep where they conflict with today's, separated by commas: `connector-create`, `console-login`,
-        /// `console-masks`, `java-connectors`, `literal-stars`, `query-types`, `source-defaults`, `sql-server-name`, `stream-types`,
+        /// `console-masks`, `distributed-views`, `java-connectors`, `literal-stars`, `query-types`, `source-defaults`, `sql-server-name`, `stream-types`,
         /// `wildcard-stars`. `ottla server --check` says which concern the node.
         legacy: Vec<String> = Key::list(Legacy::KEY, "").distinct_of(Legacy::NAMES).internal(),
         /// Whether other brokers run services that this one has no listener for. Then this one, too, keeps ACLs for `*` from
@@ -136,5 +136,7 @@ section! {
         memory: Option<i64> = Key::optional(Type::Long, "ottla.memory").at_least(128 << 20).internal(),
         /// Approximate memory in bytes for all SQL queries. Not set: at most an eighth of `ottla.memory`.
         sql_memory: i64 = Key::long("ottla.sql.memory", 256 << 20).at_least(16 << 20).internal(),
+        /// The most partitions of a new materialized view whose statement names no number. It gets those of its largest source up to this.
+        sql_view_partitions: i32 = Key::int("ottla.sql.view.partitions", 16).between(1, 256).internal(),
     }
 }

@@ -50,7 +50,7 @@ pub(crate) struct Cluster {
 pub(super) struct Topic {
     pub(super) name: String,
     pub(super) id: Uuid,
-    /// From the log's start to the last stable offset, by partition.
+    /// From the log's start to an end that splits no transaction, by partition.
     pub(super) offsets: Offsets,
 }
 
@@ -87,11 +87,29 @@ impl Cluster {
     pub(super) async fn topic(&self, name: &str) -> Result<Topic> {
         let (id, count) = self.describe(name).await?;
         let starts = self.list(name, 0..count, OffsetSpec::Earliest).await?;
-        let ends = self.list(name, 0..count, OffsetSpec::Latest).await?;
+        let ends = self.ends(name, count).await?;
         let range = |(partition, end): (i32, i64)| {
             (partition, starts.get(&partition).map_or(0, |start| end.min(*start))..end)
         };
         Ok(Topic { name: name.to_owned(), id, offsets: ends.into_iter().map(range).collect() })
+    }
+
+    async fn ends(&self, topic: &str, count: i32) -> Result<BTreeMap<i32, i64>> {
+        let partitions: Vec<_> =
+            (0..count).map(|number| TopicPartition::new(topic.to_owned(), number)).collect();
+        match admin(&self.admin, &self.source.login)?.consistent_ends(&partitions).await {
+            Ok(ends) => Ok(ends.into_iter().map(|(partition, end)| (partition.partition, end.0)).collect()),
+            // The user may only describe the topic, or the brokers are older than Kafka 2.8.
+            Err(error)
+                if matches!(
+                    error.code(),
+                    ErrorCode::TopicAuthorizationFailed | ErrorCode::UnsupportedVersion
+                ) =>
+            {
+                self.list(topic, 0..count, OffsetSpec::Latest).await
+            }
+            Err(error) => Err(failure(topic, &error)),
+        }
     }
 
     /// Checks that the topic has not been deleted, or replaced by another one with its name.

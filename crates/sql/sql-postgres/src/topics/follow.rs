@@ -1,12 +1,13 @@
 //! Reads the records that a topic gets after a moment, without an end.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use datafusion::arrow::array::{ArrayRef, AsArray, RecordBatch, StringArray, TimestampMicrosecondArray};
 use datafusion::arrow::error::ArrowError;
-use ottla_client::TopicPartition;
-use ottla_client::consumer::{Consumer, ReaderKind};
+use ottla_client::consumer::{Consumer, ConsumerError, ConsumerRecords, ReaderKind};
+use ottla_client::{Admin, TopicPartition};
 use ottla_http::server::holding;
 use ottla_record::Offset;
 
@@ -30,6 +31,16 @@ pub(crate) struct Follower {
     /// How far a subscriber may be behind before compaction can remove tombstones that it has not read.
     delay_ms_max: i64,
     polled_at_ms: i64,
+    /// Set if it reads whole transactions.
+    cut: Option<Cut>,
+}
+
+/// The offsets up to which a follower reads next.
+#[derive(Default)]
+struct Cut {
+    ends: BTreeMap<TopicPartition, Offset>,
+    /// Whether it has returned records since it last reported progress.
+    has_news: bool,
 }
 
 impl Follower {
@@ -51,13 +62,36 @@ impl Follower {
             .await
             .unwrap_or(TOMBSTONE_RETENTION_MS)
             .max(DELAY_MS_MIN);
-        Ok(Self { consumer, topic, zone, delay_ms_max, polled_at_ms: ottla_io::now_ms() })
+        Ok(Self { consumer, topic, zone, delay_ms_max, polled_at_ms: ottla_io::now_ms(), cut: None })
     }
 
-    /// The next records as `_key`, `_time` and `_value`. There may be none.
-    pub(crate) async fn next(&mut self) -> Result<RecordBatch> {
-        let records =
-            self.consumer.poll(POLL_TIMEOUT).await.map_err(|error| explained(&self.topic, error))?;
+    /// Makes [`next`](Self::next) return `None` whenever the records so far split no transaction, beginning with those before the first.
+    pub(crate) fn report_progress(&mut self) {
+        self.cut = Some(Cut { has_news: true, ..Cut::default() });
+    }
+
+    async fn poll(&mut self) -> Result<Option<ConsumerRecords>, ConsumerError> {
+        let Some(cut) = &mut self.cut else { return self.consumer.poll(POLL_TIMEOUT).await.map(Some) };
+        if let Some(records) = self.consumer.poll_before(&cut.ends, POLL_TIMEOUT).await? {
+            cut.has_news |= !records.is_empty();
+            return Ok(Some(records));
+        }
+        if std::mem::take(&mut cut.has_news) {
+            return Ok(None);
+        }
+
+        if self.consumer.wait_for_progress(POLL_TIMEOUT).await? {
+            let partitions = Vec::from_iter(self.consumer.assignment());
+            cut.ends = Admin::of(self.consumer.client().clone()).consistent_ends(&partitions).await?;
+        }
+        Ok(Some(ConsumerRecords::default()))
+    }
+
+    /// The next records as `_key`, `_time` and `_value`. The batch may be empty.
+    pub(crate) async fn next(&mut self) -> Result<Option<RecordBatch>> {
+        let Some(records) = self.poll().await.map_err(|error| explained(&self.topic, error))? else {
+            return Ok(None);
+        };
         if !records.is_empty() {
             // The subscriber may stall, and must not be granted memory for its next record meanwhile.
             self.consumer.stop_waiting();
@@ -92,7 +126,7 @@ impl Follower {
         let batch = RecordBatch::try_from_iter_with_nullable(
             ["_key", "_time", "_value"].into_iter().zip(columns).map(|(name, column)| (name, column, true)),
         )?;
-        Ok(with_guard(batch, records.charge().cloned())?)
+        Ok(Some(with_guard(batch, records.charge().cloned())?))
     }
 }
 

@@ -114,6 +114,10 @@ impl Circuit for ViewCircuit {
         self.rows.keys != Keys::Numbers
     }
 
+    fn follows_clock(&self) -> bool {
+        self.nodes.iter().any(|node| matches!(&node.work, Work::Run(operator) if operator.follows_clock()))
+    }
+
     fn row(&self, entries: &Committed, progress: &Progress, key: &[u8]) -> Result<StoredRow, Failure> {
         Ok(self.rows.row(self.result_space(), entries, progress, key)?)
     }

@@ -86,8 +86,14 @@ impl Planner {
                     self.described(name).await?.definition.as_ref().ok_or_else(hidden)?,
                 )?);
             }
-            ViewStatement::Subscribe { name, has_snapshot, filter } => {
-                return Box::pin(self.subscribe(name, *has_snapshot, filter.as_deref(), parameters)).await;
+            ViewStatement::Subscribe { name, has_snapshot, has_progress, filter } => {
+                return Box::pin(self.subscribe(
+                    name,
+                    (*has_snapshot, *has_progress),
+                    filter.as_deref(),
+                    parameters,
+                ))
+                .await;
             }
             ViewStatement::Index(statement) => server.change_index(statement, &notices).await?,
         }
@@ -113,6 +119,7 @@ impl Planner {
             query: view.query.clone(),
             column_names: view.columns.clone(),
             declared_key: view.key.clone(),
+            is_distributed: view.is_distributed,
             session: session_json(&self.context),
             ..Definition::default()
         };
@@ -201,7 +208,7 @@ impl Planner {
     async fn subscribe(
         &mut self,
         name: &str,
-        has_snapshot: bool,
+        (has_snapshot, has_progress): (bool, bool),
         filter: Option<&str>,
         parameters: &[Parameter],
     ) -> Result<Started> {
@@ -222,7 +229,10 @@ impl Planner {
             )
         });
 
-        let (records, follower) = self.moment.follow_view(&view.name).await?;
+        let (records, mut follower) = self.moment.follow_view(&view.name).await?;
+        if has_progress {
+            follower.report_progress();
+        }
         let mut snapshot = None;
         if has_snapshot
             || condition.as_ref().is_some_and(|condition| condition.tested == Tested::ChangingRows)

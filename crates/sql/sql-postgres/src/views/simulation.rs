@@ -1,12 +1,12 @@
-//! Runs the tasks of a view in one thread, without transactions or a repartition topic. A seed decides when the changes between tasks
-//! arrive, and when a task starts again from its committed state.
+//! Runs the tasks of a view in one thread, without transactions. A seed decides the order of their steps, and when they commit within an
+//! epoch and restart. Each request for the rows ends an epoch, whose records must be its net change.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_client::consumer::ConsumerRecord;
 use ottla_sql_state::state::{KeyValues, Memory, StoreSpec, TaskState};
-use ottla_sql_state::views::{Circuit, CircuitTask, Definition, Progress, Step, Stepped};
+use ottla_sql_state::views::{Circuit, Definition, Progress, ViewRecord, ViewTask};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::compile::context_of;
@@ -39,9 +39,8 @@ pub struct SimulatedView {
 
 #[derive(Debug)]
 struct Task {
-    circuit: Box<dyn CircuitTask>,
+    view: ViewTask,
     state: TaskState,
-    progress: Progress,
 }
 
 /// What a session of an [`Engine`](crate::Engine) would send to the server for a `CREATE MATERIALIZED VIEW`.
@@ -80,11 +79,10 @@ impl SimulatedView {
         let task = |number| {
             let entries: Arc<dyn KeyValues> = Arc::new(Memory::new(usize::MAX));
             let state = TaskState::new(vec![StoreSpec { name: String::new(), retention: None }], entries);
-            Task {
-                circuit: Arc::clone(&circuit).task(number, count, None),
-                state,
-                progress: Progress { is_published: true, ..Progress::default() },
-            }
+            let mut view =
+                ViewTask::open(Arc::clone(&circuit), Arc::clone(&circuit).task(number, count, None), &state);
+            view.progress.is_published = true;
+            Task { view, state }
         };
         let tasks = (0..count.max(partitions)).map(task).collect();
         Ok(Self {
@@ -122,7 +120,7 @@ impl SimulatedView {
         let number = first.partition();
         while !records.is_empty() {
             let (now, later) = records.split_at((1 + self.below(2 * records.len())).min(records.len()));
-            self.tasks[number as usize].circuit.read(topic, now).await.map_err(|failure| failure.0)?;
+            self.tasks[number as usize].view.circuit.read(topic, now).await.map_err(|failure| failure.0)?;
             self.run(number)?;
             records = later;
             if self.below(2) == 0 {
@@ -141,40 +139,70 @@ impl SimulatedView {
         // The records of a view that another one reads must keep their order.
         let is_in_order = self.definition().sources.iter().any(|source| source.view.is_some());
         let (number, value) = self.in_flight.remove(if is_in_order { 0 } else { index });
-        self.tasks[number as usize].circuit.receive(&mut [&value[..]].into_iter());
+        self.tasks[number as usize].view.deliver(value);
+        if self.below(8) == 0 {
+            self.restart(number)?;
+        }
         self.run(number).map(|()| true)
     }
 
     fn run(&mut self, number: i32) -> Result<(), String> {
-        let mut has_input = true;
         loop {
-            let restarts = self.below(8) == 0;
-            let Task { circuit, state, progress } = &mut self.tasks[number as usize];
-            let mut step = Step::new(state, progress, self.now);
-            let stepped = circuit.step(&mut step).map_err(|failure| failure.0)?;
-            self.in_flight.append(&mut step.exchanged);
-            self.problems.append(&mut step.problems);
-            for (key, value) in step.records {
-                match value {
-                    Some(value) => {
-                        self.rows.insert(key, String::from_utf8(value).map_err(|error| error.to_string())?)
-                    }
-                    None => {
-                        Some(self.rows.remove(&key).ok_or("a row is deleted that the view does not have")?)
-                    }
-                };
+            let Task { view, state } = &mut self.tasks[number as usize];
+            let mut output = view.step(state, self.now, usize::MAX).map_err(|failure| failure.0)?;
+            self.in_flight.append(&mut output.exchanged);
+            self.problems.append(&mut output.problems);
+
+            if self.below(8) == 0 {
+                self.restart(number)?;
             }
-            has_input &= stepped != Stepped::Input;
-            if restarts && !has_input {
-                state.commit(0).map_err(|error| error.to_string())?;
-                *progress =
-                    Progress::read(&progress.to_string()).ok_or("the progress cannot be read back")?;
-                *circuit = Arc::clone(&self.circuit).task(number, self.count, None);
-            }
-            if stepped == Stepped::Nothing {
+            if !self.tasks[number as usize].view.has_work() {
                 return Ok(());
             }
         }
+    }
+
+    /// Commits a task within its epoch, and opens it again.
+    fn restart(&mut self, number: i32) -> Result<(), String> {
+        let Task { view, state } = &mut self.tasks[number as usize];
+        view.store(state).map_err(|failure| failure.0)?;
+        state.commit(0).map_err(|error| error.to_string())?;
+
+        let progress =
+            Progress::read(&view.progress.to_string()).ok_or("the progress cannot be read back")?;
+        *view = ViewTask::open(
+            Arc::clone(&self.circuit),
+            Arc::clone(&self.circuit).task(number, self.count, None),
+            state,
+        );
+        view.progress = progress;
+        Ok(())
+    }
+
+    fn end_epoch(&mut self, number: i32) -> Result<(), String> {
+        if self.tasks[number as usize].view.has_stored_records() {
+            self.restart(number)?;
+        }
+
+        let Task { view, state } = &mut self.tasks[number as usize];
+        let mut records = view.take_records(state).map_err(|failure| failure.0)?;
+        while view.has_stored_records() {
+            records.extend(view.take_records(state).map_err(|failure| failure.0)?);
+        }
+        state.commit(0).map_err(|error| error.to_string())?;
+        self.publish(records)
+    }
+
+    fn publish(&mut self, records: Vec<ViewRecord>) -> Result<(), String> {
+        let mut keys = BTreeSet::new();
+        for (key, value) in records {
+            let value = value.map(String::from_utf8).transpose().map_err(|error| error.to_string())?;
+            if self.rows.remove(&key) == value || !keys.insert(key.clone()) {
+                return Err(format!("{value:?} is no net change of {}", String::from_utf8_lossy(&key)));
+            }
+            self.rows.extend(value.map(|value| (key, value)));
+        }
+        Ok(())
     }
 
     /// The same rows as a query reads them, with the oid of each column's type.
@@ -206,8 +234,11 @@ impl SimulatedView {
     pub fn rows(&mut self) -> Result<Vec<&str>, String> {
         (0..self.tasks.len() as i32).try_for_each(|number| self.run(number))?;
         while self.deliver()? {}
-        let sum =
-            |count: fn(&Progress) -> i64| self.tasks.iter().map(|task| count(&task.progress)).sum::<i64>();
+        (0..self.count).try_for_each(|number| self.end_epoch(number))?;
+
+        let sum = |count: fn(&Progress) -> i64| {
+            self.tasks.iter().map(|task| count(&task.view.progress)).sum::<i64>()
+        };
         match (sum(|progress| progress.left_out), sum(|progress| progress.misfits)) {
             (0, 0) => Ok(self.rows.values().map(String::as_str).collect()),
             (rows, values) => {

@@ -3,7 +3,7 @@
 use super::index_statement::IndexStatement;
 use crate::error::{QueryError, Result, code};
 
-const CREATE: &str = "CREATE [OR REPLACE] MATERIALIZED VIEW [IF NOT EXISTS] name [(columns)] [WITH (key = 'columns', partitions = n)] AS query";
+const CREATE: &str = "CREATE [OR REPLACE] MATERIALIZED VIEW [IF NOT EXISTS] name [(columns)] [WITH (key = 'columns', partitions = n, distributed = true)] AS query";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ViewStatement {
@@ -24,6 +24,8 @@ pub(crate) enum ViewStatement {
     Subscribe {
         name: String,
         has_snapshot: bool,
+        /// Whether a row marks each moment at which the changes so far form a state of the view.
+        has_progress: bool,
         /// The condition after `WHERE`.
         filter: Option<String>,
     },
@@ -36,6 +38,7 @@ pub(crate) struct CreateView {
     pub(crate) columns: Vec<String>,
     pub(crate) key: Vec<String>,
     pub(crate) partitions: Option<i32>,
+    pub(crate) is_distributed: bool,
     pub(crate) query: String,
     pub(crate) replaces: bool,
     pub(crate) if_not_exists: bool,
@@ -114,7 +117,7 @@ impl ViewStatement {
                 .map(|from| Self::Rename { from, to: to.to_owned() })
                 .ok_or_else(|| usage("the name of a view")),
             ["subscribe", ref rest @ ..] => Self::subscribe(rest, &|range| text(range.start + 1..range.end + 1)).ok_or_else(|| {
-                usage("SUBSCRIBE name [WHERE condition] [WITH (snapshot = false)], with the name of a materialized view")
+                usage("SUBSCRIBE name [WHERE condition] [WITH (snapshot = false, progress = true)], with the name of a materialized view")
             }),
             _ => IndexStatement::read(words)?.map(Self::Index),
         })
@@ -133,10 +136,21 @@ impl ViewStatement {
     }
 
     fn subscribe(all: &[&str], text: &dyn Fn(std::ops::Range<usize>) -> String) -> Option<Self> {
-        let (mut words, has_snapshot) = match all {
-            [words @ .., "with", "(", "snapshot", "=", value, ")"] => (words, value.parse().ok()?),
-            words => (words, true),
-        };
+        let start =
+            all.windows(4).rposition(|words| matches!(words, ["with", "(", _, "="])).unwrap_or(all.len());
+        let (mut words, options) = all.split_at(start);
+        let mut has_snapshot = true;
+        let mut has_progress = false;
+        if let [_, _, options @ ..] = options {
+            for option in options.strip_suffix(&[")"])?.split(|word| *word == ",") {
+                match option {
+                    ["snapshot", "=", value] => has_snapshot = value.parse().ok()?,
+                    ["progress", "=", value] => has_progress = value.parse().ok()?,
+                    _ => return None,
+                }
+            }
+        }
+
         let end = words.len();
         skips(&mut words, &["to"]);
         let name = name(&mut words)?;
@@ -146,7 +160,7 @@ impl ViewStatement {
             ["where", condition @ ..] if !condition.is_empty() => Some(text(end - condition.len()..end)),
             _ => return None,
         };
-        Some(Self::Subscribe { name, has_snapshot, filter })
+        Some(Self::Subscribe { name, has_snapshot, has_progress, filter })
     }
 
     /// What a cancelled statement leaves behind.
@@ -195,6 +209,7 @@ impl CreateView {
                 ["partitions", "=", count] if let Ok(count @ 1..) = count.parse() => {
                     view.partitions = Some(count)
                 }
+                ["distributed", "=", value] if let Ok(value) = value.parse() => view.is_distributed = value,
                 _ => return Err(usage(CREATE)),
             }
         }
@@ -222,8 +237,9 @@ impl CreateView {
         };
         let key =
             (!self.key.is_empty()).then(|| format!("key = '{}'", self.key.join(",").replace('\'', "''")));
-        let options =
-            key.into_iter().chain(self.partitions.map(|count| format!("partitions = {count}"))).collect();
+        let partitions = self.partitions.map(|count| format!("partitions = {count}"));
+        let distributed = self.is_distributed.then(|| "distributed = true".to_owned());
+        let options = [key, partitions, distributed].into_iter().flatten().collect();
         format!(
             "CREATE {}MATERIALIZED VIEW {}{}{}{} AS {}{}",
             word(self.replaces, "OR REPLACE "),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use datafusion::arrow::array::{Array, ArrayRef, AsArray, RecordBatch, StringArray};
+use datafusion::arrow::array::{Array, ArrayRef, AsArray, RecordBatch, StringArray, new_null_array};
 use datafusion::arrow::datatypes::{DataType, SchemaRef};
 use datafusion::error::DataFusionError;
 use datafusion::execution::SendableRecordBatchStream;
@@ -66,13 +66,17 @@ impl Subscription {
         let next = |mut follower: Follower| async move {
             Ok::<_, DataFusionError>(Some((follower.next().await?, follower)))
         };
-        let first = stream::iter(snapshot).flatten().map_ok(move |records| (records, sends_snapshot));
+        let first = stream::iter(snapshot).flatten().map_ok(move |records| (Some(records), sends_snapshot));
         let records =
             Box::pin(first.chain(stream::try_unfold(follower, next).map_ok(|records| (records, true))));
         let rows = stream::try_unfold(
             (self, records, Instant::now()),
             |(mut subscription, mut records, mut checked)| async move {
-                let Some((mut next, is_sent)) = records.next().await.transpose()? else { return Ok(None) };
+                let Some((next, is_sent)) = records.next().await.transpose()? else { return Ok(None) };
+                let Some(mut next) = next else {
+                    return Ok(Some((subscription.progress_row()?, (subscription, records, checked))));
+                };
+
                 // A row that seems to leave the filter may be one of a replacement with other columns.
                 let mut is_doubtful = false;
                 if let Some(filter) = &mut subscription.filter {
@@ -118,6 +122,13 @@ impl Subscription {
             Ok(Err(error)) if error.code == code::NO_TABLE => Err(error),
             _ => Ok(()),
         }
+    }
+
+    fn progress_row(&self) -> Result<RecordBatch> {
+        let mut columns: Vec<_> =
+            self.schema.fields().iter().map(|field| new_null_array(field.data_type(), 1)).collect();
+        columns[0] = Arc::new(StringArray::from(vec!["progress"]));
+        Ok(RecordBatch::try_new(Arc::clone(&self.schema), columns)?)
     }
 
     /// A row that is deleted has the columns of its key. Also returns the number of values that have not fitted.

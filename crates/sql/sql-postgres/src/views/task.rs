@@ -13,7 +13,7 @@ use ottla_client::consumer::ConsumerRecord;
 use ottla_service::ServiceClient;
 use ottla_sql_state::Failure;
 use ottla_sql_state::state::State;
-use ottla_sql_state::views::{CircuitTask, Progress, Staleness, Step, Stepped, ViewSource};
+use ottla_sql_state::views::{Circuit as _, CircuitTask, Progress, Staleness, Step, Stepped, ViewSource};
 
 use super::changes::Changes;
 use super::circuit::{Node, ViewCircuit, Work};
@@ -29,10 +29,7 @@ const VERSION: u8 = 1;
 /// A record of the repartition topic, or an entry of the backlog, ends after so many bytes.
 const CHUNK_BYTES: usize = 256 << 10;
 
-/// The least time between two looks at the clock, in microseconds.
-const TICK: i64 = 20_000;
-
-/// These belong to no node.
+/// These belong to no node. The runtime has the collections after them.
 const START_MARK: Space = Space(u16::MAX as usize, 0);
 const BACKLOG: Space = Space(u16::MAX as usize, 1);
 
@@ -105,12 +102,10 @@ impl std::fmt::Debug for ViewTask {
 
 impl ViewTask {
     pub(super) fn new(circuit: Arc<ViewCircuit>, place: Place, registry: Option<ServiceClient>) -> Self {
-        let follows_clock =
-            |node: &Node| matches!(&node.work, Work::Run(operator) if operator.follows_clock());
         Self {
             readers: circuit.sources.iter().map(|source| source.reader(registry.clone())).collect(),
             inboxes: circuit.nodes.iter().map(|_| Inbox::default()).collect(),
-            next_tick: if circuit.nodes.iter().any(follows_clock) { i64::MIN } else { i64::MAX },
+            next_tick: if circuit.follows_clock() { i64::MIN } else { i64::MAX },
             circuit,
             place,
             queue: VecDeque::new(),
@@ -209,7 +204,7 @@ impl ViewTask {
         if starts && self.place.has_state() {
             pass.store.put(START_MARK.key(&[]), &[VERSION]);
         }
-        self.next_tick = if ticks { now + TICK } else { self.next_tick };
+        self.next_tick = if ticks { now + 1 } else { self.next_tick };
         pass.progress.has_backlog = self.store_backlog(&mut pass.store);
         pass.progress.has_started = true;
         pass.progress.inputs += i64::from(stepped == Stepped::Input);

@@ -15,6 +15,10 @@ pub struct ServerConfig {
     pub listener: String,
     /// `ottla.legacy=sql-server-name`: whether the server's name lacks its address.
     pub is_named_by_machine: bool,
+    /// `ottla.legacy=distributed-views`: whether all materialized views run without epochs.
+    pub distributes_views: bool,
+    /// `ottla.sql.view.partitions`: the most tasks of a view whose statement names no number.
+    pub view_partitions: i32,
     /// `ksql.service.id`: servers with the same id share statements and queries.
     pub service_id: String,
     /// `ksql.internal.topic.replicas`; `None` for the cluster default.
@@ -73,6 +77,8 @@ impl ServerConfig {
         Self {
             listener: listener.into(),
             is_named_by_machine: false,
+            distributes_views: false,
+            view_partitions: 16,
             service_id: "default_".to_owned(),
             internal_replicas: None,
             topic_prefix: String::new(),

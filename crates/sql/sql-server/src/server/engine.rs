@@ -25,7 +25,7 @@ use super::views::Views;
 use super::{embeddings, inference, predictors, start};
 use crate::rights::{Needs, Rights};
 use crate::tasks::push_memory::PushMemory;
-use crate::tasks::{Budget, Runners, Status, Stores, Upstream, member_name};
+use crate::tasks::{Budget, Runners, Server, Status, Stores, Upstream, member_name};
 use ottla_sql_state::views::{Compile, QUERY_PREFIX};
 
 /// The result of a command.
@@ -125,7 +125,13 @@ impl Engine {
             upstream: Arc::new(Upstream::new(admin.clone())),
             peers: Peers::default(),
             holds: Holds::default(),
-            views: Views::new(compile),
+            views: Views::new(
+                compile,
+                Server {
+                    process: process.clone(),
+                    address: address.clone().unwrap_or_else(|| format!("{machine}:{port}")),
+                },
+            ),
             admin,
             commands: command_topic(&config, own),
             directory,

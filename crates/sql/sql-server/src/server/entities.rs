@@ -179,7 +179,7 @@ fn error<'a>(query: &PersistentQuery, health: &'a Health, rights: &Rights) -> Op
 }
 
 /// A query with its state and errors.
-fn running_query(query: &PersistentQuery, health: &Health, rights: &Rights) -> Value {
+pub(super) fn running_query(query: &PersistentQuery, health: &Health, rights: &Rights) -> Value {
     let state = state(query, health);
     let last_problem = health.last_problem.as_ref().filter(|_| rights.sees_problems(query));
     // A view reads topics that have no stream.

@@ -8,10 +8,11 @@ use ottla_service::Caller;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use super::engine::Engine;
+use super::engine::{Engine, Running};
 use super::forward::{self, SKIP_FORWARDING};
 use super::statements::Request;
 use crate::tasks::Health;
+use crate::tasks::Server;
 
 /// How long to wait for the groups, and then for the servers. The console's overview waits two seconds for both.
 const GROUP_TIMEOUT: Duration = Duration::from_millis(500);
@@ -34,12 +35,15 @@ impl PeerStates {
         if request.properties.contains_key(SKIP_FORWARDING) {
             return states;
         }
-        let groups: Vec<String> = engine.running.lock().values().map(|query| query.group.clone()).collect();
+        let has_group = |query: &&Running| query.runners.job().0.host.is_none();
+        let groups: Vec<String> =
+            engine.running.lock().values().filter(has_group).map(|query| query.group.clone()).collect();
         let mut asked = Vec::new();
         for group in &groups {
             asked.push(timeout(GROUP_TIMEOUT, forward::members(engine, group)));
         }
-        let mut hosts = BTreeMap::new();
+        let mut hosts: BTreeMap<_, _> =
+            engine.views.placement.other_servers().into_iter().map(|server| (server.address, true)).collect();
         for members in join_all(asked).await.into_iter().flatten().flatten() {
             hosts.extend(BTreeMap::clone(&members));
         }
@@ -59,6 +63,22 @@ impl PeerStates {
         for (host, answer) in hosts.into_keys().zip(answers) {
             states.add(host, answer.map_err(|error| error.message));
         }
+        states
+    }
+
+    /// Asks one server about one build of a view.
+    pub(super) async fn of_build(engine: &Engine, caller: &Caller, server: &Server, id: &str) -> Self {
+        let answer = forward::post(
+            engine,
+            &server.address,
+            Some(caller),
+            "/views/health",
+            &json!({ "build": id }),
+            SERVER_TIMEOUT,
+        )
+        .await;
+        let mut states = Self::default();
+        states.add(server.address.clone(), answer.map_err(|error| error.message));
         states
     }
 

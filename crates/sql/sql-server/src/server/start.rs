@@ -484,6 +484,7 @@ pub(super) async fn run(
     let (plan, sink) = (Arc::clone(&job.plan), Arc::clone(&job.sink));
     let (owner, needs) = (job.owner.clone(), job.needs.clone());
     let threads = job.pace.runner_count(config.query_threads.min(partitions.max(1)));
+    let job = Arc::new(job);
     engine.upstream.add(&job, query.is_paused);
     let runners = Runners::start(job, threads, query.is_paused);
     let runners = runners.map_err(|error| format!("cannot start the threads of the query: {error}"))?;
@@ -507,9 +508,13 @@ fn job(
         // The release that has stored the command had no right to use a model.
         needs.models.clear();
     }
-    let transactional_ids: Vec<String> = (0..config.query_threads)
-        .map(|runner| query.names.transactional_id(engine.process(), runner))
-        .collect();
+    let host = query.view.as_ref().map(|view| engine.views.host_of(engine, view)).transpose()?.flatten();
+    let transactional_ids: Vec<String> = match host {
+        Some(_) => vec![query.names.transactional_id("epochs", 0)],
+        None => (0..config.query_threads)
+            .map(|runner| query.names.transactional_id(engine.process(), runner))
+            .collect(),
+    };
     let granted = owner.with_grants(query.grants(&transactional_ids, config.processing_log()));
     let properties = config.with_defaults(&command.properties);
     let (topics, changelogs, keyed_topics) = (query.inputs(), query.changelogs(), query.keyed_topics());
@@ -545,6 +550,8 @@ fn job(
         regions: Regions::new(engine.admin().clone()),
         from_latest: properties.from_latest && query.view.is_none(),
         view: query.view,
+        host,
+        view_changes: Arc::clone(&engine.views.changed),
         commit_interval: properties.commit_interval,
         status: Status::default(),
         stores: Stores::default(),

@@ -1,7 +1,7 @@
 //! Divides the memory for queries among the threads of a process.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use ottla_sql::state::VectorMemory;
 
@@ -48,17 +48,27 @@ impl Budget {
     /// Adds a runner until the returned share is dropped.
     pub(crate) fn add_runner(self: &Arc<Self>) -> Share {
         self.runners.fetch_add(1, Ordering::Relaxed);
-        Share { budget: Arc::clone(self) }
+        Share { budget: Arc::clone(self), is_active: AtomicBool::new(true) }
     }
 }
 
 /// The part of the budget for one runner. It shrinks when more runners are added.
 #[derive(Debug)]
 pub(crate) struct Share {
+    is_active: AtomicBool,
     budget: Arc<Budget>,
 }
 
 impl Share {
+    /// An idle view buffers nothing, and leaves its share to the others.
+    pub(super) fn set_active(&self, is_active: bool) {
+        match (self.is_active.swap(is_active, Ordering::Relaxed), is_active) {
+            (false, true) => _ = self.budget.runners.fetch_add(1, Ordering::Relaxed),
+            (true, false) => _ = self.budget.runners.fetch_sub(1, Ordering::Relaxed),
+            _ => {}
+        }
+    }
+
     /// The maximum size of the queued records, and also of the uncommitted changes.
     pub(crate) fn bytes(&self) -> usize {
         let runners = self.budget.runners.load(Ordering::Relaxed).max(1);
@@ -68,7 +78,7 @@ impl Share {
 
 impl Drop for Share {
     fn drop(&mut self) {
-        self.budget.runners.fetch_sub(1, Ordering::Relaxed);
+        self.set_active(false);
     }
 }
 

@@ -20,6 +20,7 @@ mod quiet;
 mod recovery;
 #[cfg(test)]
 mod replay_tests;
+mod restarts;
 mod restore;
 mod revoked;
 mod runner;
@@ -46,6 +47,7 @@ mod tests;
 mod time_limits;
 mod topic_pull;
 mod upstream;
+mod view_host;
 mod view_job;
 mod watermarks;
 
@@ -66,4 +68,5 @@ pub(crate) use self::status::{Health, Status, Stores};
 pub(crate) use self::summary::Summary;
 pub(crate) use self::topic_pull::TopicPull;
 pub(crate) use self::upstream::Upstream;
-pub(crate) use self::view_job::{STUCK, Turn, ViewJob, compiled};
+pub(crate) use self::view_host::{Placement, Server, ViewBuild, ViewHost};
+pub(crate) use self::view_job::{STUCK, Turn, ViewJob, Visibility, compiled};

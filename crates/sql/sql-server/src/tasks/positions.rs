@@ -21,7 +21,7 @@ use super::runner::{Job, RunError};
 use super::tail::{Outcome, Tail, read_records};
 
 /// How often the stable offsets are renewed. A recovery reads the outputs of two such intervals.
-const STABLE_INTERVAL: Duration = Duration::from_secs(30);
+pub(super) const STABLE_INTERVAL: Duration = Duration::from_secs(30);
 
 const NO_COMMON_MOMENT: &str = "the query's topics were copied or replaced, and hold no common moment of its state and its positions, so \
     rows may be missing or count twice. For exact results, TERMINATE the query, DROP its result, and create it again after SET \

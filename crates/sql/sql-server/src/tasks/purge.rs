@@ -53,6 +53,15 @@ impl Purge {
         }
     }
 
+    /// Whether a later round has records to delete.
+    pub(super) fn has_work(&self) -> bool {
+        self.rounds.back().into_iter().flatten().any(|(partition, offset)| self.is_kept(partition, *offset))
+    }
+
+    fn is_kept(&self, partition: &TopicPartition, before: i64) -> bool {
+        before > self.starts.get(partition).map_or(0, |start| start.0)
+    }
+
     /// The offsets to delete up to now. A deletion that has failed is due again.
     fn due<'a>(
         &mut self,
@@ -68,7 +77,7 @@ impl Purge {
         oldest
             .into_iter()
             .flatten()
-            .filter(|(partition, offset)| *offset > self.starts.get(partition).map_or(0, |start| start.0))
+            .filter(|(partition, offset)| self.is_kept(partition, *offset))
             .map(|(partition, offset)| (partition, Offset(offset)))
             .collect()
     }

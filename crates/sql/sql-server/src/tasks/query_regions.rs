@@ -18,16 +18,21 @@ pub(super) async fn follow_regions<T>(job: &Job, admin: &Admin) -> T {
     let mut logged = None;
     loop {
         tokio::time::sleep(if logged.is_some() { INTERVAL_AFTER_FAILURE } else { INTERVAL }).await;
-        let failure = narrow_topics(job, &regions).await.err().map(|error| error.to_string());
-        if let Some(error) = failure.as_ref().filter(|_| failure != logged) {
-            tracing::warn!(
-                query = job.query_id,
-                error,
-                "a topic of the query cannot get the region of its sources"
-            );
-        }
-        logged = failure;
+        narrow_and_log(job, &regions, &mut logged).await;
     }
+}
+
+/// Logs a failure unless it equals the last one.
+pub(super) async fn narrow_and_log(job: &Job, regions: &Regions, logged: &mut Option<String>) {
+    let failure = narrow_topics(job, regions).await.err().map(|error| error.to_string());
+    if let Some(error) = failure.as_ref().filter(|_| failure != *logged) {
+        tracing::warn!(
+            query = job.query_id,
+            error,
+            "a topic of the query cannot get the region of its sources"
+        );
+    }
+    *logged = failure;
 }
 
 /// Tries all topics, and returns the last error.

@@ -12,6 +12,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::{Duration, Instant};
 
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
+use ottla_client::consumer::ConsumerRecord;
 use ottla_client::{Admin, Client, ClientError, TopicPartition};
 use ottla_mirror::EPOCH_LEAD;
 use ottla_service::{Resume, first_own_offset};
@@ -92,6 +93,7 @@ impl Recovery {
             recovery.has_new_result = output + 1 == job.outputs.len();
         }
         let cut = Cut::new(commits, count);
+        let repeats_rows = job.processor().repeats_rows();
         for (&(output, number), tail) in &tails.outputs {
             let partition = TopicPartition::new(job.outputs[output].as_str(), number);
             let later = cut.later((output, number), tail);
@@ -101,7 +103,7 @@ impl Recovery {
             if output < job.changelogs.len() && is_rewritten {
                 return Ok(None);
             }
-            if job.view.is_some() && output == EXCHANGE {
+            if !repeats_rows && output == EXCHANGE {
                 let ranges = later.iter().map(|batch| batch.offsets.clone());
                 recovery.skipped.extend((!later.is_empty()).then(|| (number, ranges.collect())));
                 continue;
@@ -111,7 +113,7 @@ impl Recovery {
                     let new = || Rollback { from: of.offsets.start, keys: Vec::new() };
                     let rollback = recovery.rollbacks.entry((output, number)).or_insert_with(new);
                     rollback.keys.extend(record.key.map(<[u8]>::to_vec));
-                } else if job.view.is_some() {
+                } else if !repeats_rows {
                     recovery.later_keys.extend(record.key.map(|key| (number, key.to_vec())));
                 } else {
                     let time = batch.log_append_time().is_none().then_some(record.timestamp.0);
@@ -121,6 +123,15 @@ impl Recovery {
             .await?;
         }
         Ok(Some((recovery, count)))
+    }
+
+    /// Whether a record of a view's repartition topic was written after the commit.
+    pub(super) fn skips(&self, record: &ConsumerRecord<'_>) -> bool {
+        let offset = record.offset().0;
+        let ranges = self.skipped.get(&record.partition()).map_or(&[][..], Vec::as_slice);
+        ranges
+            .get(ranges.partition_point(|range| range.end <= offset))
+            .is_some_and(|range| range.start <= offset)
     }
 
     fn add(&mut self, fingerprint: u64, is_own: bool) {
@@ -188,7 +199,7 @@ async fn read_tails(
         .input_topics()
         .into_iter()
         .enumerate()
-        .filter(|(_, topic)| job.view.is_some() || job.upstream.writes(topic))
+        .filter(|(_, topic)| !job.processor().repeats_rows() || job.upstream.writes(topic))
     {
         for (partition, offsets) in offsets_of(&topics.admin, topics.partitions_of(topic).collect()).await? {
             let place = (input, partition.partition);

@@ -1,20 +1,21 @@
 //! The threads of a persistent query. Each has a consumer, a transactional producer, and the tasks of the partitions
-//! that the group assigns to it.
+//! that the group assigns to it. A view with epochs has one runner on the threads of its [`ViewHost`] instead.
 //!
 //! After any error, the thread closes both clients and restarts from the committed offsets. If the owner of the query has lost a
 //! right, the thread first waits until that is back. It also restarts when one of its topics is replaced or gets more partitions.
 
-use std::sync::Arc;
+use std::panic::AssertUnwindSafe;
+use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use ottla_client::admin::NewTopic;
 use ottla_client::consumer::{Consumer, ConsumerError, ConsumerRecords, Listening, RebalanceListener};
 use ottla_client::producer::{ProduceError, Producer, TransactionError};
 use ottla_client::{Admin, CallOptions, ClientError, ConfigError, Target, TopicPartition};
-use ottla_io::Backoff;
 use ottla_service::KafkaLogin;
-use ottla_sql::models::{Models, Recent, Unanswered, rows_at_once};
+use ottla_sql::models::{Models, Recent, Unanswered};
 use ottla_sql::parser::STACK_BYTES;
 use ottla_sql::plan::{Plan, Source};
 use ottla_sql::predictions::load_all;
@@ -22,7 +23,7 @@ use ottla_sql::state::{StateDirectory, StoreError};
 use ottla_wire::api::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
 use ottla_wire::{ErrorCode, Versions};
 use serde_json::json;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::Instant;
 
 use super::budget::{Budget, Share};
@@ -31,11 +32,14 @@ use super::pace::Pace;
 use super::partitions::{Claim, CopartitionAssignor};
 use super::query_regions::follow_regions;
 use super::query_topics::QueryTopics;
+use super::restarts::{Restarts, with_stop_deadline};
 use super::runner_tasks::RunnerTasks;
+use super::runner_tasks::processor::Processor;
 use super::schemas::{SchemaError, SchemaStore};
 use super::status::{Status, Stores};
 use super::task::{Destination, PlanOutput};
 use super::upstream::Upstream;
+use super::view_host::{self, ViewHost};
 use super::view_job::ViewJob;
 use crate::rights::{Forbidden, Needs, Rights};
 
@@ -44,7 +48,7 @@ use crate::rights::{Forbidden, Needs, Rights};
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The maximum transaction timeout, for single rows that join with very many others.
-const TRANSACTION_TIMEOUT_MAX: Duration = Duration::from_secs(120);
+pub(super) const TRANSACTION_TIMEOUT_MAX: Duration = Duration::from_secs(120);
 
 /// How long a poll waits for records.
 const POLL: Duration = Duration::from_millis(50);
@@ -56,27 +60,11 @@ const LINGER: Duration = Duration::from_millis(25);
 /// would then delay a result.
 const RETRY_BACKOFF: Duration = Duration::from_millis(4);
 
-/// The maximum time between two polls, without the time for answers of models.
-const POLL_INTERVAL_MAX: Duration = Duration::from_secs(300);
-
-/// A view that replaces another one writes all its rows between two polls.
-const VIEW_POLL_INTERVAL_MAX: Duration = Duration::from_hours(6);
-
-/// The pause after a failure. It is the shortest again after an attempt that has outlasted the longest.
-const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), BACKOFF_MAX);
-const BACKOFF_MAX: Duration = Duration::from_secs(20);
-
-/// How often a runner looks whether the owner has its rights back.
-const RIGHTS_CHECK_INTERVAL: Duration = Duration::from_millis(500);
-
-/// How often a runner looks whether a topic that it waits for is there.
-const TOPIC_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
 /// The longest record in the internal topics of a materialized view, whose entries may have several long rows.
 pub(crate) const VIEW_RECORD_BYTES_MAX: usize = 16 << 20;
 
 /// The timeout for closing a client.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What a query needs to run.
 #[derive(Debug)]
@@ -136,6 +124,10 @@ pub(crate) struct Job {
     pub(crate) pace: Pace,
     pub(crate) upstream: Arc<Upstream>,
     pub(crate) view: Option<Arc<ViewJob>>,
+    /// Set for a view that runs in epochs.
+    pub(crate) host: Option<Arc<ViewHost>>,
+    /// Wakes the supervisor of views.
+    pub(crate) view_changes: Arc<Notify>,
 }
 
 /// The `group.instance.id` of a runner. It stays the same after a restart.
@@ -156,6 +148,23 @@ pub(crate) fn address_of(client_id: &str) -> Option<&str> {
 }
 
 impl Job {
+    pub(super) fn processor(&self) -> &dyn Processor {
+        match &self.view {
+            Some(view) => &**view,
+            None => &*self.plan,
+        }
+    }
+
+    pub(super) fn hosted(&self) -> Option<(&ViewHost, &Arc<ViewJob>)> {
+        self.host.as_deref().zip(self.view.as_ref())
+    }
+
+    /// For the brokers, the host of a member is that of the owner. So other servers need the address from its client id.
+    pub(super) fn member_client_id(&self) -> String {
+        let address = self.address.as_ref().map_or_else(String::new, |address| format!("@{address}"));
+        format!("{}{address}", self.client_id())
+    }
+
     pub(super) fn client_id(&self) -> String {
         format!("{}-{}", self.query_id, self.process)
     }
@@ -166,7 +175,7 @@ impl Job {
     }
 
     /// Loads the files of `ML_PREDICT`. After a start, all stored statements must have run, since one may replace a file.
-    async fn load_predictors(&self) -> Result<(), RunError> {
+    pub(super) async fn load_predictors(&self) -> Result<(), RunError> {
         if !self.plan.predictors.is_empty() {
             self.models.until_statements_have_run().await;
         }
@@ -245,7 +254,7 @@ pub(crate) enum RunError {
 
 /// What the runners of a query must do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Order {
+pub(super) enum Order {
     Run,
     /// The runners stay in the group and keep their partitions.
     Pause,
@@ -257,6 +266,8 @@ enum Order {
 pub(crate) struct Runners {
     order: watch::Sender<Order>,
     threads: Vec<JoinHandle<()>>,
+    /// Closes when the runner of a view with epochs has ended.
+    hosted: Option<mpsc::Receiver<()>>,
     job: Arc<Job>,
 }
 
@@ -265,7 +276,28 @@ impl Runners {
     pub(crate) fn start(job: impl Into<Arc<Job>>, threads: usize, is_paused: bool) -> std::io::Result<Self> {
         let (order, _) = watch::channel(if is_paused { Order::Pause } else { Order::Run });
         let job: Arc<Job> = job.into();
-        let mut runners = Self { order, threads: Vec::new(), job: Arc::clone(&job) };
+        let mut runners = Self { order, threads: Vec::new(), hosted: None, job: Arc::clone(&job) };
+        if let Some((host, view)) = job.hosted().filter(|_| threads > 0) {
+            let orders = runners.order.subscribe();
+            view.requests.open(&job.status, &orders);
+
+            let (running, ended) = mpsc::channel();
+            let job = Arc::clone(&job);
+            let view = Arc::clone(view);
+            host.handle.spawn(async move {
+                let _running = running;
+                if AssertUnwindSafe(view_host::run(&job, orders)).catch_unwind().await.is_err() {
+                    job.status.set_error(
+                        0,
+                        "the runner has met a bug; see the server's log, and restart it".to_owned(),
+                    );
+                }
+                view.requests.close();
+            });
+            runners.hosted = Some(ended);
+            return Ok(runners);
+        }
+
         for number in 0..threads {
             let (job, orders) = (Arc::clone(&job), runners.order.subscribe());
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -281,7 +313,7 @@ impl Runners {
 
     /// The job and the number of threads, with which an erasure starts the query again.
     pub(crate) fn job(&self) -> (Arc<Job>, usize) {
-        (Arc::clone(&self.job), self.threads.len())
+        (Arc::clone(&self.job), self.threads.len() + usize::from(self.hosted.is_some()))
     }
 
     /// Pauses or resumes the query.
@@ -298,6 +330,7 @@ impl Runners {
 impl Drop for Runners {
     fn drop(&mut self) {
         self.stop();
+        let _ = self.hosted.take().map(|ended| ended.recv());
         for thread in self.threads.drain(..) {
             let _ = thread.join();
         }
@@ -337,92 +370,19 @@ pub(crate) async fn leave_group(admin: &Admin, group: &str, members: &[String]) 
     }
 }
 
-/// Runs one thread, and restarts it after errors until the query is stopped.
-async fn run(job: &Arc<Job>, number: usize, mut orders: watch::Receiver<Order>) {
-    let mut failures = 0;
-    let share = Arc::new(job.budget.add_runner());
-    let mut member =
-        Member { number, transaction_timeout: TRANSACTION_TIMEOUT, claim: Claim::None, has_left: false };
-    let mut waits_for = None;
-    // The other runners must wait until this one has its partitions.
-    job.pace.publish(number, i64::MIN, false, std::time::Instant::now());
-    // A later stored statement may end or pause the query. One that has ended has no positions, and would write all its rows again.
-    let mut statements = job.statements_have_run.clone();
-    tokio::select! {
-        _ = statements.wait_for(|have_run| *have_run) => {}
-        _ = orders.wait_for(|order| *order == Order::Stop) => {}
-    }
-    if *orders.borrow() == Order::Stop {
-        return job.pace.remove(number);
-    }
-    // Connections belong to the thread that opens them, so the server's own client would lose them with this runner.
-    let admin = match job.service_login.admin(&[("client.id", "ottla-sql")]) {
-        Ok(admin) => admin,
-        Err(error) => return job.status.set_error(number, error.to_string()),
+/// Runs one thread until the query is stopped.
+async fn run(job: &Arc<Job>, number: usize, orders: watch::Receiver<Order>) {
+    let Some(mut restarts) = Restarts::begin(job, number, TRANSACTION_TIMEOUT, orders.clone()).await else {
+        return;
     };
     loop {
-        let started = Instant::now();
-        let ended = tokio::select! {
-            ended = Box::pin(attempt(job, &admin, &mut member, &share, orders.clone())) => ended,
-            () = stop_deadline(orders.clone()) => Ok(()),
-        };
-        job.stores.clear(number);
-        let Err(error) = ended else {
-            job.pace.remove(number);
-            return;
-        };
-        // A broker's refusal does not say which right is missing.
-        let error = job.check_rights().err().map_or(error, RunError::from);
-        let message = error.to_string();
-        if !matches!(error, RunError::Changed) {
-            if waits_for.as_ref() != Some(&message) {
-                tracing::warn!(query = job.query_id, %error, "the query restarts after an error");
-            }
-            job.status.set_error(number, message.clone());
-        }
-        waits_for = matches!(error, RunError::Waiting(_)).then_some(message);
-        if waits_for.is_some() {
-            // The cluster may be a mirror again, and then needs another recovery in the same home.
-            member.claim = Claim::None;
-        }
-        member.has_left = matches!(error, RunError::Changed) || member.has_left && waits_for.is_some();
-        failures = if started.elapsed() > BACKOFF_MAX { 1 } else { failures + 1 };
-        let pause = async {
-            match &error {
-                RunError::Model(unanswered) => job.models.until_open(unanswered).await,
-                RunError::Forbidden(_) => until_allowed(job).await,
-                RunError::Waiting(_) => tokio::time::sleep(TOPIC_CHECK_INTERVAL).await,
-                RunError::Changed => {
-                    leave_group(&admin, &job.group, &[member_name(&job.process, number)]).await;
-                    tokio::time::sleep(BACKOFF.after(1)).await;
-                }
-                _ => tokio::time::sleep(BACKOFF.after(failures)).await,
-            }
-        };
-        tokio::select! {
-            () = pause => {}
-            _ = orders.wait_for(|order| *order == Order::Stop) => {
-                job.pace.remove(number);
-                return;
-            }
-        }
-    }
-}
-
-/// Waits until the owner has all rights that the query needs.
-async fn until_allowed(job: &Job) {
-    loop {
-        tokio::time::sleep(RIGHTS_CHECK_INTERVAL).await;
-        if job.owner.meets(&job.needs) {
+        let attempt =
+            Box::pin(attempt(job, &restarts.admin, &mut restarts.member, &restarts.share, orders.clone()));
+        let ended = with_stop_deadline(attempt, orders.clone()).await;
+        if !restarts.continues_after(ended).await {
             return;
         }
     }
-}
-
-/// Ends some time after the query was told to stop, in case it does not stop by itself.
-async fn stop_deadline(mut orders: watch::Receiver<Order>) {
-    let _ = orders.wait_for(|order| *order == Order::Stop).await;
-    tokio::time::sleep(2 * CLOSE_TIMEOUT).await;
 }
 
 /// Runs until the query is stopped or an error occurs. After a transaction timeout, the next one is longer.
@@ -434,10 +394,7 @@ async fn attempt(
     orders: watch::Receiver<Order>,
 ) -> Result<(), RunError> {
     job.check_rights()?;
-    job.load_predictors().await?;
-    if let Some(view) = &job.view {
-        view.circuit().await.map_err(RunError::Query)?;
-    }
+    job.processor().prepare(job).await?;
     let topics = Arc::new(QueryTopics::describe(job, service_admin).await?);
     job.status.set_home(topics.home);
     job.stores.set_count(topics.of(&job.topics[job.plan.materialized_input()]).partitions);
@@ -448,7 +405,7 @@ async fn attempt(
         true => PlanOutput::Nothing,
         false => PlanOutput::Records(Arc::new(job.schemas.with_registered_schemas(&job.sink).await?)),
     };
-    let producer = new_producer(job, member.number, member.transaction_timeout)?;
+    let producer = new_producer(job, member)?;
     // Aborts the open transaction of a killed process with the same name.
     producer.init_transactions().await?;
     let admin = job.login.admin(&[("client.id", &job.client_id())])?;
@@ -467,43 +424,33 @@ async fn attempt(
     let mut tasks = tasks.lock().await;
     // Closing the consumer revokes its partitions, which must not commit half a step.
     tasks.failure = Some(RunError::Changed);
-    member.claim = tasks.member.claim;
-    if result.is_err() && tasks.has_timed_out() {
-        member.transaction_timeout = (member.transaction_timeout * 2).min(TRANSACTION_TIMEOUT_MAX);
-    }
-    tasks.close(CLOSE_TIMEOUT).await;
+    tasks.close(member, result.is_err()).await;
     drop(tasks);
     let _ = consumer.close(CLOSE_TIMEOUT).await;
     result
 }
 
-fn new_producer(job: &Job, number: usize, transaction_timeout: Duration) -> Result<Producer, ConfigError> {
-    let is_view = job.view.is_some();
-    job.login.producer(&[
-        ("client.id", &job.client_id()),
-        ("transactional.id", &job.transactional_ids[number]),
-        ("transaction.timeout.ms", &transaction_timeout.as_millis().to_string()),
+pub(super) fn new_producer(job: &Job, member: &Member) -> Result<Producer, ConfigError> {
+    let tuning = job.processor().tuning();
+    let settings = [
+        ("client.id", &*job.client_id()),
+        ("transactional.id", &job.transactional_ids[member.number]),
+        ("transaction.timeout.ms", &member.transaction_timeout.as_millis().to_string()),
         ("linger.ms", &LINGER.as_millis().to_string()),
         ("retry.backoff.ms", &RETRY_BACKOFF.as_millis().to_string()),
-        ("batch.size", if is_view { "131072" } else { "32768" }),
-        ("buffer.memory", &(8 << (20 + 2 * usize::from(is_view))).to_string()),
-        ("max.request.size", &if is_view { VIEW_RECORD_BYTES_MAX } else { 1 << 20 }.to_string()),
+        ("batch.size", &tuning.batch_bytes.to_string()),
+        ("buffer.memory", &tuning.buffer_bytes.to_string()),
+        ("max.request.size", &tuning.record_bytes_max.to_string()),
         ("allow.auto.create.topics", "false"),
         ("ottla.transaction.skip.invalid.records", "true"),
-    ])
+    ];
+    job.host.as_ref().map_or_else(|| job.login.producer(&settings), |host| host.producer(&settings))
 }
 
 fn new_consumer(job: &Job, member: &Member) -> Result<Consumer, ConfigError> {
-    let models = &job.plan.models;
-    let (records_max, interval_max) = if job.view.is_some() {
-        (super::view_job::RECORDS_MAX, VIEW_POLL_INTERVAL_MAX)
-    } else {
-        (2000, POLL_INTERVAL_MAX)
-    };
-    // For the brokers, the host of this member is that of the owner. So other servers need the address from here.
-    let address = job.address.as_ref().map_or_else(String::new, |address| format!("@{address}"));
+    let tuning = job.processor().tuning();
     let mut config = job.login.consumer_config(&[
-        ("client.id", &format!("{}{address}", job.client_id())),
+        ("client.id", &job.member_client_id()),
         ("group.id", &job.group),
         ("group.instance.id", &member_name(&job.process, member.number)),
         ("allow.auto.create.topics", "false"),
@@ -513,9 +460,11 @@ fn new_consumer(job: &Job, member: &Member) -> Result<Consumer, ConfigError> {
         ("session.timeout.ms", "10000"),
         ("fetch.max.wait.ms", "100"),
         ("metadata.max.age.ms", "10000"),
-        // Models answer for each row between two polls.
-        ("max.poll.records", &if models.is_empty() { records_max } else { rows_at_once(models) }.to_string()),
-        ("max.poll.interval.ms", &(interval_max + job.models.duration_max()).as_millis().to_string()),
+        ("max.poll.records", &tuning.poll_records_max.to_string()),
+        (
+            "max.poll.interval.ms",
+            &(tuning.poll_interval_max + job.models.duration_max()).as_millis().to_string(),
+        ),
         ("fetch.max.bytes", "8388608"),
     ])?;
     config.assignors = vec![Box::new(CopartitionAssignor(member.claim))];
@@ -531,7 +480,7 @@ async fn process_until_stopped(
     mut orders: watch::Receiver<Order>,
 ) -> Result<(), RunError> {
     let mut timer = CommitTimer::new(job.commit_interval, Instant::now());
-    timer.commits_backlog_seldom = job.view.is_some();
+    timer.commits_backlog_seldom = job.processor().tuning().commits_backlog_seldom;
     let mut next_poll = Instant::now();
     let mut other_times = job.pace.changes();
     loop {
@@ -571,10 +520,7 @@ async fn process_until_stopped(
         };
         job.check_rights()?;
         job.load_predictors().await?;
-        // A paused view does not follow the clock either.
-        if order == Order::Run || job.view.is_none() || !polled.is_empty() {
-            tasks.process(consumer, &polled).await?;
-        }
+        job.processor().process(&mut tasks, consumer, &polled, order == Order::Pause).await?;
         if !polled.is_empty() {
             next_poll += timer.handle_poll(polled.count(), !tasks.is_waiting && tasks.has_read_all(consumer));
         }

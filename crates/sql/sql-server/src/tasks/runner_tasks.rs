@@ -1,5 +1,7 @@
 //! The tasks of a runner and the transaction that they share.
 
+pub(super) mod epochs;
+pub(super) mod processor;
 mod view_topic;
 pub(super) mod views;
 
@@ -12,7 +14,7 @@ use ottla_client::admin::OffsetSpec;
 use ottla_client::consumer::{Consumer, ConsumerError, ConsumerGroupMetadata, ConsumerRecords};
 use ottla_client::partitioner::partition_of_key;
 use ottla_client::producer::{Delivery, ProduceError, Producer, ProducerRecord, TransactionError};
-use ottla_client::{Admin, OffsetAndMetadata, TopicPartition};
+use ottla_client::{Admin, Client, OffsetAndMetadata, TopicPartition};
 use ottla_record::{Header, Offset, Timestamp};
 use ottla_sql::models::{Asker, rows_at_once};
 use ottla_sql::operators::{Problem, Row};
@@ -20,10 +22,10 @@ use ottla_sql::parser::ast::SourceKind;
 use ottla_sql::size::ROW_BYTES_MAX;
 use ottla_sql::state::KeyValues;
 use ottla_sql::topics::list_offsets;
+use ottla_sql_state::views::ViewTask;
 use ottla_wire::ErrorCode;
 use tokio::task::JoinSet;
 
-use self::views::ViewTask;
 use super::budget::Share;
 use super::journal::{Era, Place};
 use super::pace::{grace_periods, schedule};
@@ -36,7 +38,7 @@ use super::quiet::QuietChecks;
 use super::recovery::{KEPT_MS, Recovery, Rollback, offsets_of};
 use super::restore::restore;
 use super::revoked::Revoked;
-use super::runner::{Job, Member, RunError};
+use super::runner::{CLOSE_TIMEOUT, Job, Member, RunError, TRANSACTION_TIMEOUT_MAX};
 use super::task::{Destination, OutputRecord, Partition, PlanOutput, QueuedRecord, Stepped, Task};
 
 /// The timeout of a commit. After it, the query restarts.
@@ -63,6 +65,12 @@ const RESTORED_AT_ONCE: usize = 8;
 
 /// The renewal of the stable offsets may delay a commit this long.
 const STABLE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// With this many changes, the tasks of a view write their stores in parallel.
+const PARALLEL_COMMIT_BYTES: usize = 1 << 20;
+
+/// The last record of a transaction in each changelog, by task and store.
+type LastChanges = BTreeMap<(i32, usize), Delivery>;
 
 /// Why a task has stopped processing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,6 +120,10 @@ pub(super) struct RunnerTasks {
     /// The number of partitions of each output topic.
     partitions: BTreeMap<Destination, usize>,
     has_changes: bool,
+    /// Whether a view has written records since its readers were told its end offsets.
+    has_written_rows: bool,
+    /// The written bytes that the quota of a view's owner has counted.
+    charged_bytes: u64,
     /// The start of the open transaction.
     transaction: Option<Instant>,
     /// The number of rows that the open transaction has sent.
@@ -163,6 +175,8 @@ impl RunnerTasks {
             answered: BTreeMap::new(),
             partitions: BTreeMap::new(),
             has_changes: false,
+            has_written_rows: false,
+            charged_bytes: 0,
             transaction: None,
             uncommitted_outputs: 0,
             steps: 0,
@@ -177,25 +191,45 @@ impl RunnerTasks {
         }
     }
 
-    /// Adds the tasks of assigned partitions, with their committed state, stream times and offsets.
     pub(super) async fn assigned(
         &mut self,
         consumer: &mut Consumer,
+        partitions: &[TopicPartition],
+    ) -> Result<(), RunError> {
+        self.open(consumer.client().clone(), consumer.group_metadata()?, partitions).await?;
+        self.seek(consumer, partitions)
+    }
+
+    pub(super) fn seek(
+        &self,
+        consumer: &mut Consumer,
+        partitions: &[TopicPartition],
+    ) -> Result<(), RunError> {
+        Ok(partitions
+            .iter()
+            .try_for_each(|partition| consumer.seek(partition, Offset(self.offsets[partition])))?)
+    }
+
+    /// Adds the tasks of assigned partitions, with their committed state, stream times and offsets. `client` must know the group's coordinator.
+    pub(super) async fn open(
+        &mut self,
+        client: Client,
+        group: ConsumerGroupMetadata,
         partitions: &[TopicPartition],
     ) -> Result<(), RunError> {
         if self.job.pace.lead.is_some() {
             // Other runners must not start reading while this one still restores its tasks.
             self.job.pace.publish(self.member.number, i64::MIN, false, Instant::now());
         }
-        let (job, topics, group) =
-            (Arc::clone(&self.job), Arc::clone(&self.topics), consumer.group_metadata()?);
+        let job = Arc::clone(&self.job);
+        let topics = Arc::clone(&self.topics);
         topics.check(&job).await?;
         let all: BTreeSet<TopicPartition> =
             job.topics.iter().flat_map(|topic| topics.partitions_of(topic)).collect();
         if !partitions.iter().all(|partition| all.contains(partition)) {
             return Err(RunError::Changed);
         }
-        let (client, has_all) = (consumer.client().clone(), partitions.len() == all.len());
+        let has_all = partitions.len() == all.len();
         let Some(mut starts) = self.positions.find(&client, partitions, has_all).await? else {
             self.member.claim = Claim::All(topics.home);
             return Err(RunError::Changed);
@@ -226,7 +260,6 @@ impl RunnerTasks {
         let rollbacks = rollbacks.unwrap_or_default();
         let output = &self.output;
         let era = self.positions.era;
-        // The consumer's client knows the coordinator that has assigned the partitions.
         let admin = &Admin::of(client);
         let restored = stream::iter(missing)
             .map(|number| open_task(&job, output, admin, &topics, number, era, &rollbacks));
@@ -234,21 +267,9 @@ impl RunnerTasks {
         for (number, task) in restored {
             self.add_task(number, task);
         }
-        if let Some(view) = &job.view {
-            self.open_views(view, &mut starts).await?;
-        }
-        let mut answered = BTreeMap::new();
-        for (partition, position) in starts.positions {
-            if let Some(task) = self.tasks.get_mut(&partition.partition) {
-                task.load_times(&position.metadata);
-            }
-            consumer.seek(&partition, Offset(position.offset))?;
-            answered.insert(partition.clone(), (position.offset, answers_since(&position.metadata)));
-            self.offsets.insert(partition, position.offset);
-        }
-        if !job.plan.models.is_empty() {
-            self.find_answers(answered).await?;
-        }
+        job.processor().open(self, &mut starts).await?;
+        self.offsets
+            .extend(starts.positions.into_iter().map(|(partition, position)| (partition, position.offset)));
         if partitions.is_empty() {
             return Ok(());
         }
@@ -260,11 +281,7 @@ impl RunnerTasks {
         self.positions.renew_stable().await?;
         self.has_changes = true;
         self.commit(group.clone()).await?;
-        if let Some(view) = &job.view {
-            self.take_rows_back(view, &group).await?;
-        } else if self.recovery.as_ref().is_some_and(|recovery| recovery.has_new_result) {
-            self.fill_result(&group).await?;
-        }
+        job.processor().repair_result(self, &group).await?;
         if self.recovery.is_some() {
             let job = Arc::clone(&job);
             self.upstream = JoinSet::new();
@@ -431,14 +448,7 @@ impl RunnerTasks {
     }
 
     /// Adds records to the queues of the tasks, and runs the tasks.
-    pub(super) async fn process(
-        &mut self,
-        consumer: &Consumer,
-        records: &ConsumerRecords,
-    ) -> Result<(), RunError> {
-        if let Some(view) = self.job.view.clone() {
-            return Box::pin(self.process_view(&view, consumer, records)).await;
-        }
+    async fn process(&mut self, consumer: &Consumer, records: &ConsumerRecords) -> Result<(), RunError> {
         self.check_partitions_before(records).await?;
         for part in records.partitions() {
             let (topic, number) = (&*part.partition().topic, part.partition().partition);
@@ -816,6 +826,7 @@ impl RunnerTasks {
         // The offset of the last record in each changelog becomes the checkpoint of its store.
         let mut deliveries = BTreeMap::new();
         for (number, task) in &mut self.tasks {
+            task.state.take_failure().map_or(Ok(()), Err)?;
             for (store, key, value) in task.state.changes() {
                 let record = ProducerRecord {
                     topic: &self.job.changelogs[store],
@@ -861,11 +872,14 @@ impl RunnerTasks {
                 .await?;
         }
         tokio::join!(self.producer.flush(), self.producer.send_offsets_to_transaction(offsets, &group)).1?;
-        let view = self.job.view.clone();
-        let _lookups_wait = match &view {
-            Some(view) => Some(view.commits[self.member.number].lock().await),
-            None => None,
-        };
+        Arc::clone(&self.job).processor().end_commit(self, deliveries).await
+    }
+
+    fn buffered_bytes(&self) -> usize {
+        self.tasks.values().map(|task| task.state.buffered_bytes()).sum()
+    }
+
+    async fn end_commit(&mut self, deliveries: LastChanges) -> Result<(), RunError> {
         self.end_transaction().await?;
         let now = ottla_io::now_ms();
         for ((number, store), delivery) in deliveries {
@@ -875,11 +889,13 @@ impl RunnerTasks {
                 task.state.set_changelog_offset(store, written.offset.0 + 1, now);
             }
         }
-        for (number, task) in &mut self.tasks {
-            let time = task.stream_time();
-            task.state.commit(time)?;
-            self.job.recent.committed(*number);
-        }
+
+        let commit = |task: &mut Task| task.state.commit(task.stream_time());
+        match self.job.host.as_ref().filter(|_| self.buffered_bytes() > PARALLEL_COMMIT_BYTES) {
+            Some(host) => host.in_parallel(self.tasks.values_mut().collect(), commit).into_iter().collect(),
+            None => self.tasks.values_mut().try_for_each(commit),
+        }?;
+        self.tasks.keys().for_each(|number| self.job.recent.committed(*number));
         self.has_changes = false;
         Ok(())
     }
@@ -940,7 +956,7 @@ impl RunnerTasks {
     }
 
     /// Whether the open transaction has exceeded its timeout, so that the cluster aborts it.
-    pub(super) fn has_timed_out(&self) -> bool {
+    fn has_timed_out(&self) -> bool {
         self.transaction.is_some_and(|began| began.elapsed() >= self.member.transaction_timeout)
     }
 
@@ -954,9 +970,13 @@ impl RunnerTasks {
         !self.offsets.is_empty()
     }
 
-    /// Closes the producer. An open transaction is aborted.
-    pub(super) async fn close(&self, limit: Duration) {
-        self.producer.close(limit).await;
+    /// Closes the producer. An open transaction is aborted, and after a timeout the next attempt gets more time.
+    pub(super) async fn close(&self, next: &mut Member, has_failed: bool) {
+        next.claim = self.member.claim;
+        if has_failed && self.has_timed_out() {
+            next.transaction_timeout = (next.transaction_timeout * 2).min(TRANSACTION_TIMEOUT_MAX);
+        }
+        self.producer.close(CLOSE_TIMEOUT).await;
     }
 }
 

@@ -2,8 +2,8 @@
 //! they have yet to compute.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use ottla_client::{Admin, ClientError};
@@ -11,6 +11,7 @@ use ottla_sql::plan::Plan;
 use parking_lot::Mutex;
 
 use super::journal::Stamp;
+use super::query_topics::QueryTopics;
 use super::quiet::{Watched, until_written};
 use super::runner::Job;
 use super::status::Status;
@@ -26,6 +27,8 @@ struct Writer {
     /// The topic of its result.
     result: String,
     status: Status,
+    /// Set for a view that runs on one server, so that the others must look up its home.
+    hosted: Option<Weak<Job>>,
     is_paused: AtomicBool,
 }
 
@@ -43,7 +46,7 @@ impl Upstream {
     }
 
     /// Adds a query, or replaces the one with its id.
-    pub(crate) fn add(&self, job: &Job, is_paused: bool) {
+    pub(crate) fn add(&self, job: &Arc<Job>, is_paused: bool) {
         if !job.sink.is_source {
             let (plan, group, topics) = (Arc::clone(&job.plan), job.group.clone(), job.topics.clone());
             let writer = Writer {
@@ -52,6 +55,7 @@ impl Upstream {
                 topics,
                 result: job.sink.topic.clone(),
                 status: job.status.clone(),
+                hosted: job.host.as_ref().map(|_| Arc::downgrade(job)),
                 is_paused: is_paused.into(),
             };
             self.writers.lock().insert(job.query_id.clone(), Arc::new(writer));
@@ -81,9 +85,15 @@ impl Upstream {
             add_writers(&writers, topic, &mut seen, &mut order);
         }
         for id in order {
-            let Writer { plan, group, topics, status, .. } = &*writers[id];
+            let Writer { plan, group, topics, status, hosted, .. } = &*writers[id];
             let has_ended = &|| !self.writers.lock().contains_key(id);
             while !has_ended() {
+                if let Some(job) = hosted.as_ref().and_then(Weak::upgrade)
+                    && let Ok(topics) = Box::pin(QueryTopics::describe(&job, &self.admin)).await
+                {
+                    status.set_home(topics.home);
+                }
+
                 let offsets = self.admin.list_group_offsets(&group.as_str().into(), None, false).await?;
                 let mut stamps =
                     offsets.into_values().filter_map(|offset| Stamp::read(&offset.ok()??.metadata));

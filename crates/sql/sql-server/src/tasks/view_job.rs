@@ -6,7 +6,9 @@ use std::sync::atomic::AtomicUsize;
 use ottla_service::ServiceClient;
 use ottla_sql_state::views::{Circuit, Compile, Definition, ViewSource};
 use parking_lot::Mutex;
-use tokio::sync::OnceCell;
+use tokio::sync::{Notify, OnceCell, RwLock};
+
+use super::view_host::Requests;
 
 /// How the errors begin that another attempt does not mend.
 pub(crate) const STUCK: &str = "the view cannot go on: ";
@@ -29,7 +31,20 @@ pub(crate) struct ViewJob {
     /// The sources for a new build, once a task in this process is stale.
     pub(crate) rebuild: Mutex<Option<Vec<ViewSource>>>,
     /// A runner holds its lock from before a commit until its stores have the changes.
-    pub(crate) commits: Vec<tokio::sync::Mutex<()>>,
+    pub(crate) commits: Vec<RwLock<Visibility>>,
+    pub(super) requests: Requests,
+    /// Tells an idle runner that it has a request, or that its turn has come.
+    pub(crate) wake: Notify,
+}
+
+/// What queries may read from the stores of a runner.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Visibility {
+    #[default]
+    Nothing,
+    /// An epoch is open. The stores know the published row of each key, but not the order of these rows.
+    Keys,
+    All,
 }
 
 /// When the query may write the view's topic.
@@ -60,7 +75,7 @@ impl ViewJob {
         registry: Option<ServiceClient>,
         runners: usize,
     ) -> Self {
-        let commits = (0..runners).map(|_| tokio::sync::Mutex::default()).collect();
+        let commits = (0..runners).map(|_| RwLock::default()).collect();
         Self {
             definition,
             tasks,
@@ -71,6 +86,8 @@ impl ViewJob {
             turn: Mutex::new(Turn::Later),
             rebuild: Mutex::default(),
             commits,
+            requests: Requests::default(),
+            wake: Notify::new(),
         }
     }
 

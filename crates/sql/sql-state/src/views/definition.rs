@@ -11,6 +11,8 @@ pub struct Definition {
     pub column_names: Vec<String>,
     /// The columns of `WITH (key = …)`.
     pub declared_key: Vec<String>,
+    /// `WITH (distributed = true)`: its tasks spread over all nodes, and commit independently.
+    pub is_distributed: bool,
     /// The user, the time zone and the like.
     pub session: Value,
     pub sources: Vec<ViewSource>,
@@ -78,6 +80,7 @@ impl Definition {
             "query": self.query,
             "columnNames": self.column_names,
             "declaredKey": self.declared_key,
+            "distributed": self.is_distributed,
             "session": self.session,
             "sources": self.sources.iter().map(source).collect::<Value>(),
             "shape": self.shape.to_json(),
@@ -112,6 +115,7 @@ impl Definition {
             query: text(&json["query"])?,
             column_names: texts(&json["columnNames"])?,
             declared_key: texts(&json["declaredKey"])?,
+            is_distributed: json["distributed"] == true,
             session: json["session"].clone(),
             sources: json["sources"].as_array()?.iter().map(source).collect::<Option<_>>()?,
             shape: Shape::from_json(&json["shape"])?,

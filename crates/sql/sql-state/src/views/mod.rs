@@ -4,8 +4,11 @@
 //! place of the operators of a plan.
 
 mod definition;
+mod epoch;
 mod local;
+mod outbox;
 mod progress;
+mod queue;
 mod scan;
 
 use std::fmt::Debug;
@@ -16,8 +19,10 @@ use ottla_client::consumer::ConsumerRecord;
 use ottla_service::ServiceClient;
 
 pub use self::definition::{Definition, Shape, Truncation, ViewSource};
+pub use self::epoch::{TaskOutput, ViewTask};
 pub use self::local::{FoundRow, LocalViews, RowKey, RowSource};
-pub use self::progress::{Progress, Staleness};
+pub use self::outbox::published_row;
+pub use self::progress::{EpochPhase, Progress, Staleness};
 pub use self::scan::Scan;
 use crate::Failure;
 use crate::state::{Committed, SortKeys, State};
@@ -49,6 +54,9 @@ pub trait Circuit: Debug + Send + Sync {
 
     /// Whether a task still has its rows once they are in the view's topic.
     fn keeps_rows(&self) -> bool;
+
+    /// Whether its rows change with the time alone.
+    fn follows_clock(&self) -> bool;
 
     /// The row with this key of a record, among the entries of a task.
     fn row(&self, entries: &Committed, progress: &Progress, key: &[u8]) -> Result<StoredRow, Failure>;

@@ -23,6 +23,21 @@ pub struct Progress {
     pub staleness: Staleness,
     /// For each source, the highest timestamp in the task's partition, in microseconds.
     pub times: Vec<i64>,
+    pub phase: EpochPhase,
+    /// How many epochs with several commits have ended.
+    pub long_epochs: i64,
+}
+
+/// Where a commit lies in an epoch.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum EpochPhase {
+    /// The state is that of a cut.
+    #[default]
+    Closed,
+    /// The state is between two cuts, and the view's topic has the rows of the first.
+    Open,
+    /// The view's topic has a part of the changes, since one transaction could not hold all.
+    Split,
 }
 
 /// Why a view differs from its query until it is built anew.
@@ -39,10 +54,16 @@ pub enum Staleness {
 impl Progress {
     /// Finds it in the metadata of an offset.
     pub fn read(metadata: &str) -> Option<Self> {
-        let text = metadata.split(',').find_map(|part| part.strip_prefix("v="))?;
-        let numbers: Vec<i64> = text.split('/').map(|number| number.parse().ok()).collect::<Option<_>>()?;
+        let numbers = |name: &str| -> Option<Vec<i64>> {
+            let text = metadata.split(',').find_map(|part| part.strip_prefix(name))?;
+            text.split('/').map(|number| number.parse().ok()).collect()
+        };
+        let of_view = numbers("v=")?;
         let (&[flags, staleness, inputs, next_row, left_out, misfits], times) =
-            numbers.split_first_chunk()?;
+            of_view.split_first_chunk()?;
+        let [phase, long_epochs, staleness] =
+            numbers("e=").and_then(|numbers| numbers.first_chunk().copied()).unwrap_or([0, 0, staleness]);
+
         Some(Self {
             has_started: flags & 1 != 0,
             is_published: flags & 2 != 0,
@@ -54,6 +75,8 @@ impl Progress {
             misfits,
             staleness: *[Staleness::None, Staleness::Narrow, Staleness::Diverged].get(staleness as usize)?,
             times: times.to_vec(),
+            phase: *[EpochPhase::Closed, EpochPhase::Open, EpochPhase::Split].get(phase as usize)?,
+            long_epochs,
         })
     }
 }
@@ -65,14 +88,31 @@ impl fmt::Display for Progress {
             | u8::from(self.is_published) << 1
             | u8::from(self.has_backlog) << 2
             | u8::from(self.has_overlap) << 3;
-        write!(f, ",v={flags}/{}/{inputs}/{next_row}/{left_out}/{misfits}", self.staleness as u8)?;
-        self.times.iter().try_for_each(|time| write!(f, "/{time}"))
+
+        // A release without epochs cannot continue an open one, and must rebuild the view.
+        let is_closed = self.phase == EpochPhase::Closed;
+        let staleness = if is_closed { self.staleness } else { Staleness::Diverged };
+        write!(f, ",v={flags}/{}/{inputs}/{next_row}/{left_out}/{misfits}", staleness as u8)?;
+        self.times.iter().try_for_each(|time| write!(f, "/{time}"))?;
+
+        if !is_closed || self.long_epochs > 0 {
+            write!(f, ",e={}/{}/{}", self.phase as u8, self.long_epochs, self.staleness as u8)?;
+        }
+        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn open_epoch_is_stale_only_for_earlier_releases() {
+        let open = Progress { phase: EpochPhase::Open, long_epochs: 3, ..Progress::default() };
+        let text = open.to_string();
+        assert_eq!(Progress::read(&text), Some(open));
+        assert_eq!(Progress::read(text.split_once(",e=").unwrap().0).unwrap().staleness, Staleness::Diverged);
+    }
 
     #[test]
     fn stored_text() {

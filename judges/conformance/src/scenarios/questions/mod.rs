@@ -53,12 +53,30 @@ pub(super) const VIEW_FAILOVER: Scenario = Scenario {
             bed,
             report,
             &[&[
-                Part { name: "failover", program: "views.failover", node: NodeKind::Three },
-                Part { name: "reads", program: "view_reads.failover", node: NodeKind::Three },
+                Part { name: "failover", program: "views.failover", node: NodeKind::Three("") },
+                Part { name: "reads", program: "view_reads.failover", node: NodeKind::Three("") },
             ]],
         )
     },
 };
+
+pub(super) const VIEW_EPOCHS: Scenario = Scenario {
+    name: "views-epochs",
+    about: "materialized views show only true totals, on three nodes that are killed or upgraded",
+    is_of_our_tools: true,
+    run: |bed, report| run(bed, report, &[&EPOCH_PARTS[..bed.pick(3, 2)]]),
+};
+
+/// The last one builds an earlier release, so the quick form leaves it out.
+const EPOCH_PARTS: [Part; 3] = [
+    Part { name: "transfers", program: "view_epochs.transfers", node: NodeKind::Three("") },
+    Part {
+        name: "long",
+        program: "view_epochs.long_epochs",
+        node: NodeKind::Three("ottla.sql.memory=16777216\n"),
+    },
+    Part { name: "upgrade", program: "view_epochs.upgrade", node: NodeKind::Upgraded("8fb4b272") },
+];
 
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/python/questions");
 
@@ -83,8 +101,10 @@ enum NodeKind {
     Secured,
     /// With streaming SQL, which keeps the views.
     WithViews,
-    /// The program has them killed and started.
-    Three,
+    /// With these further settings. The program has them killed and started.
+    Three(&'static str),
+    /// Three that run this release until they are killed.
+    Upgraded(&'static str),
 }
 
 /// The parts of a row run one after the other, and the rows side by side.
@@ -214,7 +234,7 @@ impl Shared<'_> {
         let further = match part.node {
             NodeKind::Plain(further) => further,
             NodeKind::WithViews => &[("ottla.sql.listener", &*sql), ("log.segment.delete.delay.ms", "0")],
-            NodeKind::Three => return self.run_on_three(part, &name, report),
+            NodeKind::Three(_) | NodeKind::Upgraded(_) => return self.run_on_three(part, &name, report),
             NodeKind::Secured => {
                 let node = SecuredNode::start(self.bed, &name, query_port)?;
                 let place = Place { dir: &node.dir, bootstrap: node.bootstrap(), query_port };
@@ -253,16 +273,24 @@ impl Shared<'_> {
 
     fn run_on_three(&self, part: &Part, name: &str, report: &mut Report) -> anyhow::Result<()> {
         let mut cluster = Cluster::formatted(&self.bed.pair, [Product::Ottla; 3], name)?;
-        let ports: [u16; 6] = ports::free()?;
-        for (node, ports) in cluster.nodes().iter().zip(ports.chunks(2)) {
-            node.configure(&format!(
-                "ottla.query.listener=127.0.0.1:{}\nottla.sql.listener=127.0.0.1:{}\n",
-                ports[0], ports[1]
-            ))?;
+        let ports: [u16; 9] = ports::free()?;
+        for (id, ports) in (1..).zip(ports.chunks(3)) {
+            let node = cluster.node(id);
+            for (service, port) in ["query", "sql", "connect"].iter().zip(ports) {
+                node.configure(&format!("ottla.{service}.listener=127.0.0.1:{port}\n"))?;
+            }
+            match part.node {
+                NodeKind::Three(further) => node.configure(further)?,
+                NodeKind::Upgraded(commit) => node.set_launcher(&[], Some(&self.bed.former(commit)?)),
+                _ => {}
+            }
         }
         cluster.start()?;
+        (1..=3).for_each(|id| cluster.node(id).set_launcher(&[], None));
+
         let (mut program, dir) = (Command::new(&self.python), cluster.nodes()[0].dir().to_owned());
-        program.env("QUERY_PORTS", format!("{},{},{}", ports[0], ports[2], ports[4]));
+        program.env("QUERY_PORTS", format!("{},{},{}", ports[0], ports[3], ports[6]));
+        program.env("CONNECT", format!("http://127.0.0.1:{}", ports[2]));
         let place = Place { dir: &dir, bootstrap: cluster.bootstrap(), query_port: ports[0] };
         self.follow(part, program, &place, report, &mut |order| match (
             order["kill"].as_u64(),

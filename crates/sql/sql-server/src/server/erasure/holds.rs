@@ -203,6 +203,11 @@ impl Holds {
         end
     }
 
+    /// Whether a query is held, and has no state in this process.
+    pub(in crate::server) fn is_emptied(&self, id: &str) -> bool {
+        self.stopped.lock().get(id).is_some_and(|(_, is_emptied)| *is_emptied)
+    }
+
     /// Tells the threads of a query to stop, if it has any. Dropping them waits for that.
     fn stop(&self, engine: &Engine, id: &str) -> Option<Runners> {
         let mut running = engine.running.lock();

@@ -223,6 +223,7 @@ async fn erase_held(
         sleep(POLL).await;
     }
     until_stopped(engine, groups).await?;
+    Box::pin(views::until_emptied(engine, &lineage.views)).await?;
     // Otherwise a query that lags would read the records again.
     until_erased(engine, id).await?;
     scan::until_stable(engine, lineage).await?;

@@ -11,6 +11,7 @@ use ottla_forget_client::{ReadBatch, ReadRecord, Reader, Search, store_order};
 use ottla_record::{Offset, Timestamp};
 use ottla_sql::plan::QueryNames;
 use ottla_wire::Uuid;
+use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::holds::Report;
@@ -18,6 +19,7 @@ use super::scan::describe;
 use super::{POLL, until_erased};
 use crate::server::engine::Engine;
 use crate::server::error::ApiError;
+use crate::server::forward;
 use crate::server::views::{self, View};
 
 /// Subscribers have no offsets that could be waited for. They get so long to delete the person's rows.
@@ -42,6 +44,38 @@ pub(super) async fn obstacles(engine: &Engine, all: &[View]) -> Vec<String> {
         );
     }
     notes
+}
+
+/// Waits until all servers have deleted the state of held views. One that a view has left still has a copy, but is not in its group.
+pub(super) async fn until_emptied(engine: &Engine, all: &[View]) -> Result<(), ApiError> {
+    // A server deletes the state of all held queries at once.
+    let Some(build) = all.first().map(|view| &view.current) else { return Ok(()) };
+    let body = json!({ "build": build.id });
+    let deadline = Instant::now() + super::SERVERS_TIMEOUT;
+    loop {
+        let mut late = (!engine.holds.is_emptied(&build.id)).then(|| engine.process().to_owned());
+        for server in engine.views.placement.other_servers() {
+            let answer = forward::post(
+                engine,
+                &server.address,
+                Some(&build.origin.owner),
+                "/views/health",
+                &body,
+                GROUPS_TIMEOUT,
+            )
+            .await;
+            let answer: Value = serde_json::from_str(&answer.unwrap_or_default()).unwrap_or_default();
+            late = late.or_else(|| (answer[0]["isEmptied"] != true).then_some(server.address));
+        }
+
+        let Some(server) = late else { return Ok(()) };
+        if Instant::now() >= deadline {
+            return Err(ApiError::failed(format!(
+                "the SQL server {server} has not deleted the state of its views; see SHOW QUERIES there"
+            )));
+        }
+        sleep(POLL).await;
+    }
 }
 
 /// The queries of the views must be held, and each view must come after those that it reads.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use ottla_service::HostNode;
 use ottla_service::{Caller, ServiceClient};
 use ottla_sql::plan::{Origin, QueryNames, Rules};
 use ottla_sql_state::views::{Compile, Definition};
@@ -15,13 +16,20 @@ use super::indexes::Index;
 use super::progress::CachedState;
 use crate::server::commands::Command;
 use crate::server::engine::Engine;
+use crate::server::error::ApiError;
 use crate::server::start::{self, PlannedQuery};
 use crate::tasks::{Job, Turn, ViewJob};
+use crate::tasks::{Placement, Server, ViewBuild, ViewHost};
 
 #[derive(Debug)]
 pub(in crate::server) struct Views {
     pub(super) compile: Option<Compile>,
     all: Mutex<BTreeMap<String, View>>,
+    pub(in crate::server) placement: Arc<Placement>,
+    /// It starts with the first view.
+    host: Mutex<Option<Arc<ViewHost>>>,
+    /// Wakes the supervisor.
+    pub(in crate::server) changed: Arc<Notify>,
     /// Wakes the builder of indexes.
     pub(super) indexes_changed: Notify,
     /// Limits the scans that read the stores at the same time.
@@ -84,13 +92,61 @@ pub(in crate::server) enum ViewCommand {
 }
 
 impl Views {
-    pub(in crate::server) fn new(compile: Option<Compile>) -> Self {
+    pub(in crate::server) fn new(compile: Option<Compile>, server: Server) -> Self {
         Self {
             compile,
             all: Mutex::default(),
+            placement: Arc::new(Placement::new(server)),
+            host: Mutex::default(),
+            changed: Arc::default(),
             indexes_changed: Notify::new(),
             scans: Arc::new(Semaphore::new(super::lookups::SCANS_MAX)),
         }
+    }
+
+    /// The node on which a view runs in epochs. `None` if it is distributed.
+    fn node_for<'a>(&self, engine: &'a Engine, view: &ViewJob) -> Option<&'a Arc<dyn HostNode>> {
+        let has_epochs =
+            self.compile.is_some() && !engine.config().distributes_views && !view.definition.is_distributed;
+        engine.cluster().node().filter(|_| has_epochs)
+    }
+
+    pub(in crate::server) fn host_of(
+        &self,
+        engine: &Engine,
+        view: &ViewJob,
+    ) -> Result<Option<Arc<ViewHost>>, ApiError> {
+        let Some(node) = self.node_for(engine, view) else { return Ok(None) };
+        let mut host = self.host.lock();
+        if host.is_none() {
+            let started = ViewHost::start(
+                engine.cluster(),
+                Arc::clone(node),
+                Arc::clone(&self.placement),
+                engine.config().query_threads,
+            );
+            *host = Some(
+                started
+                    .map_err(|error| ApiError::failed(format!("cannot start the threads of views: {error}")))?
+                    .into(),
+            );
+        }
+        Ok(host.clone())
+    }
+
+    fn announce_builds(&self, engine: &Engine) {
+        let mut builds = Vec::new();
+        for view in self.all.lock().values() {
+            for build in view.builds().filter(|build| self.node_for(engine, &build.job).is_some()) {
+                builds.push(ViewBuild {
+                    id: build.id.clone(),
+                    job: Arc::clone(&build.job),
+                    is_current: build.id == view.current.id,
+                });
+            }
+        }
+        self.placement.set_builds(builds);
+        self.changed.notify_one();
     }
 
     pub(in crate::server) fn get(&self, name: &str) -> Option<View> {
@@ -110,6 +166,7 @@ impl Views {
 
     pub(in crate::server) fn clear(&self) {
         self.all.lock().clear();
+        self.placement.set_builds(Vec::new());
     }
 
     /// The views that read a topic, directly or through other views. Each comes after those that it reads.
@@ -271,6 +328,7 @@ impl ViewCommand {
             Self::Swap { name, id } => match views.get(&name) {
                 Some(View { current, next: Some(next), mut indexes }) if next.id == id => {
                     *next.job.turn.lock() = Turn::After(current.group.clone());
+                    next.job.wake.notify_one();
                     Arc::make_mut(&mut indexes).retain(|index| index.fits(&next.definition().shape));
                     views.all.lock().insert(name, View { current: next, next: None, indexes });
                     vec![current]
@@ -287,6 +345,7 @@ impl ViewCommand {
                 return views.change_indexes(&view, |indexes| indexes.retain(|other| other.name != index));
             }
         };
+        views.announce_builds(engine);
         for build in ended {
             engine.terminate(&build.id).await;
         }

@@ -12,16 +12,17 @@ use futures_util::stream::FuturesUnordered;
 use ottla_service::Caller;
 use ottla_sql::state::Committed;
 use ottla_sql_state::views::{
-    Circuit, FoundRow, Progress, QUERY_CLIENT_ID, RowKey, RowSource, Scan, StoredRow,
+    Circuit, FoundRow, Progress, QUERY_CLIENT_ID, RowKey, RowSource, Scan, StoredRow, published_row,
 };
 use serde_json::{Value, json};
+use tokio::sync::RwLockReadGuard;
 
 use super::{Build, progress};
 use crate::rights::Rights;
 use crate::server::engine::Engine;
 use crate::server::error::{ApiError, TOO_LARGE};
 use crate::server::forward::{self, MISDIRECTED, STRAGGLER_TIMEOUT};
-use crate::tasks::Job;
+use crate::tasks::{Job, Visibility};
 
 /// How long to wait for a commit, and for another server.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -49,18 +50,44 @@ fn job_of(engine: &Engine, build: &Build, body: &Value) -> Result<Arc<Job>, ApiE
     build.running(engine).filter(|_| is_same).ok_or_else(elsewhere)
 }
 
-async fn local_store(build: &Build, job: &Job, task: i32) -> Result<Option<Committed>, ApiError> {
-    let Some((runner, entries)) = job.stores.get(task) else { return Ok(None) };
-    // A caller that has seen a commit must find its rows.
-    drop(tokio::time::timeout(TIMEOUT, build.job.commits[runner].lock()).await.map_err(|_| elsewhere())?);
-    Ok(Some(entries))
+/// The stores in this process. No commit changes them meanwhile, and a caller that has seen a commit finds its rows.
+struct LocalStores<'a> {
+    job: &'a Job,
+    /// By runner.
+    locks: Vec<RwLockReadGuard<'a, Visibility>>,
 }
 
-fn read_row(circuit: &dyn Circuit, entries: &Committed, key: &str) -> Result<Option<String>, ApiError> {
-    match circuit
-        .row(entries, &Progress::default(), key.as_bytes())
-        .map_err(|failure| ApiError::failed(failure.0))?
-    {
+impl<'a> LocalStores<'a> {
+    async fn lock(build: &'a Build, job: &'a Job) -> Result<Self, ApiError> {
+        let mut locks = Vec::new();
+        for lock in &build.job.commits {
+            locks.push(tokio::time::timeout(TIMEOUT, lock.read()).await.map_err(|_| elsewhere())?);
+        }
+        Ok(Self { job, locks })
+    }
+
+    fn get(&self, task: i32, needed: Visibility) -> Option<(Committed, Visibility)> {
+        let (runner, entries) = self.job.stores.get(task).filter(|_| is_in_charge(self.job))?;
+        Some((entries, *self.locks[runner])).filter(|(_, visibility)| *visibility >= needed)
+    }
+}
+
+/// The stores of a server that is cut off from the cluster may be outdated.
+fn is_in_charge(job: &Job) -> bool {
+    job.host.as_ref().is_none_or(|host| host.placement.is_confirmed())
+}
+
+fn read_row(
+    circuit: &dyn Circuit,
+    (entries, visibility): &(Committed, Visibility),
+    key: &str,
+) -> Result<Option<String>, ApiError> {
+    let row = match visibility {
+        Visibility::All => circuit.row(entries, &Progress::default(), key.as_bytes()),
+        Visibility::Keys => published_row(circuit, entries, &Progress::default(), key.as_bytes()),
+        Visibility::Nothing => return Err(elsewhere()),
+    };
+    match row.map_err(|failure| ApiError::failed(failure.0))? {
         StoredRow::Value(row) => Ok(String::from_utf8(row).ok()),
         StoredRow::Exists | StoredRow::Missing => {
             entries.check_is_open().map(|()| None).map_err(|_| elsewhere())
@@ -74,11 +101,14 @@ impl RowSource for Engine {
         let is_allowed = rights.may_describe(key.view) && rights.may_read_rows(key.view);
         let view = self.views.get(key.view).filter(|view| is_allowed && view.current.id == key.build)?;
         let build = &view.current;
-        let (runner, entries) = build.running(self)?.stores.get(key.task)?;
+        let (runner, entries) = build.running(self).filter(|job| is_in_charge(job))?.stores.get(key.task)?;
         let warnings = progress::cached_state(build)?.warnings(self, &rights, &view);
 
-        let _no_commit = build.job.commits[runner].try_lock().ok()?;
-        Some(FoundRow { row: read_row(build.job.planned_circuit()?, &entries, key.key).ok()?, warnings })
+        let visibility = build.job.commits[runner].try_read().ok()?;
+        Some(FoundRow {
+            row: read_row(build.job.planned_circuit()?, &(entries, *visibility), key.key).ok()?,
+            warnings,
+        })
     }
 }
 
@@ -96,10 +126,13 @@ pub(super) async fn rows(
     let circuit = build.job.circuit().await.map_err(ApiError::failed)?;
 
     let mut found = Found::new();
+    let stores = LocalStores::lock(build, &job).await?;
     for (index, (task, key)) in keys.iter().enumerate() {
-        let Some(entries) = local_store(build, &job, *task).await? else { continue };
+        let Some(entries) = stores.get(*task, Visibility::Keys) else { continue };
         found.insert(index, read_row(&**circuit, &entries, key)?.into());
     }
+    drop(stores);
+
     if body["build"].is_string() {
         return Ok(json!({ "found": Vec::from_iter(found) }));
     }
@@ -135,18 +168,20 @@ pub(super) async fn scan(
 
     let job = job_of(engine, build, body)?;
     let circuit = Arc::clone(build.job.circuit().await.map_err(ApiError::failed)?);
-    let mut stores = Vec::new();
-    for task in 0..build.job.tasks {
-        stores.extend(local_store(build, &job, task).await?.map(|entries| (task as usize, entries)));
-    }
-
     let turn = Arc::clone(&engine.views.scans).acquire_owned().await;
+    let locked = LocalStores::lock(build, &job).await?;
+    let needed = if scan.ranges.is_empty() { Visibility::Nothing } else { Visibility::All };
+    let stores: Vec<_> =
+        (0..build.job.tasks).filter_map(|task| Some((task as usize, locked.get(task, needed)?.0))).collect();
+
     let local = scan.clone();
     let read = tokio::task::spawn_blocking(move || {
         let _turn = turn;
         scan_stores(&*circuit, &stores, &local)
     });
     let mut found = read.await.map_err(|error| ApiError::failed(error.to_string()))??;
+    drop(locked);
+
     if body["build"].is_string() {
         return Ok(json!({ "found": Vec::from_iter(found) }));
     }

@@ -44,7 +44,7 @@ pub(super) async fn respond(
 ) -> Result<Value, ApiError> {
     let name = body["name"].as_str().unwrap_or_default();
     // The first request of a query is a `list`, or asks for a refresh.
-    if !["describe", "rows", "scan"].contains(&action) || body["refresh"] == true {
+    if !["describe", "health", "rows", "scan"].contains(&action) || body["refresh"] == true {
         engine.refresh().await;
     }
     match action {
@@ -59,6 +59,7 @@ pub(super) async fn respond(
             let task = tokio::spawn(async move { change(&engine, &rights, &action, &body).await });
             task.await.map_err(|_| ApiError::failed("the statement has met a bug"))?
         }
+        "health" => Ok(health(engine, rights, body["build"].as_str().unwrap_or_default())),
         "wait" => {
             seen(engine, rights, name)?;
             let view = Box::pin(until_caught_up(engine, rights, name)).await?;
@@ -89,6 +90,14 @@ async fn change(engine: &Engine, rights: &Rights, action: &str, body: &Value) ->
         }
         _ => Box::pin(indexes::remove(engine, rights, body)).await,
     }
+}
+
+/// The answer to `SHOW QUERIES` with one build alone, and whether an erasure has deleted its state on this server.
+fn health(engine: &Engine, rights: &Rights, id: &str) -> Value {
+    let health = engine.running.lock().get(id).map(|running| running.status.health()).unwrap_or_default();
+    let query = engine.catalogue.lock().queries.get(id).filter(|query| rights.sees_query(query)).cloned();
+    let queries = Vec::from_iter(query.map(|query| super::entities::running_query(&query, &health, rights)));
+    json!([{ "queries": queries, "isEmptied": engine.holds.is_emptied(id) }])
 }
 
 /// A view that the caller may not see does not exist for it.

@@ -9,7 +9,7 @@ use ottla_client::{ClientError, TopicPartition};
 use ottla_io::Backoff;
 use ottla_record::Offset;
 use ottla_sql::topics::{list_offsets_with, partitions_of};
-use ottla_sql_state::views::{Progress, Staleness};
+use ottla_sql_state::views::{EpochPhase, Progress, Staleness};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -52,6 +52,10 @@ pub(super) struct State {
     is_published: bool,
     is_paused: bool,
     has_overlap: bool,
+    /// Whether its topic has only a part of a large change.
+    is_split: bool,
+    /// Whether it has read records whose changes it has not published yet.
+    is_in_long_epoch: bool,
     staleness: Staleness,
     health: Health,
 }
@@ -109,6 +113,13 @@ pub(super) async fn state(engine: &Engine, build: &Build, must_be_new: bool) -> 
         health: build.running(engine).map(|job| job.status.health()).unwrap_or_default(),
         ..State::default()
     };
+    let server = engine.views.placement.remote_server(&build.id);
+    if let Some(server) = &server {
+        state.health = Box::pin(PeerStates::of_build(engine, &build.origin.owner, server, &build.id))
+            .await
+            .total(&build.id, state.health);
+    }
+
     // The runners know more about a missing source.
     let (ends, committed) = (
         if state.health.error().is_some() { ends.unwrap_or_default() } else { ends.map_err(unreadable)? },
@@ -122,12 +133,15 @@ pub(super) async fn state(engine: &Engine, build: &Build, must_be_new: bool) -> 
         .all(|number| tasks.get(&number).is_some_and(|task| task.is_published && task.has_started));
     for task in tasks.values() {
         state.has_overlap |= task.has_overlap;
+        state.is_split |= task.phase == EpochPhase::Split;
+        state.is_in_long_epoch |= task.phase != EpochPhase::Closed;
         (state.left_out, state.misfits) =
             (state.left_out.wrapping_add(task.left_out), state.misfits + task.misfits);
         (state.inputs, state.staleness) = (state.inputs + task.inputs, state.staleness.max(task.staleness));
     }
     state.is_paused = engine.catalogue.lock().queries.get(&build.id).is_some_and(|query| query.is_paused);
-    if must_be_new || state.behind > 0 || state.left_out != 0 || state.misfits > 0 {
+    let is_distributed = build.running(engine).is_some_and(|job| job.host.is_none());
+    if is_distributed && (must_be_new || state.behind > 0 || state.left_out != 0 || state.misfits > 0) {
         state.health = Box::pin(PeerStates::gather(engine, &build.origin.owner, &Request::default()))
             .await
             .total(&build.id, state.health);
@@ -137,13 +151,17 @@ pub(super) async fn state(engine: &Engine, build: &Build, must_be_new: bool) -> 
 }
 
 impl State {
+    const fn is_catching_up(&self) -> bool {
+        !self.is_published || self.is_in_long_epoch || self.behind > BEHIND_MAX
+    }
+
     pub(super) fn name(&self, view: &View) -> &'static str {
         match () {
             () if self.health.error().is_some() => "error",
             () if self.is_paused => "paused",
             () if view.next.is_some() => "replacing",
             () if self.staleness != Staleness::None => "stale",
-            () if !self.is_published || self.behind > BEHIND_MAX => "catching up",
+            () if self.is_catching_up() => "catching up",
             () => "running",
         }
     }
@@ -167,11 +185,17 @@ impl State {
         let problem = self.health.last_problem.as_ref().filter(|_| sees_problems);
         let problem = problem.map_or_else(String::new, |problem| format!(" (the last problem: {problem})"));
         warnings.extend(self.error(engine, rights, build).map(|error| format!("stands still: {error}")));
-        if self.behind > BEHIND_MAX || !self.is_published {
+        if self.is_catching_up() {
             warnings.push(format!(
                 "is catching up, with {} records to read; REFRESH MATERIALIZED VIEW waits for that",
                 self.behind
             ));
+        }
+        if self.is_split {
+            warnings.push(
+                "mixes old and new rows until it has published a change that exceeds one transaction"
+                    .to_owned(),
+            );
         }
         if self.left_out > 0 {
             warnings.push(format!("leaves out rows for which its query fails: {}{problem}", self.left_out));
@@ -211,7 +235,8 @@ async fn until_processed(
     mut ends: Ends,
     needs_publication: bool,
 ) -> Result<(), ClientError> {
-    let (mut inputs, mut looks) = (BTreeMap::new(), 0);
+    let mut first_seen = BTreeMap::new();
+    let mut looks = 0;
     loop {
         let committed = committed(engine, build).await?;
         ends.retain(|partition, end| {
@@ -221,8 +246,9 @@ async fn until_processed(
                 return true;
             };
             // A task takes no input while it has a backlog.
-            let is_busy =
-                task.has_backlog && task.inputs == *inputs.entry(partition.clone()).or_insert(task.inputs);
+            let first = first_seen.entry(partition.clone()).or_insert_with(|| task.clone());
+            let is_busy = task.has_backlog && task.inputs == first.inputs
+                || task.phase != EpochPhase::Closed && task.long_epochs == first.long_epochs;
             is_busy || needs_publication && !task.is_published
         });
         if ends.is_empty() {

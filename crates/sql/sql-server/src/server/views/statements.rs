@@ -21,8 +21,7 @@ use crate::server::start::{PlannedQuery, has_topic, topic_size};
 use crate::server::statements::delete_topic;
 use crate::tasks::{compiled, has_members};
 
-/// A view has as many tasks as its largest source has partitions, up to the first number. A statement may ask for the second.
-const USUAL_TASKS_MAX: i32 = 16;
+/// The most tasks that a statement may ask for.
 const TASKS_MAX: i32 = 256;
 
 /// The names of its internal topics have the name of the view.
@@ -174,7 +173,7 @@ async fn check_new(
     if asked.is_some_and(|asked| asked > TASKS_MAX) {
         return Err(invalid(format!("a view may have {TASKS_MAX} partitions")));
     }
-    let tasks = asked.unwrap_or_else(|| largest.min(USUAL_TASKS_MAX));
+    let tasks = asked.unwrap_or_else(|| largest.min(engine.config().view_partitions));
     let taken = |what: &str| {
         Err(ApiError::new(
             EXISTS,

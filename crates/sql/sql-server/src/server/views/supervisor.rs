@@ -18,6 +18,9 @@ use crate::server::error::ApiError;
 /// How often it looks at what this process knows. That takes no request.
 const INTERVAL: Duration = Duration::from_millis(50);
 
+/// The same while no view is being replaced. Statements and stale tasks wake it earlier.
+const IDLE_INTERVAL: Duration = Duration::from_secs(2);
+
 /// The pause after a failure that may pass, and after one that a person must mend.
 const RETRY: Duration = Duration::from_secs(1);
 const RETRY_AFTER_REFUSAL: Duration = Duration::from_secs(60);
@@ -29,15 +32,35 @@ enum Duty {
 
 /// Never ends.
 pub(in crate::server) async fn supervise(engine: Arc<Engine>) {
-    tokio::join!(supervise_builds(Arc::clone(&engine)), super::index_builder::run(&engine));
+    tokio::join!(
+        supervise_builds(Arc::clone(&engine)),
+        super::index_builder::run(&engine),
+        follow_servers(&engine)
+    );
+}
+
+async fn follow_servers(engine: &Engine) {
+    // A rebalance blocks the connection, so the group has a client of its own.
+    match engine.cluster().own().admin_config(&[("client.id", "ottla-sql")]) {
+        Ok(config) => {
+            engine
+                .views
+                .placement
+                .follow(config, &format!("_confluent-ksql-{}views", engine.config().service_id))
+                .await
+        }
+        Err(error) => tracing::error!(%error, "this server cannot run views"),
+    }
 }
 
 async fn supervise_builds(engine: Arc<Engine>) {
     // By the id of the build.
     let (mut duties, mut tasks) = (HashMap::<String, AbortHandle>::new(), JoinSet::new());
+    let mut interval = INTERVAL;
     loop {
-        sleep(INTERVAL).await;
+        let _ = tokio::time::timeout(interval, engine.views.changed.notified()).await;
         let views = engine.views.all();
+        interval = if views.iter().any(|view| view.next.is_some()) { INTERVAL } else { IDLE_INTERVAL };
         while tasks.try_join_next().is_some() {}
         duties.retain(|_, task| !task.is_finished());
         for view in views {

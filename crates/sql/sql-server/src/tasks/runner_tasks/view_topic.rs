@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use ottla_client::TopicPartition;
 use ottla_client::consumer::ConsumerGroupMetadata;
 use ottla_record::Offset;
-use ottla_sql_state::views::{Circuit, StoredRow};
+use ottla_sql_state::views::{Circuit, StoredRow, published_row};
 
 use super::views::{RESULT, stuck};
 use super::{OUTPUTS_AT_ONCE, RunnerTasks};
@@ -135,7 +135,9 @@ impl RunnerTasks {
             let Some(task) = self.views.get(&number).filter(|task| task.progress.is_published) else {
                 continue;
             };
-            match circuit.row(&self.tasks[&number].committed(), &task.progress, &key).map_err(stuck)? {
+            match published_row(&**circuit, &self.tasks[&number].committed(), &task.progress, &key)
+                .map_err(stuck)?
+            {
                 StoredRow::Value(value) => self.send_to(RESULT, number, Some(&key), Some(&value)).await?,
                 StoredRow::Missing => self.send_to(RESULT, number, Some(&key), None).await?,
                 StoredRow::Exists => self.set_diverged(number),

@@ -1,18 +1,22 @@
 //! Runs the tasks of a materialized view. Each has the state and the offsets of any task, and a circuit in place of operators.
+//!
+//! The tasks of a distributed view exchange their changes through its repartition topic. The other views run in [epochs](super::epochs).
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerGroupMetadata, ConsumerRecord, ConsumerRecords};
 use ottla_client::producer::ProducerRecord;
 use ottla_sql::operators::{Failure, Problem};
-use ottla_sql_state::views::{CircuitTask, Progress, Staleness, Step, Stepped};
+use ottla_sql_state::views::{EpochPhase, Progress, Staleness, Step, Stepped, ViewTask};
 
-use super::{RunnerTasks, YIELD_INTERVAL};
+use super::processor::{Done, LocalDone, Processor, Tuning};
+use super::{LastChanges, RunnerTasks, YIELD_INTERVAL};
 use crate::tasks::positions::Starts;
-use crate::tasks::runner::RunError;
-use crate::tasks::view_job::{STUCK, ViewJob};
+use crate::tasks::runner::{Job, RunError, VIEW_RECORD_BYTES_MAX};
+use crate::tasks::view_job::{RECORDS_MAX, STUCK, ViewJob, Visibility};
 
 /// The numbers of the repartition topic and the view's topic among the [outputs](crate::tasks::Job::outputs).
 pub(in crate::tasks) const EXCHANGE: usize = 1;
@@ -21,13 +25,102 @@ pub(in crate::tasks) const RESULT: usize = 2;
 /// Records of the repartition topic form one input up to this size.
 const INPUT_BYTES: usize = 1 << 20;
 
-pub(super) struct ViewTask {
-    pub(super) circuit: Box<dyn CircuitTask>,
-    pub(super) progress: Progress,
-}
+/// A transaction waits for its records after this many, which limits the memory for their results.
+const DELIVERIES_MAX: usize = 1 << 17;
 
 pub(super) fn stuck(Failure(cause): Failure) -> RunError {
     RunError::Query(format!("{STUCK}{cause}"))
+}
+
+/// Lowers the size of the next steps after a failure, since that may be its cause.
+pub(super) fn with_fewer_records(view: &ViewJob, records: usize, error: RunError) -> RunError {
+    match error {
+        RunError::Query(ref cause)
+            if records > 1
+                && let Some(cause) = cause.strip_prefix(STUCK) =>
+        {
+            view.records_at_once.store(records.div_ceil(16), Ordering::Relaxed);
+            RunError::Query(format!("{cause}; it tries again with fewer records at once"))
+        }
+        error => error,
+    }
+}
+
+impl Processor for ViewJob {
+    fn tuning(&self) -> Tuning {
+        Tuning {
+            batch_bytes: 128 << 10,
+            buffer_bytes: 32 << 20,
+            record_bytes_max: VIEW_RECORD_BYTES_MAX,
+            poll_records_max: RECORDS_MAX,
+            // A view that replaces another one writes all its rows between two polls.
+            poll_interval_max: Duration::from_hours(6),
+            commits_backlog_seldom: true,
+        }
+    }
+
+    fn repeats_rows(&self) -> bool {
+        false
+    }
+
+    fn prepare<'a>(&'a self, _: &'a Job) -> Done<'a> {
+        Box::pin(async { self.circuit().await.map(drop).map_err(RunError::Query) })
+    }
+
+    fn open<'a>(&'a self, runner: &'a mut RunnerTasks, starts: &'a mut Starts) -> Done<'a> {
+        Box::pin(runner.open_views(self, starts))
+    }
+
+    fn repair_result<'a>(
+        &'a self,
+        runner: &'a mut RunnerTasks,
+        group: &'a ConsumerGroupMetadata,
+    ) -> Done<'a> {
+        Box::pin(runner.take_rows_back(self, group))
+    }
+
+    fn process<'a>(
+        &'a self,
+        runner: &'a mut RunnerTasks,
+        consumer: &'a Consumer,
+        records: &'a ConsumerRecords,
+        is_paused: bool,
+    ) -> LocalDone<'a> {
+        // A paused view does not follow the clock either.
+        Box::pin(async move {
+            if is_paused && records.is_empty() {
+                Ok(())
+            } else {
+                runner.process_view(self, consumer, records).await
+            }
+        })
+    }
+
+    fn end_commit<'a>(&'a self, runner: &'a mut RunnerTasks, changelogs: LastChanges) -> Done<'a> {
+        Box::pin(async move {
+            let mut visibility = self.commits[runner.member.number].write().await;
+            *visibility = Visibility::Nothing;
+            runner.end_commit(changelogs).await?;
+
+            let of_task = |task: &ViewTask| match task.progress.phase {
+                EpochPhase::Closed => Visibility::All,
+                _ if task.progress.is_published => Visibility::Keys,
+                _ => Visibility::Nothing,
+            };
+            *visibility = runner.views.values().map(of_task).min().unwrap_or(Visibility::All);
+            drop(visibility);
+
+            if let Some(host) = &runner.job.host {
+                let sent = runner.producer.metrics().bytes_sent.value();
+                host.charge(
+                    runner.job.owner.caller(),
+                    (sent - std::mem::replace(&mut runner.charged_bytes, sent)) as usize,
+                )
+                .await;
+            }
+            Ok(())
+        })
+    }
 }
 
 impl RunnerTasks {
@@ -40,18 +133,17 @@ impl RunnerTasks {
             || starts.has_new_input
             || has_new_result && !circuit.keeps_rows();
         for (partition, position) in &starts.positions {
-            let new = || ViewTask {
-                circuit: std::sync::Arc::clone(circuit).task(
-                    partition.partition,
-                    view.tasks,
-                    view.registry.clone(),
-                ),
-                progress: Progress::default(),
+            let new = || {
+                let task = Arc::clone(circuit).task(partition.partition, view.tasks, view.registry.clone());
+                ViewTask::open(Arc::clone(circuit), task, &self.tasks[&partition.partition].state)
             };
             let progress = &mut self.views.entry(partition.partition).or_insert_with(new).progress;
             *progress = Progress::read(&position.metadata).unwrap_or_else(|| progress.clone());
             progress.is_published &= !has_new_result || !circuit.keeps_rows();
-            if has_diverged {
+            // Only a runner with epochs can continue an open one.
+            let is_cut_off =
+                self.job.host.is_none() && std::mem::take(&mut progress.phase) != EpochPhase::Closed;
+            if has_diverged || is_cut_off {
                 progress.staleness = Staleness::Diverged;
             }
         }
@@ -72,6 +164,7 @@ impl RunnerTasks {
     ) -> Result<(), RunError> {
         let group = consumer.group_metadata()?;
         Box::pin(self.publish(view, &group)).await?;
+        self.now_ms = ottla_io::now_ms();
         for part in records.partitions() {
             let (partition, records) = (part.partition(), part.iter().collect::<Vec<_>>());
             let Some(input) = self.job.input_of(&partition.topic) else { continue };
@@ -81,18 +174,7 @@ impl RunnerTasks {
                 } else {
                     self.read(input, partition, records, &group).await
                 };
-                match taken {
-                    Err(RunError::Query(ref cause))
-                        if records.len() > 1
-                            && let Some(cause) = cause.strip_prefix(STUCK) =>
-                    {
-                        view.records_at_once.store(records.len().div_ceil(16), Ordering::Relaxed);
-                        return Err(RunError::Query(format!(
-                            "{cause}; it tries again with fewer records at once"
-                        )));
-                    }
-                    taken => taken?,
-                }
+                taken.map_err(|error| with_fewer_records(view, records.len(), error))?;
             }
         }
         for number in self.views.keys().copied().collect::<Vec<_>>() {
@@ -106,15 +188,23 @@ impl RunnerTasks {
                 ranges.last().zip(position(*number)).is_some_and(|(last, next)| *next < last.end)
             });
         }
+        self.note_staleness(view);
+        Ok(())
+    }
+
+    /// Asks for a new build if a task is stale.
+    pub(super) fn note_staleness(&self, view: &ViewJob) {
         for task in self.views.values().filter(|task| task.progress.staleness != Staleness::None) {
             let mut rebuild = view.rebuild.lock();
-            let sources = rebuild.get_or_insert_with(|| task.circuit.next_sources());
+            let sources = rebuild.get_or_insert_with(|| {
+                self.job.view_changes.notify_one();
+                task.circuit.next_sources()
+            });
             if task.progress.staleness == Staleness::Diverged {
                 // Their offsets may be those of a topic that is gone.
                 sources.iter_mut().for_each(|source| source.truncations.clear());
             }
         }
-        Ok(())
     }
 
     /// Processes records of a source.
@@ -149,16 +239,8 @@ impl RunnerTasks {
                 before < INPUT_BYTES
             };
             let (input, rest) = records.split_at(records.iter().take_while(fits).count());
-            let skipped = self
-                .recovery
-                .as_ref()
-                .and_then(|recovery| recovery.skipped.get(&partition.partition))
-                .map_or(&[][..], Vec::as_slice);
             let counts = |record: &&ConsumerRecord<'_>| {
-                let offset = record.offset().0;
-                skipped
-                    .get(skipped.partition_point(|range| range.end <= offset))
-                    .is_none_or(|range| offset < range.start)
+                self.recovery.as_ref().is_none_or(|recovery| !recovery.skips(record))
             };
             task.circuit.receive(&mut input.iter().filter(counts).filter_map(ConsumerRecord::value));
             self.run_view(
@@ -181,8 +263,7 @@ impl RunnerTasks {
     ) -> Result<(), RunError> {
         let mut last_yield = Instant::now();
         while let Some((task, view)) = self.tasks.get_mut(&number).zip(self.views.get_mut(&number)) {
-            let mut step =
-                Step::new(&mut task.state, &mut view.progress, ottla_io::now_ms().saturating_mul(1000));
+            let mut step = Step::new(&mut task.state, &mut view.progress, self.now_ms.saturating_mul(1000));
             let stepped = view.circuit.step(&mut step);
             let Step { exchanged, records, problems, .. } = step;
             task.state.take_failure().map_or(Ok(()), Err)?;
@@ -201,8 +282,7 @@ impl RunnerTasks {
             for problem in problems {
                 self.log(&Problem::new(problem)).await?;
             }
-            let buffered: usize = self.tasks.values().map(|task| task.state.buffered_bytes()).sum();
-            if buffered > self.share.bytes() || self.is_commit_due(Instant::now()) {
+            if self.buffered_bytes() > self.share.bytes() || self.is_commit_due(Instant::now()) {
                 self.commit(group.clone()).await?;
             }
             if last_yield.elapsed() > YIELD_INTERVAL {
@@ -234,6 +314,12 @@ impl RunnerTasks {
             None => self.producer.send(&record).await?,
         };
         self.deliveries.push((output, delivery));
+        self.has_written_rows = true;
+
+        if self.deliveries.len() >= DELIVERIES_MAX {
+            self.producer.flush().await;
+            Box::pin(self.check_deliveries()).await?;
+        }
         Ok(())
     }
 }

@@ -162,6 +162,10 @@ impl HostNode for RunningNode {
         }
     }
 
+    fn topic_epochs(&self, topic: &str) -> Option<(ottla_wire::Uuid, Vec<i32>)> {
+        self.access.topic_epochs(topic)
+    }
+
     fn topic_setting(&self, topic: &str, key: &str) -> Option<String> {
         self.access.topic_setting(topic, key)
     }

@@ -29,6 +29,8 @@ pub(super) fn open(
     }
     sql.memory = site.budget("ottla.sql.memory", site.config.keys.platform.sql_memory);
     sql.is_named_by_machine = site.config.keeps(Legacy::SqlServerName);
+    sql.view_partitions = site.config.keys.platform.sql_view_partitions;
+    sql.distributes_views = site.config.keeps(Legacy::DistributedViews);
     if site.config.keeps(Legacy::StreamTypes) {
         sql.properties.insert(Legacy::KEY.to_owned(), Legacy::StreamTypes.name().to_owned());
     }
