@@ -25,6 +25,7 @@ pub mod connectors;
 pub mod console;
 mod figures;
 pub mod hostile;
+pub mod idle_views;
 pub mod isolation;
 pub mod live;
 pub mod members;

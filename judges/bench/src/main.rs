@@ -10,6 +10,7 @@ use ottla_bench::compaction::{self, CompactionOptions};
 use ottla_bench::connectors::{self, ConnectorsOptions};
 use ottla_bench::console::{self, ConsoleOptions};
 use ottla_bench::hostile::{self, HostileOptions};
+use ottla_bench::idle_views::{self, IdleViewsOptions};
 use ottla_bench::isolation::{self, IsolationOptions};
 use ottla_bench::live::{self, LiveOptions};
 use ottla_bench::members::{self, MembersOptions};
@@ -92,6 +93,8 @@ enum SideBySide {
     Nexmark(NexmarkOptions),
     /// Reads of a materialized view by key and by index, compared with PostgreSQL
     ViewReads(ViewReadsOptions),
+    /// What a node needs for materialized views that get no records
+    IdleViews(IdleViewsOptions),
     /// The built-in connector for PostgreSQL, compared with Debezium
     Connectors(ConnectorsOptions),
     /// The mirror of another cluster, compared with `MirrorMaker` 2
@@ -131,6 +134,7 @@ fn main() -> anyhow::Result<()> {
             SideBySide::Sql(options) => sql::run(options),
             SideBySide::Questions(options) => questions::run(options),
             SideBySide::Nexmark(options) => nexmark::run(options),
+            SideBySide::IdleViews(options) => idle_views::run(options),
             SideBySide::ViewReads(options) => view_reads::run(options),
             SideBySide::Connectors(options) => connectors::run(options),
             SideBySide::Mirror(options) => mirror::run(options),

@@ -8,7 +8,7 @@ use anyhow::{Context, ensure};
 use clap::Args;
 use ottla_rival::files::renew;
 use ottla_rival::process::{execute, until};
-use ottla_rival::{Database, Kind, Node, Product, ports, usage};
+use ottla_rival::{Database, Kind, Node, Pair, Product, ports, usage};
 
 use crate::figures::{markdown, ratio_cell};
 use crate::spread::Spread;
@@ -45,21 +45,28 @@ pub struct ViewReadsOptions {
     products: Products,
 }
 
-struct Server {
+pub(crate) struct Server {
     port: u16,
     pid: u32,
+}
+
+/// Starts a node that can have views.
+pub(crate) fn start_node<'a>(pair: &'a Pair, name: &str) -> anyhow::Result<(Node<'a>, Server)> {
+    let ports = ports::free::<2>()?;
+    let [query, sql] = ports.map(|port| format!("127.0.0.1:{port}"));
+    let settings = [("ottla.query.listener", &*query), ("ottla.sql.listener", &sql)];
+    let mut node = Node::formatted_with(pair, Product::Ottla, name, &settings)?;
+    node.start()?;
+    let ours = Server { port: ports[0], pid: node.server()?.pid() };
+    until(|| Ok(ours.ask("select 1").is_ok()))?;
+
+    Ok((node, ours))
 }
 
 /// Measures and prints the figures.
 pub fn run(options: &ViewReadsOptions) -> anyhow::Result<()> {
     let pair = options.products.without_kafka()?;
-    let ports = ports::free::<2>()?;
-    let [query, sql] = ports.map(|port| format!("127.0.0.1:{port}"));
-    let settings = [("ottla.query.listener", &*query), ("ottla.sql.listener", &sql)];
-    let mut node = Node::formatted_with(&pair, Product::Ottla, "bench-view-reads", &settings)?;
-    node.start()?;
-    let ours = Server { port: ports[0], pid: node.server()?.pid() };
-    until(|| Ok(ours.ask("select 1").is_ok()))?;
+    let (mut node, ours) = start_node(&pair, "bench-view-reads")?;
 
     let mut records = String::new();
     for row in 0..options.rows {
@@ -134,12 +141,12 @@ impl Server {
         Ok(execute(client, input, PATIENCE)?.ok()?.stdout)
     }
 
-    fn ask(&self, statements: &str) -> anyhow::Result<String> {
+    pub(crate) fn ask(&self, statements: &str) -> anyhow::Result<String> {
         self.client("psql", &["-XtA", "-v", "ON_ERROR_STOP=1"], statements)
     }
 
     /// The time of all its processes. It is read again if one of them ends meanwhile.
-    fn cpu_seconds(&self) -> anyhow::Result<f64> {
+    pub(crate) fn cpu_seconds(&self) -> anyhow::Result<f64> {
         loop {
             let children = usage::children(self.pid)?;
             let running: f64 = children.iter().filter_map(|child| usage::cpu_seconds(*child).ok()).sum();
