@@ -87,7 +87,7 @@ impl SourceWriter {
             fixed.push(("ottla.transaction.skip.invalid.records", "true".to_owned()));
         }
         let boundary = TransactionBoundary::read(settings).map_err(TaskError::Stop)?;
-        let timeout = TRANSACTION_TIMEOUT.max(boundary.after * 2).as_millis().to_string();
+        let timeout = transaction_timeout(boundary.after).as_millis().to_string();
         let defaults = [("acks", "all"), ("batch.size", "65536"), ("transaction.timeout.ms", &*timeout)];
         let writer = Self {
             connector: task.id.connector.clone(),
@@ -356,6 +356,12 @@ impl SourceWriter {
     pub(super) async fn close(self) {
         self.producer.close(CLOSE_TIMEOUT).await;
     }
+}
+
+/// Leaves a transaction of the source the usual time after the interval, as far as brokers allow that by default.
+fn transaction_timeout(interval: Duration) -> Duration {
+    let of_interval = Duration::from_secs(interval.as_secs()) * HOLD_FRACTION;
+    (TRANSACTION_TIMEOUT + of_interval).min(Duration::from_mins(15)).max(of_interval)
 }
 
 /// The topic for the offsets of a source.

@@ -51,7 +51,7 @@ impl Admin {
     /// End offsets before which each committed transaction has either all of its records in these partitions, or none.
     ///
     /// They are no lower than the last stable offsets at the time of the call, and a consumer may have to wait for a marker to reach them.
-    /// The guarantee needs `transaction.version` 2, and does not cover transactions that overlap in one partition.
+    /// The guarantee needs `transaction.version` 2 in the cluster and the producer, and does not cover transactions that overlap in one partition.
     ///
     /// # Errors
     ///

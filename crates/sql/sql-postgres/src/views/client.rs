@@ -93,6 +93,7 @@ pub(super) async fn post(
         Some(40_400) => code::UNSUPPORTED,
         Some(40_401) => code::NO_TABLE,
         Some(40_402) => code::NO_SETTING,
+        Some(40_403) => code::NO_COLUMN,
         Some(41_300) => code::LIMIT,
         Some(40_900) => code::DUPLICATE_TABLE,
         Some(40_901) => code::DEPENDENTS,

@@ -1,6 +1,7 @@
 //! The metrics of persistent queries.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use ottla_service::Sample;
 use ottla_service::memory::NodeMemory;
@@ -9,6 +10,7 @@ use ottla_sql::state::StateDirectory;
 
 use super::engine::Engine;
 use super::entities::state;
+use super::views::View;
 use crate::tasks::Budget;
 use crate::tasks::Health;
 use crate::tasks::push_memory::PushMemory;
@@ -31,10 +33,23 @@ pub(super) fn report_memory(
 
 /// The values for all queries of this process.
 pub(super) fn samples(engine: &Engine) -> Vec<Sample> {
+    let views = engine.views.all();
     let running = engine.running.lock();
     let catalogue = engine.catalogue.lock();
     let of_query = |query: &PersistentQuery| Some(of_query(query, &running.get(&query.id)?.status.health()));
-    catalogue.queries.values().filter_map(of_query).flatten().collect()
+    let mut samples: Vec<Sample> = catalogue.queries.values().filter_map(of_query).flatten().collect();
+
+    for build in views.iter().flat_map(View::builds) {
+        let tasks = running.get(&build.id).map_or(0, |running| running.stores.all().len());
+        let id = || vec![("query", build.id.clone())];
+        samples.push(("ottla_sql_view_tasks", id(), tasks as f64));
+        samples.push((
+            "ottla_sql_view_store_reads_total",
+            id(),
+            build.store_reads.load(Ordering::Relaxed) as f64,
+        ));
+    }
+    samples
 }
 
 fn of_query(query: &PersistentQuery, health: &Health) -> [Sample; 3] {

@@ -291,8 +291,9 @@ impl Runners {
                         0,
                         "the runner has met a bug; see the server's log, and restart it".to_owned(),
                     );
+                } else {
+                    view.requests.close();
                 }
-                view.requests.close();
             });
             runners.hosted = Some(ended);
             return Ok(runners);

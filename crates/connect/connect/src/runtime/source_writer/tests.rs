@@ -107,3 +107,9 @@ async fn copy(worker: &Arc<Worker>, tolerance: &str) -> Result<(), TaskError> {
     writer.close().await;
     committed
 }
+
+#[test]
+fn hold_outlasts_the_interval() {
+    let seconds = |interval| transaction_timeout(Duration::from_millis(interval)).as_secs();
+    assert_eq!([100, 60_000, 440_000, 600_000].map(seconds), [60, 180, 900, 1200]);
+}

@@ -26,6 +26,12 @@ family! { "Services":
     QUERY_RECORDS = Metric::counter("ottla_sql_query_records", Unit::Number, "Records that a persistent query has read on this node")
     .by(&["query"])
     .graph(Graph::Largest("query"));
+    VIEW_TASKS = Metric::gauge("ottla_sql_view_tasks", Unit::Number, "Tasks of a materialized view that run on this node")
+    .by(&["query"])
+    .graph(Graph::Largest("query"));
+    VIEW_READS = Metric::counter("ottla_sql_view_store_reads", Unit::Number, "Lookups and scans for which this node was asked to read the stores or indexes of a view")
+    .by(&["query"])
+    .graph(Graph::Largest("query"));
     QUERY_SKIPPED = Metric::counter("ottla_sql_query_skipped_records", Unit::Number, "Records that a persistent query could not read or compute")
     .by(&["query"])
     .graph(Graph::Largest("query"))

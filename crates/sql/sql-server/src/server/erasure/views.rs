@@ -89,14 +89,17 @@ pub(super) async fn erase(
         let name = view.name();
         let Some(topic) = describe(engine, name).await? else { continue };
         let ends = Reader::open(engine.admin(), &topic).await?.ends().clone();
-        match views::rebuild(engine, view, None).await {
+        let rebuilt = async {
+            views::rebuild(engine, view, None).await?;
+            views::until_swapped(engine, view).await
+        };
+        match Box::pin(rebuilt).await {
             Err(error) if error.status() < 500 => {
                 report.notes.push(note(view, &error));
                 continue;
             }
-            begun => begun?,
+            rebuilt => rebuilt?,
         }
-        views::until_swapped(engine, view).await?;
         let OldRecords { partitions, count, tombstones } = old_records(engine, &topic, &ends, search).await?;
         if partitions.is_empty() {
             continue;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use ottla_service::HostNode;
 use ottla_service::{Caller, ServiceClient};
@@ -61,6 +61,7 @@ pub(in crate::server) struct Build {
     pub(super) state: CachedState,
     /// Whether a query has asked this server for rows in the order of the key.
     pub(super) needs_key_index: AtomicBool,
+    pub(in crate::server) store_reads: AtomicU64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -237,6 +238,7 @@ impl Build {
             obstacle: Mutex::default(),
             state: CachedState::default(),
             needs_key_index: AtomicBool::new(false),
+            store_reads: AtomicU64::new(0),
         }
     }
 

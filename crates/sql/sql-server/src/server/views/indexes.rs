@@ -94,13 +94,17 @@ pub(super) async fn create(
     let index = Index { name, columns };
 
     index.check(&view.latest().definition().shape, body["unique"] == true)?;
-    view.latest()
-        .job
-        .circuit()
-        .await
-        .map_err(invalid)?
-        .index(&index.columns)
-        .map_err(|cause| invalid(cause.0))?;
+    view.latest().job.circuit().await.map_err(invalid)?.index(&index.columns).map_err(|cause| {
+        if index
+            .columns
+            .iter()
+            .all(|column| view.current.definition().shape.columns.iter().any(|(name, _)| name == column))
+        {
+            invalid(cause.0)
+        } else {
+            ApiError::new(super::NO_COLUMN, cause.0)
+        }
+    })?;
 
     // dbt gives the same index another hash as its name in each run.
     let is_anonymous =

@@ -59,6 +59,7 @@ struct LocalStores<'a> {
 
 impl<'a> LocalStores<'a> {
     async fn lock(build: &'a Build, job: &'a Job) -> Result<Self, ApiError> {
+        build.store_reads.fetch_add(1, Ordering::Relaxed);
         let mut locks = Vec::new();
         for lock in &build.job.commits {
             locks.push(tokio::time::timeout(TIMEOUT, lock.read()).await.map_err(|_| elsewhere())?);
@@ -105,6 +106,7 @@ impl RowSource for Engine {
         let warnings = progress::cached_state(build)?.warnings(self, &rights, &view);
 
         let visibility = build.job.commits[runner].try_read().ok()?;
+        build.store_reads.fetch_add(1, Ordering::Relaxed);
         Some(FoundRow {
             row: read_row(build.job.planned_circuit()?, &(entries, *visibility), key.key).ok()?,
             warnings,

@@ -32,6 +32,7 @@ use crate::rights::Rights;
 /// The codes of errors, from which the port for queries makes PostgreSQL's.
 const NO_VIEW: u32 = 40401;
 const NO_INDEX: u32 = 40402;
+const NO_COLUMN: u32 = 40403;
 const EXISTS: u32 = 40900;
 const DEPENDENTS: u32 = 40901;
 const TOO_DIFFERENT: u32 = 40902;

@@ -126,15 +126,20 @@ impl<'a> Epochs<'a> {
         self.runner.buffered_bytes() + self.runner.views.values().map(ViewTask::buffered_bytes).sum::<usize>()
     }
 
-    fn set_clock(&mut self) {
-        self.now = self.now.max(ottla_io::now_ms().saturating_mul(1000));
+    /// Whether its rows are those of a later `now()` than this, in milliseconds.
+    pub(in crate::tasks) fn has_passed(&self, time: i64) -> bool {
+        self.follows_clock() && self.now / 1000 > time
+    }
+
+    fn set_clock(&mut self, time: i64) {
+        self.now = self.now.max(time.saturating_mul(1000));
         self.last_commit = Instant::now();
     }
 
     /// Prepares the first epoch of a runner.
     pub(in crate::tasks) async fn start(&mut self) -> Result<(), RunError> {
         self.until_resumed().await?;
-        self.set_clock();
+        self.set_clock(ottla_io::now_ms());
         self.has_transactions = self.phase() != EpochPhase::Closed;
         self.appended_before = self.appended();
 
@@ -237,13 +242,14 @@ impl<'a> Epochs<'a> {
         }
     }
 
-    /// Processes the records before a cut, and returns their number.
+    /// Processes the records before a cut, with this time in milliseconds as `now()`. Returns their number.
     pub(in crate::tasks) async fn read_to(
         &mut self,
         consumer: &mut Consumer,
         mut cut: Cut,
+        time: i64,
     ) -> Result<usize, RunError> {
-        self.set_clock();
+        self.set_clock(time);
         self.settle(BTreeMap::new()).await?;
 
         let mut count = 0;

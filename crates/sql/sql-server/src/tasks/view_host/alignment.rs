@@ -17,6 +17,9 @@ use crate::tasks::{Status, ViewJob};
 /// How often a view checks why another one does not answer.
 const OBSTACLE_CHECK: Duration = Duration::from_secs(1);
 
+/// Whether a build still writes its view's topic on this server.
+type IsHere<'a> = &'a (dyn Fn(&ViewJob) -> bool + Sync);
+
 /// The cuts at which a view must stop, oldest first.
 #[derive(Debug, Default)]
 pub(in crate::tasks) struct Requests(Mutex<Option<Queue>>);
@@ -30,6 +33,8 @@ struct Queue {
 
 #[derive(Debug)]
 struct Round {
+    /// The value of `now()` for all its views, in milliseconds.
+    time: i64,
     cut: Arc<Cut>,
     ancestors: Vec<Arc<ViewJob>>,
     /// By the name of the view. `None` if it has missed the cut.
@@ -74,13 +79,20 @@ impl Requests {
 }
 
 /// Queues a cut for a view and its ancestors.
-pub(super) fn request(cut: &Arc<Cut>, view: &Arc<ViewJob>, ancestors: Vec<Arc<ViewJob>>) {
-    let round = Arc::new(Round { cut: Arc::clone(cut), ancestors, answers: watch::Sender::default() });
+pub(super) fn request(
+    cut: &Arc<Cut>,
+    time: i64,
+    view: &Arc<ViewJob>,
+    ancestors: Vec<Arc<ViewJob>>,
+    is_here: IsHere<'_>,
+) {
+    let round = Arc::new(Round { cut: Arc::clone(cut), time, ancestors, answers: watch::Sender::default() });
     for job in round.ancestors.iter().chain([view]) {
         let request = Request { round: Arc::clone(&round), view: job.definition.name.clone() };
         match &mut *job.requests.0.lock() {
             Some(queue) => queue.requests.push_back(request),
-            None => request.answer(Cut::new()),
+            None if is_here(job) => request.answer(Cut::new()),
+            None => {}
         }
     }
     round.ancestors.iter().for_each(|job| job.wake.notify_one());
@@ -88,7 +100,7 @@ pub(super) fn request(cut: &Arc<Cut>, view: &Arc<ViewJob>, ancestors: Vec<Arc<Vi
 
 impl Request {
     /// Waits for the views among these sources, and returns the cut with their ends. `None` if one has missed it.
-    pub(super) async fn cut(&self, sources: &[&str], status: &Status) -> Option<Cut> {
+    pub(super) async fn cut(&self, sources: &[&str], status: &Status, is_here: IsHere<'_>) -> Option<Cut> {
         let mut cut = Cut::clone(&self.round.cut);
         let mut answers = self.round.answers.subscribe();
         for source in self.round.ancestors.iter().filter(|job| sources.contains(&&*job.definition.name)) {
@@ -97,6 +109,9 @@ impl Request {
                 .await
                 .is_err()
             {
+                if !is_here(source) {
+                    return None;
+                }
                 match source.requests.is_stopped() {
                     true => status.set_error(0, format!("it waits for the view {name}, which is paused or has an error; see SHOW MATERIALIZED VIEWS")),
                     false => status.clear_error(0),
@@ -108,6 +123,10 @@ impl Request {
             }
         }
         Some(cut)
+    }
+
+    pub(super) fn time(&self) -> i64 {
+        self.round.time
     }
 
     /// Whether another view waits for the answer.
@@ -142,6 +161,18 @@ mod tests {
         [(TopicPartition::new("a", 0), Offset(offset))].into()
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn ancestor_that_was_replaced_or_has_moved_misses_the_cut() {
+        let [ancestor, reader] = ["a orders", "b a lines"].map(|text| build(text).job);
+        let status = Status::default();
+        // The queue of a replaced build is closed, and that of a moved one is open.
+        for view in [&reader, &ancestor] {
+            view.requests.open(&status, &watch::channel(Order::Run).1);
+            request(&Arc::new(ends(3)), 0, &reader, vec![Arc::clone(&ancestor)], &|_| false);
+            assert_eq!(reader.requests.pop().unwrap().cut(&["a"], &status, &|_| false).await, None);
+        }
+    }
+
     #[tokio::test]
     async fn reader_gets_the_ends_of_its_ancestor_or_asks_again() {
         let [ancestor, reader] = ["a orders", "b a lines"].map(|text| build(text).job);
@@ -150,10 +181,10 @@ mod tests {
             view.requests.open(&status, &watch::channel(Order::Run).1);
         }
         let ask = || {
-            request(&Arc::new(ends(3)), &reader, vec![Arc::clone(&ancestor)]);
+            request(&Arc::new(ends(3)), 0, &reader, vec![Arc::clone(&ancestor)], &|_| true);
             reader.requests.pop().unwrap()
         };
-        let cut = |request: &Request| request.cut(&["a", "lines"], &status).now_or_never();
+        let cut = |request: &Request| request.cut(&["a", "lines"], &status, &|_| true).now_or_never();
 
         let [first, second] = [ask(), ask()];
         assert_eq!(cut(&first), None);

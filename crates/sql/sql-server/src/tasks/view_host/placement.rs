@@ -15,6 +15,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::claim::heartbeat;
 use super::topology::{Relatives, Topology, ViewBuild, topology};
+use crate::tasks::ViewJob;
 
 /// After this time without a heartbeat, the views of a server move.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -74,6 +75,14 @@ impl Placement {
     /// The server of a build, unless it is this one.
     pub(crate) fn remote_server(&self, build: &str) -> Option<Server> {
         self.known.borrow().server_of(build).filter(|server| server.process != self.own.process).cloned()
+    }
+
+    /// Whether a build writes its view's topic on this server.
+    pub(super) fn has_writer(&self, job: &ViewJob) -> bool {
+        let known = self.known.borrow();
+        let build =
+            known.builds.iter().find(|build| build.is_current && std::ptr::eq(&raw const *build.job, job));
+        build.and_then(|build| known.server_of(&build.id)) == Some(&self.own)
     }
 
     pub(crate) fn other_servers(&self) -> Vec<Server> {

@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::alignment::{self, Request};
 use super::claim::{claim, heartbeat, until_lost};
 use super::cuts::Series;
+use super::topology::Relatives;
 use super::{CLIENT_ID, Cut, ViewHost, topic_watch};
 use crate::tasks::budget::Share;
 use crate::tasks::commit_timer::CommitTimer;
@@ -36,10 +37,14 @@ const RETRY: Duration = Duration::from_millis(25);
 /// How often a server checks whether runners without epochs still have a view.
 const CLAIM_INTERVAL: Duration = Duration::from_secs(1);
 
-/// In an epoch of this length, compaction may have removed a record before the cut in favour of one after it.
-const COMPACTION_RISK: Duration = Duration::from_secs(5);
+/// At this age of a cut, compaction may have removed a record before it in favour of one after it.
+const COMPACTION_RISK_MS: i64 = 5000;
 
-/// How often in a row such an epoch continues to a newer cut.
+/// If a cut of its family takes longer, a view takes only those of its own topics for a while, since another topic may be offline.
+const FAMILY_TIMEOUT: Duration = Duration::from_secs(2);
+const FAMILY_RETRY: Duration = Duration::from_secs(30);
+
+/// How often in a row an epoch with an old cut and a compacted source continues to a newer cut.
 const EXTENSIONS_MAX: usize = 3;
 
 /// This many records of the sources lengthen the pause after an epoch as much as one changed row.
@@ -163,6 +168,7 @@ async fn start_and_run(
             partitions,
             timer,
             series: None,
+            family_failure: None,
             reached: Cut::new(),
             published: Cut::new(),
             extensions: 0,
@@ -208,6 +214,7 @@ struct Runner<'a> {
     timer: CommitTimer,
     /// Keeps the last cut for the other views that read the same topics.
     series: Option<Arc<Series>>,
+    family_failure: Option<Instant>,
     /// The last cut that it has read to. Positions may lie after it, behind markers.
     reached: Cut,
     /// The end offsets of the view's topic, as its readers were last told.
@@ -237,11 +244,14 @@ impl Runner<'_> {
         let Some((cut, request)) = next else { return Ok(false) };
 
         self.share.set_active(true);
-        let began = Instant::now();
-        let records = self.epochs.read_to(&mut self.reader, cut).await?;
-        if self.reader.has_met_gap() && began.elapsed() > COMPACTION_RISK && self.extensions < EXTENSIONS_MAX
+        let time = request.as_ref().map_or_else(ottla_io::now_ms, Request::time);
+        let records = self.epochs.read_to(&mut self.reader, cut, time).await?;
+        if self.reader.has_met_gap()
+            && ottla_io::now_ms() - time > COMPACTION_RISK_MS
+            && self.extensions < EXTENSIONS_MAX
         {
             self.extensions += 1;
+            while self.view.requests.pop().is_some() {}
             return self.epochs.commit_within().await.map(|()| false);
         }
 
@@ -276,21 +286,18 @@ impl Runner<'_> {
     /// The oldest cut that a view has requested, or else a new one. `None` if the view cannot stop there.
     async fn next_cut(&mut self) -> Result<Option<(Cut, Option<Request>)>, RunError> {
         let mut cut = None;
-        if self.view.requests.is_empty() {
-            let Some(relatives) = self.host.placement.relatives(&self.job.query_id) else { return Ok(None) };
-            let announce = |cut: &Arc<Cut>| {
-                if !relatives.ancestors.is_empty() {
-                    alignment::request(cut, self.view, relatives.ancestors);
-                }
-            };
-            let series = self.series.insert(self.host.cuts.of(&relatives.family.topics));
-            cut = Some(Cut::clone(&*series.next(self.host, announce).await?));
+        if self.view.requests.is_empty()
+            && let Some(relatives) = self.host.placement.relatives(&self.job.query_id)
+        {
+            cut = Some(Cut::clone(&*self.new_cut(&relatives).await?));
         }
 
         let sources = self.job.plan.input_topics();
         let request = self.view.requests.pop();
         if let Some(request) = &request {
-            cut = request.cut(&sources, &self.job.status).await.filter(|cut| !self.has_passed(cut));
+            let host = self.host;
+            cut = request.cut(&sources, &self.job.status, &|job| host.placement.has_writer(job)).await;
+            cut.take_if(|cut| self.has_passed(cut) || self.epochs.has_passed(request.time()));
         }
         let Some(mut cut) = cut else { return Ok(None) };
 
@@ -305,6 +312,43 @@ impl Runner<'_> {
         Ok(Some((cut, request)))
     }
 
+    /// Also requests it from the ancestors.
+    async fn new_cut(&mut self, Relatives { family, ancestors }: &Relatives) -> Result<Arc<Cut>, RunError> {
+        let Self { host, view, .. } = *self;
+        let announce = |cut: &Arc<Cut>| {
+            if !ancestors.is_empty() {
+                alignment::request(cut, ottla_io::now_ms(), view, ancestors.clone(), &|job| {
+                    host.placement.has_writer(job)
+                });
+            }
+        };
+
+        let needed = ancestors
+            .iter()
+            .chain([view])
+            .flat_map(|job| job.definition.topics())
+            .map(str::to_owned)
+            .collect();
+        if family.topics != needed && self.family_failure.is_none_or(|time| time.elapsed() > FAMILY_RETRY) {
+            let series = self.series.insert(host.cuts.of(&family.topics));
+            match tokio::time::timeout(FAMILY_TIMEOUT, series.next(host, announce)).await {
+                Ok(Ok(cut)) => return Ok(cut),
+                _ => self.family_failure = Some(Instant::now()),
+            }
+        }
+        Ok(self.series.insert(host.cuts.of(&needed)).next(host, announce).await?)
+    }
+
+    /// Whether a view that it combines must have the same `now()`.
+    fn shares_clock(&self) -> bool {
+        let ancestors =
+            self.host.placement.relatives(&self.job.query_id).map(|relatives| relatives.ancestors);
+        ancestors
+            .iter()
+            .flatten()
+            .any(|job| job.planned_circuit().is_some_and(|circuit| circuit.follows_clock()))
+    }
+
     fn has_passed(&self, cut: &Cut) -> bool {
         self.partitions.iter().any(|partition| {
             let reached = self.reached.get(partition).copied().unwrap_or(Offset(i64::MAX));
@@ -316,7 +360,9 @@ impl Runner<'_> {
         let due = if is_done { self.timer.due(true) } else { Instant::now() + RETRY };
         let (timeout, after_timeout) = match is_done {
             false => (Duration::ZERO, Cause::Records),
-            true if self.epochs.follows_clock() => (CLOCK_INTERVAL, Cause::Clock),
+            true if self.epochs.follows_clock() => {
+                (CLOCK_INTERVAL, if self.shares_clock() { Cause::Records } else { Cause::Clock })
+            }
             true => (Duration::MAX, Cause::Records),
         };
 

@@ -94,6 +94,13 @@ pub(super) fn check(written: &Written, config: &ServerConfig, has_proxy: bool, f
     for (_, legacy, change) in later_conflicts.into_iter().filter(|(applies, ..)| *applies) {
         conflict("4a38489d", legacy, change);
     }
+    if has(&["sql"]) && has(&["query"]) {
+        conflict(
+            "8fb4b272",
+            Legacy::DistributedViews,
+            "each materialized view runs on one node, and shows only consistent states",
+        );
+    }
     if has(&["connect"]) && !config.keeps(Legacy::ConnectorCreate) && !config.keeps(Legacy::SourceDefaults) {
         let change = "a new debezium-… connector with ExtractNewRecordState sends a table again only if a sink stores it, and otherwise \
                       warns; its setting ottla.snapshot.anew=auto keeps the old meaning";
