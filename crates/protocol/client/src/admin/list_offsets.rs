@@ -145,7 +145,7 @@ impl LeaderOperation for Listing {
                     timestamp: Timestamp(found.timestamp),
                     leader_epoch: LeaderEpoch(found.leader_epoch),
                 };
-                let partition = TopicPartition::new(topic.name.clone(), found.partition_index);
+                let partition = TopicPartition::new(topic.name.detach(), found.partition_index);
                 results.push((partition, ApiError::check(found.error_code, None).map(|()| listed)));
             }
         }

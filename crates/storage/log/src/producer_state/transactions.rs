@@ -85,6 +85,11 @@ impl Transactions {
     pub(super) fn replicated_to(&mut self, offset: Offset) {
         // Markers are not in the order of first offsets, so all transactions are checked; there are few.
         self.unreplicated.retain(|_, transaction| transaction.last_offset >= offset);
+        if self.unreplicated.is_empty() && self.ongoing.is_empty() {
+            // An empty map keeps its node otherwise, in each idle partition.
+            self.unreplicated.clear();
+            self.ongoing.clear();
+        }
     }
 
     pub(super) fn first_unstable(&self) -> Option<LogOffsetMetadata> {

@@ -165,6 +165,14 @@ pub(in crate::producer) enum Settled {
     Gone,
 }
 
+/// A queue would begin with room for four batches, and most partitions never have two.
+fn push_sparingly(queue: &mut VecDeque<Batch>, batch: Batch) {
+    if queue.capacity() == 0 {
+        queue.reserve_exact(1);
+    }
+    queue.push_back(batch);
+}
+
 impl Batches {
     pub(in crate::producer) fn new(topic: KafkaString, partition: i32) -> Self {
         Self {
@@ -248,7 +256,7 @@ impl Batches {
         builder.restart(rules.batch_settings());
         let mut batch = self.batch(now, builder, limit);
         batch.memory = memory;
-        self.waiting.push_back(batch);
+        push_sparingly(&mut self.waiting, batch);
     }
 
     fn batch(&mut self, now: Instant, builder: BatchBuilder, limit: usize) -> Batch {
@@ -360,7 +368,7 @@ impl Batches {
         batch.is_full = true;
         self.on_wire += 1;
         let parcel = parcel(&mut batch);
-        self.in_flight.push_back(batch);
+        push_sparingly(&mut self.in_flight, batch);
         Some(parcel)
     }
 

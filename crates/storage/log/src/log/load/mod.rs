@@ -121,7 +121,8 @@ impl Log {
         damage.may_be_outdated = salvage.is_some() && segments.iter().any(|segment| segment.size() > 0);
         damage.lacks_aborts = damage.needs_repair();
         damage.loaded_end = log_end_offset;
-        let segments = Segments::new(segments);
+        // Most logs have one segment, and a vector begins with room for four.
+        let segments = Segments::new(segments.into_boxed_slice().into_vec());
         // If the log is empty, the process that created it may have crashed before [`Log::anchor`].
         let unanchored = Unanchored { name: segments.size() == 0, topic_id: false };
         let log_start_offset = start_offset(options, segments.first(), &leader_epochs);
