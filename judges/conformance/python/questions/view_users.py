@@ -95,7 +95,25 @@ def replaced_source_builds_it_anew(node, ours):
     node.drop("again")
     node.create(orders("again", (9, "eve", 1)))
     until(lambda: rows(ours, "counted") == [(1,)], "the count of the new topic")
+    assert ours.execute("select count from history('counted') order by _offset").fetchall() == [(3,), (1,)]
     ours.execute("drop materialized view counted")
+
+
+def unread_records_are_reported(node, ours):
+    shop(node, "expiring")
+    ours.execute("create materialized view partial as select count(*) from expiring")
+    [query] = ours.execute("select query_id from pg_stat_views where name = 'partial'").fetchone()
+    output(OTTLA, "sql", "-e", f"PAUSE `{query}`;", "--server", os.environ["SQL_SERVER"])
+    # The read layer keeps a few records for a reader that has stopped, but not this many.
+    node.insert(orders("expiring", *[(9, "x" * 100_000, 1)] * 300))
+    for deleted in node.admin.delete_records([TopicPartition("expiring", number, OFFSET_END) for number in range(3)]).values():
+        deleted.result()
+
+    output(OTTLA, "sql", "-e", f"RESUME `{query}`;", "--server", os.environ["SQL_SERVER"])
+    [(count,)] = rows(ours, "partial")
+    [problem] = ours.execute("select problem from pg_stat_views where name = 'partial'").fetchone()
+    assert count < 303 and "deleted before it had read them" in problem, (count, problem)
+    ours.execute("drop materialized view partial")
 
 
 def change(op, id=None, total=None):
@@ -203,7 +221,7 @@ def erasure_reaches_views(node, ours):
 def run():
     node = Node()
     cases = [subscriber_follows_a_replacement, wider_values_build_it_anew, replaced_source_builds_it_anew, truncated_table_is_followed, failing_row_is_named]
-    for case in [dbt_creates_and_replaces, *cases, transaction_decides, large_rows_come_a_few_at_once, cancelled_statement_says_what_goes_on, empty_topic_is_no_cycle, erasure_reaches_views]:
+    for case in [dbt_creates_and_replaces, *cases, unread_records_are_reported, transaction_decides, large_rows_come_a_few_at_once, cancelled_statement_says_what_goes_on, empty_topic_is_no_cycle, erasure_reaches_views]:
         with check(case.__name__.replace("_", " ")), node.connect() as ours:
             case(node, ours)
     with check("dropped views leave no topics"):

@@ -190,6 +190,7 @@ impl SimulatedView {
             records.extend(view.take_records(state).map_err(|failure| failure.0)?);
         }
         state.commit(0).map_err(|error| error.to_string())?;
+        view.release_buffers(state);
         self.publish(records)
     }
 

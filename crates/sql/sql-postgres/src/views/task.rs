@@ -39,6 +39,8 @@ const CURSOR: usize = 2;
 pub(super) struct ViewTask {
     circuit: Arc<ViewCircuit>,
     place: Place,
+    registry: Option<ServiceClient>,
+    /// By source. It is empty while the task is idle.
     readers: Vec<SourceReader>,
     queue: VecDeque<Input>,
     /// By node.
@@ -103,7 +105,8 @@ impl std::fmt::Debug for ViewTask {
 impl ViewTask {
     pub(super) fn new(circuit: Arc<ViewCircuit>, place: Place, registry: Option<ServiceClient>) -> Self {
         Self {
-            readers: circuit.sources.iter().map(|source| source.reader(registry.clone())).collect(),
+            readers: Vec::new(),
+            registry,
             inboxes: circuit.nodes.iter().map(|_| Inbox::default()).collect(),
             next_tick: if circuit.follows_clock() { i64::MIN } else { i64::MAX },
             circuit,
@@ -223,7 +226,7 @@ impl ViewTask {
         progress: &mut Progress,
         problems: &mut Vec<String>,
     ) -> Result<Vec<(usize, Delta)>> {
-        progress.times.resize(self.readers.len(), 0);
+        progress.times.resize(self.circuit.sources.len(), 0);
         let accept = |(source, decoded): (usize, Decoded)| {
             progress.misfits += decoded.misfits;
             progress.has_overlap |= decoded.has_overlap;
@@ -308,6 +311,11 @@ impl CircuitTask for ViewTask {
         records: &'a [ConsumerRecord<'a>],
     ) -> BoxFuture<'a, Result<(), Failure>> {
         Box::pin(async move {
+            if self.readers.is_empty() {
+                self.readers =
+                    self.circuit.sources.iter().map(|source| source.reader(self.registry.clone())).collect();
+            }
+
             let mut decoded = Vec::new();
             for (index, reader) in self.readers.iter_mut().enumerate() {
                 if self.circuit.sources[index].topic == topic {
@@ -330,6 +338,11 @@ impl CircuitTask for ViewTask {
     fn publish(&mut self, state: &mut dyn State, progress: &mut Progress) -> Result<(), Failure> {
         progress.is_published = true;
         Ok(self.circuit.rows.release(self.circuit.result_space(), &mut Store::new(state))?)
+    }
+
+    fn release_buffers(&mut self) {
+        self.readers = Vec::new();
+        self.inboxes.fill_with(Inbox::default);
     }
 
     fn next_sources(&self) -> Vec<ViewSource> {

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ottla_client::Admin;
+use ottla_client::consumer::ConsumerError;
 use ottla_io::Backoff;
+use ottla_wire::ErrorCode;
 use tokio::sync::watch;
 
 use super::budget::Share;
@@ -123,6 +125,13 @@ impl<'a> Restarts<'a> {
             RunError::Changed => {
                 leave_group(&self.admin, &job.group, &[member_name(&job.process, self.member.number)]).await;
                 tokio::time::sleep(BACKOFF.after(1)).await;
+            }
+            // Before its restart, this server has run the view in epochs.
+            RunError::Consumer(ConsumerError::Client(error))
+                if error.code() == ErrorCode::InconsistentGroupProtocol =>
+            {
+                leave_group(&self.admin, &job.group, &[member_name(&job.process, 0)]).await;
+                tokio::time::sleep(TOPIC_CHECK_INTERVAL).await;
             }
             _ => tokio::time::sleep(BACKOFF.after(self.failures)).await,
         }

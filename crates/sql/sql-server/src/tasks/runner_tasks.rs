@@ -377,6 +377,7 @@ impl RunnerTasks {
             self.set_diverged(partition.partition);
         }
         if to > from {
+            self.views.entry(partition.partition).and_modify(|task| task.progress.has_gap = true);
             let message = format!(
                 "the offsets {from} to {} of {partition} were deleted before the query had read them. Its results lack their rows, and \
                  it goes on at {to}",

@@ -1,7 +1,7 @@
 //! What the runners of a materialized view share with their server.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use ottla_service::ServiceClient;
 use ottla_sql_state::views::{Circuit, Compile, Definition, ViewSource};
@@ -30,6 +30,8 @@ pub(crate) struct ViewJob {
     pub(crate) turn: Mutex<Turn>,
     /// The sources for a new build, once a task in this process is stale.
     pub(crate) rebuild: Mutex<Option<Vec<ViewSource>>>,
+    /// Whether that build was refused, so that this one must continue.
+    pub(crate) is_irreplaceable: AtomicBool,
     /// A runner holds its lock from before a commit until its stores have the changes.
     pub(crate) commits: Vec<RwLock<Visibility>>,
     pub(super) requests: Requests,
@@ -85,6 +87,7 @@ impl ViewJob {
             records_at_once: RECORDS_MAX.into(),
             turn: Mutex::new(Turn::Later),
             rebuild: Mutex::default(),
+            is_irreplaceable: AtomicBool::new(false),
             commits,
             requests: Requests::default(),
             wake: Notify::new(),

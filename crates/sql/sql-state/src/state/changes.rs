@@ -38,6 +38,10 @@ impl Changed {
 }
 
 impl Changes {
+    pub(super) fn shrink(&mut self) {
+        self.entries.shrink_to_fit();
+    }
+
     pub(super) fn get(&self, key: &[u8]) -> Option<&Option<Stored>> {
         self.entries.get(key).map(|changed| &changed.value)
     }

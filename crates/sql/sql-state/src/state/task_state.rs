@@ -140,6 +140,11 @@ impl TaskState {
         self.buffered_bytes
     }
 
+    /// Frees the room for the next changes.
+    pub fn release_buffers(&mut self) {
+        self.buffers.iter_mut().for_each(|buffer| buffer.changes.shrink());
+    }
+
     /// The uncommitted changes for the changelog, with each key once.
     pub fn changes(&mut self) -> impl Iterator<Item = (StoreId, &[u8], Option<&[u8]>)> {
         self.buffers

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::outbox::Outbox;
 use super::queue::{Collection, Queue, bytes_of, value_of};
-use super::{Circuit, CircuitTask, Progress, Step, Stepped, ViewRecord};
+use super::{Circuit, CircuitTask, Progress, Staleness, Step, Stepped, ViewRecord};
 use crate::Failure;
 use crate::state::TaskState;
 
@@ -82,6 +82,15 @@ impl ViewTask {
         let has_worked = self.circuit.step(&mut step)? != Stepped::Nothing;
         self.outbox.add(step.records);
         Ok(TaskOutput { has_worked, exchanged: step.exchanged, problems: step.problems })
+    }
+
+    /// Frees the memory that the largest epoch has needed, unless the task has work.
+    pub fn release_buffers(&mut self, state: &mut TaskState) {
+        // The readers of a stale task know the sources of the next build.
+        if !self.has_work() && self.progress.staleness == Staleness::None {
+            self.circuit.release_buffers();
+            state.release_buffers();
+        }
     }
 
     /// Prepares a commit within the epoch.

@@ -109,6 +109,9 @@ pub trait CircuitTask: Debug + Send + Sync {
     /// The view's topic has got [all rows](Circuit::each_row), and gets each change from now on.
     fn publish(&mut self, state: &mut dyn State, progress: &mut Progress) -> Result<(), Failure>;
 
+    /// Frees what only makes the next steps faster. The task must have no work, and must not be stale.
+    fn release_buffers(&mut self);
+
     /// The sources for the next build: with the types that their records need, and the truncations among them.
     fn next_sources(&self) -> Vec<ViewSource>;
 }

@@ -12,6 +12,8 @@ pub struct Progress {
     pub has_backlog: bool,
     /// Whether it has read rows of a snapshot that their topic may have had before.
     pub has_overlap: bool,
+    /// Whether records of a source were deleted before it had read them.
+    pub has_gap: bool,
     /// How many inputs it has taken. It takes none while it has a backlog.
     pub inputs: i64,
     /// The number of the next row, in a view whose rows are numbered.
@@ -69,6 +71,7 @@ impl Progress {
             is_published: flags & 2 != 0,
             has_backlog: flags & 4 != 0,
             has_overlap: flags & 8 != 0,
+            has_gap: flags & 16 != 0,
             inputs,
             next_row,
             left_out,
@@ -87,7 +90,8 @@ impl fmt::Display for Progress {
         let flags = u8::from(self.has_started)
             | u8::from(self.is_published) << 1
             | u8::from(self.has_backlog) << 2
-            | u8::from(self.has_overlap) << 3;
+            | u8::from(self.has_overlap) << 3
+            | u8::from(self.has_gap) << 4;
 
         // A release without epochs cannot continue an open one, and must rebuild the view.
         let is_closed = self.phase == EpochPhase::Closed;

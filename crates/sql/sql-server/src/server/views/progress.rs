@@ -52,6 +52,7 @@ pub(super) struct State {
     is_published: bool,
     is_paused: bool,
     has_overlap: bool,
+    has_gap: bool,
     /// Whether its topic has only a part of a large change.
     is_split: bool,
     /// Whether it has read records whose changes it has not published yet.
@@ -117,7 +118,7 @@ pub(super) async fn state(engine: &Engine, build: &Build, must_be_new: bool) -> 
     if let Some(server) = &server {
         state.health = Box::pin(PeerStates::of_build(engine, &build.origin.owner, server, &build.id))
             .await
-            .total(&build.id, state.health);
+            .total(&build.id, Health::default());
     }
 
     // The runners know more about a missing source.
@@ -133,6 +134,7 @@ pub(super) async fn state(engine: &Engine, build: &Build, must_be_new: bool) -> 
         .all(|number| tasks.get(&number).is_some_and(|task| task.is_published && task.has_started));
     for task in tasks.values() {
         state.has_overlap |= task.has_overlap;
+        state.has_gap |= task.has_gap;
         state.is_split |= task.phase == EpochPhase::Split;
         state.is_in_long_epoch |= task.phase != EpochPhase::Closed;
         (state.left_out, state.misfits) =
@@ -205,6 +207,9 @@ impl State {
                 "has read values or records that do not fit the columns of their topic: {}{problem}",
                 self.misfits
             ));
+        }
+        if self.has_gap {
+            warnings.push("lacks the rows of records that were deleted before it had read them; raise the retention of its sources".to_owned());
         }
         if self.has_overlap {
             warnings.push("may count rows twice, since a connector has written a snapshot after earlier records; a view of latest() has each key once".to_owned());

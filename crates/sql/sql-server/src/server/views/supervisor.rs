@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ottla_client::admin::OffsetSpec;
@@ -115,6 +116,8 @@ async fn carry_out(engine: Arc<Engine>, view: View, duty: Duty) {
             Err(error) if error.status() < 500 && is_latest() => {
                 tracing::warn!(view = name, %error, "a materialized view is stale, and cannot be built anew");
                 *build.obstacle.lock() = Some(error.message);
+                build.job.is_irreplaceable.store(true, Ordering::Relaxed);
+                build.job.wake.notify_one();
                 sleep(if is_next() { Duration::ZERO } else { RETRY_AFTER_REFUSAL }).await;
             }
             Err(_) => sleep(RETRY).await,

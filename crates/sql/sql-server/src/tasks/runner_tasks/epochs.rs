@@ -11,7 +11,7 @@ use ottla_client::consumer::{
 use ottla_record::Offset;
 use ottla_sql::operators::Problem;
 use ottla_sql_state::state::TaskState;
-use ottla_sql_state::views::{Circuit, EpochPhase, TaskOutput, ViewTask};
+use ottla_sql_state::views::{Circuit, EpochPhase, Staleness, TaskOutput, ViewTask};
 use tokio::sync::watch;
 
 use super::RunnerTasks;
@@ -433,8 +433,32 @@ impl<'a> Epochs<'a> {
         Ok(())
     }
 
+    /// Whether it has rows of a replaced topic or a truncated table, which a new build will remove.
+    fn awaits_rebuild(&self) -> bool {
+        let is_truncated = |task: &ViewTask| {
+            task.circuit
+                .next_sources()
+                .iter()
+                .zip(&self.view.definition.sources)
+                .any(|(next, own)| next.truncations != own.truncations)
+        };
+        let has_false_rows = |task: &ViewTask| match task.progress.staleness {
+            Staleness::None => false,
+            Staleness::Narrow => is_truncated(task),
+            Staleness::Diverged => true,
+        };
+        !self.view.is_irreplaceable.load(Ordering::Relaxed)
+            && self.is_published()
+            && self.runner.views.values().any(has_false_rows)
+    }
+
     /// Ends the epoch. Returns the number of published rows, unless there was nothing to commit.
     pub(in crate::tasks) async fn finish(&mut self) -> Result<Option<usize>, RunError> {
+        while self.awaits_rebuild() {
+            Box::pin(self.store_and_commit()).await?;
+            self.view.wake.notified().await;
+        }
+
         if self.runner.has_changes {
             Box::pin(self.runner.renew_stable()).await;
         }
@@ -453,11 +477,14 @@ impl<'a> Epochs<'a> {
         Ok(rows)
     }
 
-    /// Gives the journal the stable offsets of a view that has become idle, and purges its repartition topic. Returns whether more is left.
+    /// Gives the journal the stable offsets of a view that has become idle, frees its buffers, and purges its repartition topic. Returns whether more is left.
     pub(in crate::tasks) async fn tidy_up(&mut self) -> Result<bool, RunError> {
         self.runner.renew_stable().await;
         self.commit().await?;
         self.runner.purge(Instant::now());
+        for (view, task) in self.runner.views.values_mut().zip(self.runner.tasks.values_mut()) {
+            view.release_buffers(&mut task.state);
+        }
         Ok(self.runner.purge.has_work())
     }
 }

@@ -10,7 +10,7 @@ use ottla_client::{Client, ClientError, CoordinatorKind, GroupMember, GroupMembe
 use ottla_wire::ErrorCode;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::ViewHost;
+use super::{REQUEST_TIMEOUT, ViewHost};
 use crate::tasks::runner::{Job, RunError, leave_group, member_name};
 
 const PROTOCOL: &str = "ottla-epochs";
@@ -57,7 +57,7 @@ pub(super) async fn claim(
         session_timeout: SESSION_TIMEOUT,
     };
     let mut member = GroupMember::new(
-        Client::new(job.login.admin_config(&[("client.id", &job.member_client_id())])?),
+        Client::new(job.login.admin_config(&[("client.id", &job.member_client_id()), REQUEST_TIMEOUT])?),
         config,
     );
 

@@ -39,6 +39,9 @@ pub(crate) use self::topology::ViewBuild;
 /// The `client.id` with which views read their sources, and by which quotas find them.
 const CLIENT_ID: &str = "ottla-views";
 
+/// A broker that hangs has lost its partitions by then.
+const REQUEST_TIMEOUT: (&str, &str) = ("request.timeout.ms", "10000");
+
 /// The sets of connections for commits. A broker answers the requests of a connection in order, so one would limit their rate.
 const LANES: usize = 8;
 
@@ -76,11 +79,12 @@ impl ViewHost {
         threads: usize,
     ) -> Result<Self, Box<dyn std::error::Error>> {
         let client_id = format!("{}views", node.shared_client_prefix());
-        let lane = cluster
-            .own()
-            .producer_config(&[("client.id", &client_id), ("connections.max.idle.ms", "30000")])?;
-        let admin =
-            cluster.own().admin_config(&[("client.id", &client_id), ("request.timeout.ms", "10000")])?;
+        let lane = cluster.own().producer_config(&[
+            ("client.id", &client_id),
+            ("connections.max.idle.ms", "30000"),
+            REQUEST_TIMEOUT,
+        ])?;
+        let admin = cluster.own().admin_config(&[("client.id", &client_id), REQUEST_TIMEOUT])?;
 
         let workers = rayon::ThreadPoolBuilder::new()
             .thread_name(|_| "sql-view-steps".to_owned())
@@ -114,10 +118,11 @@ impl ViewHost {
 
     /// It has the login of the service. So each commit checks the permissions of the view's owner, and charges its quota.
     pub(super) fn producer(&self, settings: &[(&str, &str)]) -> Result<Producer, ConfigError> {
-        let (config, options) =
-            self.cluster
-                .own()
-                .configure(settings, ProducerConfig::with_options, |(config, _)| &mut config.client)?;
+        let (config, options) = self.cluster.own().configure(
+            &[settings, &[REQUEST_TIMEOUT]].concat(),
+            ProducerConfig::with_options,
+            |(config, _)| &mut config.client,
+        )?;
         Ok(self.lanes[self.next_lane.fetch_add(1, Ordering::Relaxed) % LANES].producer(config, options))
     }
 

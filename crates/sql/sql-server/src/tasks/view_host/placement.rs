@@ -110,7 +110,7 @@ impl Placement {
     /// Keeps this server in the group from its first view on. Never ends.
     pub(crate) async fn follow(&self, client: ClientConfig, group: &str) {
         let _ = self.known.subscribe().wait_for(|known| !known.builds.is_empty()).await;
-        let client = Client::new(client);
+        let client = Client::new(ClientConfig { request_timeout: SESSION_TIMEOUT / 2, ..client });
         let config = GroupMemberConfig {
             group_id: group.into(),
             group_instance_id: Some(self.own.process.as_str().into()),

@@ -16,7 +16,7 @@ use super::alignment::{self, Request};
 use super::claim::{claim, heartbeat, until_lost};
 use super::cuts::Series;
 use super::topology::Relatives;
-use super::{CLIENT_ID, Cut, ViewHost, topic_watch};
+use super::{CLIENT_ID, Cut, REQUEST_TIMEOUT, ViewHost, topic_watch};
 use crate::tasks::budget::Share;
 use crate::tasks::commit_timer::CommitTimer;
 use crate::tasks::positions::STABLE_INTERVAL;
@@ -131,6 +131,8 @@ async fn start_and_run(
     let producer = new_producer(job, &member)?;
     let client = producer.client().clone();
     let mut confirmation = membership.with_client(client.clone());
+    let mut reader = new_reader(host, job)?;
+    let clients = [&client, reader.client(), host.admin.client()].map(Clone::clone);
     let work = async {
         // This client reads the offsets, so it must know the current coordinator.
         heartbeat(&mut confirmation, &client, &job.group).await?;
@@ -152,7 +154,6 @@ async fn start_and_run(
         drop(turn);
 
         partitions.retain(|partition| job.input_of(&partition.topic) < Some(job.plan.inputs.len()));
-        let mut reader = new_reader(host, job)?;
         reader.assign(partitions.clone()).await?;
         tasks.seek(&mut reader, &partitions)?;
 
@@ -178,7 +179,7 @@ async fn start_and_run(
     };
     tokio::select! {
         failed = work => failed,
-        error = topic_watch::until_changed(host, job, &topics) => Err(error),
+        error = topic_watch::until_changed(host, job, &topics, &clients) => Err(error),
         () = until_lost(host, job, membership) => Err(RunError::Changed),
     }
 }
@@ -186,6 +187,7 @@ async fn start_and_run(
 fn new_reader(host: &ViewHost, job: &Job) -> Result<Consumer, RunError> {
     let settings = [
         ("client.id", CLIENT_ID),
+        REQUEST_TIMEOUT,
         ("allow.auto.create.topics", "false"),
         ("isolation.level", "read_committed"),
         ("auto.offset.reset", "none"),
