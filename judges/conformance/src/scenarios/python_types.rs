@@ -20,13 +20,14 @@ pub(super) const SCENARIO: Scenario = Scenario {
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/python");
 
 /// A new program is added here.
-const PROGRAMS: [&str; 4] = ["growth", "growth_story.py", "releases.py", "rolling_upgrade.py"];
+const PROGRAMS: [&str; 5] =
+    ["growth", "growth_story.py", "questions/view_epochs.py", "releases.py", "rolling_upgrade.py"];
 
 const CHECKS: [(&str, &str); 2] = [
     ("ruff", "check --isolated --no-cache --select=E4,E7,E9,F,W,UP"),
     (
         "mypy",
-        "--strict --ignore-missing-imports --follow-imports=silent --untyped-calls-exclude=machines --cache-dir=/dev/null",
+        "--strict --ignore-missing-imports --follow-imports=silent --untyped-calls-exclude=machines --untyped-calls-exclude=bed --untyped-calls-exclude=views --cache-dir=/dev/null",
     ),
 ];
 
