@@ -3,20 +3,27 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use ottla_client::admin::{
     ConfigResource, ConfigResourceType, DescribeConfigsOptions, DescribeTopicsOptions, IsolationLevel,
     OffsetSpec, TopicSelector,
 };
 use ottla_client::{Admin, ClientError, TopicPartition};
+use ottla_io::Backoff;
 use ottla_record::Timestamp;
 use ottla_service::{KafkaLogin, ServiceClient};
 use ottla_wire::{ErrorCode, Uuid};
 use parking_lot::Mutex;
 
 use crate::error::{QueryError, Result, code};
+use crate::notices::Notices;
 
 pub(crate) const CLIENT_ID: (&str, &str) = ("client.id", ottla_sql_state::views::QUERY_CLIENT_ID);
+
+/// How long a query waits for the last markers of a transaction. Its coordinator may have to fail over first.
+const MARKER_TIMEOUT: Duration = Duration::from_secs(30);
+const MARKER_PAUSE: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_millis(200));
 
 /// Where a session reads, and as which user.
 #[derive(Debug, Clone)]
@@ -84,10 +91,16 @@ impl Cluster {
         names(admin(&self.own_admin, login)?).await.map(Some)
     }
 
-    pub(super) async fn topic(&self, name: &str) -> Result<Topic> {
+    pub(super) async fn topic(&self, name: &str, notices: &Notices) -> Result<Topic> {
         let (id, count) = self.describe(name).await?;
         let starts = self.list(name, 0..count, OffsetSpec::Earliest).await?;
-        let ends = self.ends(name, count).await?;
+        let mut ends = self.ends(name, count).await?;
+        if count > 1 && !until_stable(&mut ends, || self.list(name, 0..count, OffsetSpec::Latest)).await? {
+            notices.add(format!(
+        "a transaction has ended in only some partitions of {name}, so the result may have a part of it; see ottla transactions find-hanging, or ottla mirror status"
+    ));
+        }
+
         let range = |(partition, end): (i32, i64)| {
             (partition, starts.get(&partition).map_or(0, |start| end.min(*start))..end)
         };
@@ -186,6 +199,28 @@ impl Topic {
     }
 }
 
+/// Waits until the stable offsets have reached the ends. Otherwise it lowers the ends to them, and returns `false`.
+async fn until_stable<F: Future<Output = Result<BTreeMap<i32, i64>>>>(
+    ends: &mut BTreeMap<i32, i64>,
+    stable: impl Fn() -> F,
+) -> Result<bool> {
+    let began = tokio::time::Instant::now();
+    let mut attempts = 0;
+    loop {
+        let stable = stable().await?;
+        if ends.values().zip(stable.values()).all(|(end, stable)| end <= stable) {
+            return Ok(true);
+        }
+        if began.elapsed() > MARKER_TIMEOUT {
+            ends.values_mut().zip(stable.values()).for_each(|(end, stable)| *end = *stable.min(end));
+            return Ok(false);
+        }
+
+        attempts += 1;
+        tokio::time::sleep(MARKER_PAUSE.after(attempts)).await;
+    }
+}
+
 fn admin<'a>(place: &'a OnceLock<Admin>, login: &KafkaLogin) -> Result<&'a Admin> {
     let config = login
         .admin_config(&[CLIENT_ID])
@@ -218,5 +253,20 @@ pub(super) fn failure(topic: &str, error: &ClientError) -> QueryError {
             QueryError::new(code::NO_TABLE, format!("the topic {topic} does not exist"))
         }
         _ => QueryError::new(code::CONNECTION, format!("cannot read the topic {topic}: {error}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn hanging_transaction_lowers_only_its_partition() {
+        for (stable, expected) in [(8, (true, 8)), (3, (false, 3))] {
+            let mut ends = BTreeMap::from([(0, 5), (1, 8)]);
+            let is_whole =
+                until_stable(&mut ends, || async { Ok([(0, 9), (1, stable)].into()) }).await.unwrap();
+            assert_eq!(((is_whole, ends[&1]), ends[&0]), (expected, 5));
+        }
     }
 }

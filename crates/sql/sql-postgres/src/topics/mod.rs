@@ -237,7 +237,7 @@ impl Moment {
             .map(|(topic, ..)| Arc::clone(topic));
         let topic = match seen {
             Some(topic) => topic,
-            None => Arc::new(self.cluster.topic(name).await?),
+            None => Arc::new(self.cluster.topic(name, &self.notices).await?),
         };
         let sample = self.shared.samples.get(&self.cluster, &topic, self.type_rules).await?;
         let columns = match declaration {

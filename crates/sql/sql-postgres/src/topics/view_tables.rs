@@ -101,7 +101,7 @@ impl Moment {
     /// The table has the columns `_key`, `_time` and `_value`.
     async fn view_records(&self, name: &str, view: View) -> Result<(Arc<Topic>, Arc<dyn TableProvider>)> {
         let layout = Arc::new(Layout::new(&Sample::default(), None, true));
-        let topic = Arc::new(self.cluster.topic(name).await?);
+        let topic = Arc::new(self.cluster.topic(name, &self.notices).await?);
         let sampled = (topic, Arc::clone(&layout), Arc::clone(&layout));
         let topic = Arc::clone(&self.topics.lock().entry(format!("{name}\0view")).or_insert(sampled).0);
         let (cluster, zone, notices) = (Arc::clone(&self.cluster), self.zone.clone(), self.notices.clone());
