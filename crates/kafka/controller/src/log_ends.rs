@@ -59,9 +59,6 @@ pub struct LogEnd {
     /// The lower epoch that the last batch had if a bit has flipped in it; -1 if the log confirms its epoch.
     #[field(versions = "1+", ignorable, default = -1)]
     pub alternative_epoch: i32,
-    /// The replica knows that its records below this offset are committed.
-    #[field(versions = "1+", ignorable)]
-    pub high_watermark: i64,
 }
 
 impl LogEnd {
@@ -79,7 +76,6 @@ impl LogEnd {
             has_holes: false,
             undecided: 0,
             alternative_epoch: -1,
-            high_watermark: 0,
         }
     }
 

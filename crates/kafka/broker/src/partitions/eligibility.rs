@@ -188,7 +188,6 @@ impl Partition {
                 may_lack_unsynced: doubt == Doubt::PowerLoss && log.config().flush_messages > 1,
                 has_holes: log.damage().needs_repair(),
                 alternative_epoch: log.alternative_epoch().map_or(-1, |batch| batch.epoch.0),
-                high_watermark: log.high_watermark().0,
                 undecided: log.first_undecided_offset().map_or(0, |first| end - first),
             }
         })

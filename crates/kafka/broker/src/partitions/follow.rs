@@ -6,7 +6,7 @@ use ottla_log::log::{AppendError, FollowerAppendOptions, Log, ReadError, RemoteS
 use ottla_log::manager::{LogKind, LogManager, ManagerError};
 use ottla_log::offsets::LogOffsetMetadata;
 use ottla_log::producer_state::AppendOrigin;
-use ottla_record::{Batches, LeaderEpoch, Offset, Timestamp};
+use ottla_record::{BatchHeader, Batches, LeaderEpoch, Offset, Timestamp};
 use ottla_replica::{FollowerLog, Step};
 
 use super::Partition;
@@ -162,7 +162,7 @@ impl Partition {
         Ok(None)
     }
 
-    /// Removes a last batch with an unconfirmed epoch if the leader's records begin with another. The leader finds a divergence only by
+    /// Removes a last batch with an unconfirmed epoch if the leader has another one or none. The leader finds a divergence only by
     /// epochs, so a corrupt one could hide it.
     fn compare_last_batch(
         &self,
@@ -174,13 +174,16 @@ impl Partition {
             .as_follower(epoch, |log| (log.0.unconfirmed_batch(), log.0.config().cleanup_policy.compact))?;
         let leaders =
             Batches::new(records).next().and_then(Result::ok).filter(|batch| batch.verify().is_ok());
-        let Some((own, leaders)) = own.zip(leaders).filter(|(own, leaders)| own != leaders.header()) else {
+        let differs = |own: &BatchHeader| {
+            leaders.as_ref().map_or(records.is_empty(), |leaders| own != leaders.header())
+        };
+        let Some(own) = own.filter(differs) else {
             self.with_log(Log::confirm_last_epoch);
             return Ok(());
         };
 
         let target = own.base_offset;
-        if own.crc != leaders.crc
+        if leaders.is_none_or(|leaders| own.crc != leaders.crc)
             && !self.save_given_up(epoch, target).map_err(FollowError::Unsaved)?
             && !is_compacted
         {

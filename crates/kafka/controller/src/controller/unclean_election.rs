@@ -137,8 +137,8 @@ impl PartitionChange<'_> {
         self.log_end(one).zip(self.log_end(other)).is_some_and(|(one, other)| one.is_ahead_of(other))
     }
 
-    /// An unconfirmed epoch does not count if an earlier one is in its place in a replica that has all acknowledged records, or that has
-    /// committed that place. The batch is then corrupt, or was not acknowledged.
+    /// An unconfirmed epoch does not count if an earlier one is in its place in another replica. A log stores an epoch before it acknowledges
+    /// its records, so the batch is corrupt, or this replica has never acknowledged it.
     fn log_end(&self, replica: i32) -> Option<LogEnd> {
         let end = self.reported_end(replica)?;
         if end.alternative_epoch < 0 {
@@ -148,14 +148,10 @@ impl PartitionChange<'_> {
         let alternative = LogEnd { epoch: end.alternative_epoch, has_holes: true, ..end };
         let others = || {
             let others = self.target_replicas.iter().filter(|other| **other != replica);
-            others.filter_map(|&other| Some((other, self.reported_end(other)?)))
+            others.filter_map(|&other| self.reported_end(other))
         };
-        let is_contradicted = others().all(|(_, theirs)| theirs.epoch != end.epoch)
-            && others().any(|(other, theirs)| {
-                (self.had_all_records(other) && !theirs.is_lost || theirs.high_watermark >= end.offset)
-                    && theirs.epoch < end.epoch
-                    && !alternative.is_ahead_of(theirs)
-            });
+        let is_contradicted = others().all(|theirs| theirs.epoch != end.epoch)
+            && others().any(|theirs| theirs.epoch < end.epoch && !alternative.is_ahead_of(theirs));
         Some(if is_contradicted { alternative } else { end })
     }
 

@@ -35,7 +35,8 @@ impl Log {
             tracing::error!(partition = %self.partition, offset = %corrupt, "a batch has a corrupt leader epoch");
             let earlier = stored.entries().iter().filter(|entry| entry.start_offset <= next);
             let later = self.leader_epochs.entries().iter().filter(|entry| entry.start_offset > next);
-            let entries: Vec<_> = earlier.chain(later).copied().collect();
+            let mut entries: Vec<_> = earlier.chain(later).copied().collect();
+            entries.dedup_by_key(|entry| entry.epoch);
             self.leader_epochs.replace(&entries);
             self.suspect(corrupt);
         }
@@ -86,13 +87,23 @@ impl Log {
             .then_some(checksum)
     }
 
-    /// The offsets of the first batch that differs from the file and of the next one, if that agrees with it. An epoch has the same history on
-    /// all replicas, so the file is not outdated up to there.
+    /// The offset of the first batch that differs from the file, and the offset up to which the file is right. An epoch has the same history
+    /// on all replicas, so the file is not outdated up to a later batch that agrees with it.
     fn contradicted_batch(&self, stored: &LeaderEpochCache) -> Option<(Offset, Offset)> {
         let epochs_at =
             |offset| stored.epoch_for_offset(offset).zip(self.leader_epochs.epoch_for_offset(offset));
         let first = stored.first_difference(&self.leader_epochs)?;
         let (expected, found) = epochs_at(first)?;
+
+        // Recovery passes over an epoch that is out of order. Such a batch is certainly corrupt, so the file needs no confirmation.
+        let header = self.header_at(first).filter(|header| header.base_offset == first)?;
+        if header.partition_leader_epoch < found {
+            let next = header.next_offset();
+            let fits =
+                next >= self.log_end_offset || self.leader_epochs.epoch_for_offset(next) >= Some(expected);
+            return (fits && differ_in_one_bit(expected, header.partition_leader_epoch))
+                .then_some((first, first));
+        }
 
         let starts =
             stored.entries().iter().chain(self.leader_epochs.entries()).map(|entry| entry.start_offset);
@@ -225,10 +236,14 @@ mod tests {
     }
 
     fn open(rig: &Rig) -> Log {
+        open_from(rig, Offset(0))
+    }
+
+    fn open_from(rig: &Rig, recovery_point: Offset) -> Log {
         let options = OpenOptions {
             config: Arc::default(),
             clean_shutdown: false,
-            recovery_point: Offset(0),
+            recovery_point,
             log_start_offset: Offset(0),
             was_compacted: false,
             topic_id: None,
@@ -265,6 +280,21 @@ mod tests {
                 is_corrected || bit != 6 && log.damage.needs_repair(),
                 "{epochs:?}, {length} in a segment"
             );
+        }
+    }
+
+    #[test]
+    fn first_recovered_batch_gets_its_stored_epoch_if_its_own_is_out_of_order() {
+        for (length, flipped) in [(9, 4), (9, 2), (7, 4), (7, 6 ^ i32::MIN)] {
+            let (rig, log) = recovered(&EPOCHS[..length], 3);
+            drop(log);
+
+            let mut epochs = EPOCHS;
+            epochs[6] = flipped;
+            let (name, bytes) = &segments(&epochs[..length], 3)[2];
+            rig.write(name, bytes);
+
+            assert_eq!(epochs_of(&open_from(&rig, Offset(6))), EPOCHS[..length], "{flipped} of {length}");
         }
     }
 

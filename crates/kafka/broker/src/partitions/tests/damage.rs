@@ -929,6 +929,23 @@ fn unconfirmed_batch_stays_until_the_leader_has_sent_another() {
 }
 
 #[test]
+fn unconfirmed_batch_that_the_leader_lacks_is_removed_by_the_first_fetch() {
+    let rig = filled(NODE);
+    let epoch_at = 2 * batch(1).len() as u64 + 12;
+    let segment = rig.disk.open(&file(6, FileKind::Log), OpenMode::Write).unwrap();
+    segment.write_all_at(&1_i32.to_be_bytes(), epoch_at).unwrap();
+
+    let rig = Rig::on(rig.disk.kill(), rig.clock, "");
+    let follower = lead(&rig, OTHER);
+    let caught_up =
+        Step::Append { epoch_max: LeaderEpoch(1), high_watermark: Offset(8), log_start: Offset(0) };
+    follower.apply_step(LeaderEpoch(1), &caught_up, &[], NOW, |_| ()).unwrap();
+
+    let end = follower.log_end();
+    assert_eq!((end.epoch, end.offset), (0, 8));
+}
+
+#[test]
 fn leader_corrects_the_epoch_of_its_last_batch_without_another_replica() {
     let rig = filled(NODE);
     let replicated =

@@ -298,18 +298,15 @@ fn unconfirmed_epoch_wins_only_where_no_complete_log_contradicts_it() {
 }
 
 #[test]
-fn committed_records_of_an_incomplete_log_contradict_an_unconfirmed_epoch() {
-    for (high_watermark, wins) in [(85, true), (90, false)] {
+fn incomplete_log_contradicts_an_unconfirmed_epoch() {
+    for (offset, wins) in [(89, true), (90, false), (100, false)] {
         for [doubtful, longest, shortest] in ORDERS {
             let mut cluster = Cluster::reporting("min.insync.replicas=2", 1, &[1, 2, 3]);
             cluster.fail_power();
             (1..=3).for_each(|broker| cluster.register_after_crash(broker));
 
             cluster.report(doubtful, LogEnd { epoch: 1, alternative_epoch: 0, ..at_offset(90) });
-            cluster.report(
-                longest,
-                LogEnd { is_lost: true, is_partial: true, high_watermark, ..at_offset(100) },
-            );
+            cluster.report(longest, LogEnd { is_lost: true, is_partial: true, ..at_offset(offset) });
             assert_eq!(cluster.report(shortest, at_offset(80)), if wins { doubtful } else { longest });
         }
     }
