@@ -3,6 +3,7 @@
 Usage: redshift_engine.py DIRECTORY PORT SECOND_PORT POSTGRES_PORT. Sinks connect to the second port. No statement has met Redshift itself.
 """
 
+import hashlib
 import re
 import socket
 import socketserver
@@ -19,6 +20,8 @@ DATABASE = "dev"
 
 STATEMENT_BYTES_MAX = 16 << 20
 TEXT_BYTES_MAX = 65535
+NAME_BYTES_MAX = 127
+POSTGRES_NAME_BYTES_MAX = 63
 
 SETUP = """
 create domain super as json;
@@ -26,6 +29,22 @@ create domain varbyte as bytea;
 create function json_parse(text) returns super language sql strict as 'select $1::json::super';
 create function from_hex(text) returns varbyte language sql strict as $$ select decode($1, 'hex')::varbyte $$;
 create function getdate() returns timestamp language sql as 'select now()::timestamp(0)';
+create schema catalog;
+create table catalog.long_names (alias text primary key, name text);
+create function catalog.real_name(text) returns text language sql stable
+    as 'select coalesce((select name from catalog.long_names where alias = $1), $1)';
+create view catalog.columns as
+    select catalog.real_name(table_schema) table_schema, catalog.real_name(table_name) table_name, catalog.real_name(column_name) column_name,
+        domain_name, data_type, udt_name, character_maximum_length, numeric_precision, numeric_scale, is_nullable, column_default, ordinal_position
+    from information_schema.columns where table_schema not in ('pg_catalog', 'information_schema');
+create view catalog.key_column_usage as
+    select catalog.real_name(table_schema) table_schema, catalog.real_name(table_name) table_name, catalog.real_name(column_name) column_name,
+        constraint_name
+    from information_schema.key_column_usage where table_schema <> 'pg_catalog';
+create view catalog.table_constraints as
+    select catalog.real_name(table_schema) table_schema, catalog.real_name(table_name) table_name, constraint_name, constraint_type
+    from information_schema.table_constraints where table_schema <> 'pg_catalog';
+
 """
 
 LITERAL = r"'(?:[^'\\]|\\.|'')*'"
@@ -52,6 +71,7 @@ REWRITTEN = {
     r"\bvarbyte\(\d+\)": "varbyte",
     r"\bvarchar\(max\)": f"varchar({TEXT_BYTES_MAX})",
     r"\bdiststyle \w+": "",
+    r"\binformation_schema\.": "catalog.",
 }
 
 
@@ -67,6 +87,7 @@ class Redshift(Engine):
     def __init__(self) -> None:
         super().__init__()
         self.postgres_port = int(sys.argv[4])
+        self.aliases: dict[str, str] = {}
         with self.connect("postgres") as connection:
             connection.run(f"create database {DATABASE} template template0 encoding 'UTF8' locale 'C'")
             connection.run("alter system set fsync = off")
@@ -108,10 +129,20 @@ class Redshift(Engine):
             for pattern, replacement in REWRITTEN.items():
                 parts[place] = re.sub(pattern, replacement, parts[place], flags=re.IGNORECASE)
         # Redshift folds the ASCII letters of quoted names, too.
-        return "".join(part.encode().lower().decode() if part.startswith('"') else part for part in parts)
+        return "".join(self.identifier(part[1:-1].replace('""', '"').encode().lower().decode()) if part.startswith('"') else part for part in parts)
+
+    def identifier(self, name: str) -> str:
+        """The quoted name in PostgreSQL, which would cut a long one earlier than Redshift does, and so merge two tables."""
+        name = name.encode()[:NAME_BYTES_MAX].decode(errors="ignore")
+        if len(name.encode()) > POSTGRES_NAME_BYTES_MAX and name not in self.aliases:
+            alias = f"{name[:8]}_{hashlib.sha256(name.encode()).hexdigest()[:24]}"
+            with self.connect() as connection:
+                connection.run("insert into catalog.long_names values (:alias, :name) on conflict do nothing", alias=alias, name=name)
+            self.aliases[name] = alias
+        return quoted(self.aliases.get(name, name))
 
     def tables(self) -> dict[str, Table]:
-        catalog = """select table_name, column_name, udt_name, character_maximum_length from information_schema.columns
+        catalog = """select table_name, column_name, udt_name, character_maximum_length from catalog.columns
                      where table_schema = 'public' order by ordinal_position"""
         with self.connect() as connection:
             columns: dict[str, list[tuple[str, str, int | None]]] = {}
@@ -121,13 +152,13 @@ class Redshift(Engine):
 
     def counts(self) -> dict[str, int]:
         with self.connect() as connection:
-            tables = connection.run("select tablename from pg_tables where schemaname = 'public'")
-            return {table: connection.run(f"select count(*) from {quoted(table)}")[0][0] for (table,) in tables}
+            tables = connection.run("select catalog.real_name(tablename) from pg_tables where schemaname = 'public'")
+            return {table: connection.run(f"select count(*) from {self.identifier(table)}")[0][0] for (table,) in tables}
 
     def read(self, connection: Any, table: str, columns: list[tuple[str, str, int | None]]) -> Table:
         forms = {"bytea": "{}::bytea", "timestamptz": "{}::timestamp::text"}
-        values = ", ".join(forms.get(kind, "{}::text").format(quoted(name)) for name, kind, _ in columns)
-        rows = connection.run(f"select {values} from {quoted(table)}")
+        values = ", ".join(forms.get(kind, "{}::text").format(self.identifier(name)) for name, kind, _ in columns)
+        rows = connection.run(f"select {values} from {self.identifier(table)}")
         # PostgreSQL counts characters.
         for place, (name, _, length) in enumerate(columns):
             if length and any(len((row[place] or "").encode()) > length for row in rows):
