@@ -424,6 +424,11 @@ impl Consumer {
         self.fetcher.has_met_gap
     }
 
+    /// Like [`Self::has_met_gap`], for the polls since the last call.
+    pub fn take_gap(&mut self) -> bool {
+        std::mem::take(&mut self.fetcher.has_met_gap)
+    }
+
     /// The assigned partitions whose position `auto.offset.reset` has chosen since the last call. Ask after each poll to learn of
     /// records that retention has removed before they were read. Several resets of a partition are returned as one.
     pub fn take_auto_resets(&mut self) -> Vec<(TopicPartition, AutoReset)> {

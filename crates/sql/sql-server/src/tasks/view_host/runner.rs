@@ -37,15 +37,9 @@ const RETRY: Duration = Duration::from_millis(25);
 /// How often a server checks whether runners without epochs still have a view.
 const CLAIM_INTERVAL: Duration = Duration::from_secs(1);
 
-/// At this age of a cut, compaction may have removed a record before it in favour of one after it.
-const COMPACTION_RISK_MS: i64 = 5000;
-
 /// If a cut of its family takes longer, a view takes only those of its own topics for a while, since another topic may be offline.
 const FAMILY_TIMEOUT: Duration = Duration::from_secs(2);
 const FAMILY_RETRY: Duration = Duration::from_secs(30);
-
-/// How often in a row an epoch with an old cut and a compacted source continues to a newer cut.
-const EXTENSIONS_MAX: usize = 3;
 
 /// This many records of the sources lengthen the pause after an epoch as much as one changed row.
 const RECORDS_PER_ROW: usize = 10;
@@ -172,7 +166,6 @@ async fn start_and_run(
             family_failure: None,
             reached: Cut::new(),
             published: Cut::new(),
-            extensions: 0,
             housekeeping: Some(Instant::now() + STABLE_INTERVAL),
         };
         runner.run().await
@@ -221,7 +214,6 @@ struct Runner<'a> {
     reached: Cut,
     /// The end offsets of the view's topic, as its readers were last told.
     published: Cut,
-    extensions: usize,
     /// When the journal needs new stable offsets.
     housekeeping: Option<Instant>,
 }
@@ -248,16 +240,12 @@ impl Runner<'_> {
         self.share.set_active(true);
         let time = request.as_ref().map_or_else(ottla_io::now_ms, Request::time);
         let records = self.epochs.read_to(&mut self.reader, cut, time).await?;
-        if self.reader.has_met_gap()
-            && ottla_io::now_ms() - time > COMPACTION_RISK_MS
-            && self.extensions < EXTENSIONS_MAX
-        {
-            self.extensions += 1;
+        // Compaction may have removed a record before the cut in favour of one after it. A later cut includes that one.
+        if self.reader.take_gap() {
             while self.view.requests.pop().is_some() {}
             return self.epochs.commit_within().await.map(|()| false);
         }
 
-        self.extensions = 0;
         let began = Instant::now();
         if let Some(rows) = self.epochs.finish().await? {
             self.timer.handle_commit(began, Instant::now(), rows.max(records / RECORDS_PER_ROW).max(1));

@@ -87,7 +87,7 @@ impl Fetcher {
         let wanted = self.wanted_by_node(now, subscription, cluster, news);
         let Some(shared) = &mut self.shared else { return Ok(ConsumerRecords::default()) };
         let records = shared.collect(max, &wanted, subscription, now)?;
-        self.has_met_gap = shared.has_met_gap;
+        self.has_met_gap |= std::mem::take(&mut shared.has_met_gap);
 
         self.retry_at.retain(|_, at| *at > now);
         for (node, partitions) in wanted.iter().filter(|(node, _)| !self.retry_at.contains_key(node)) {
