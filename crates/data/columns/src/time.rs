@@ -1,6 +1,6 @@
 //! Reads dates and times in ISO 8601.
 
-use jiff::civil::{DateTime, Time, date};
+use jiff::civil::{Date, DateTime, Time, date};
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::Offset;
 
@@ -25,7 +25,41 @@ impl IsoTime {
     /// Reads `2026-12-22`, `2026-12-22 10:00` or `2026-12-22T10:00:00.123+01:00`. The date needs its hyphens, since
     /// `20261222` may be a number or a code.
     pub fn parse(text: &str) -> Option<Self> {
-        matches!(text.as_bytes(), [_, _, _, _, b'-', _, _, b'-', _, _, ..]).then(|| Self::parse_any(text))?
+        matches!(text.as_bytes(), [_, _, _, _, b'-', _, _, b'-', _, _, ..])
+            .then(|| Self::parse_usual(text).or_else(|| Self::parse_any(text)))?
+    }
+
+    /// Reads the form that most records have, with seconds and without a numeric offset, several times faster than the general parser.
+    fn parse_usual(text: &str) -> Option<Self> {
+        let local = text.strip_suffix('Z').unwrap_or(text).as_bytes();
+        let (whole @ [.., b'T' | b' ', _, _, b':', _, _, b':', _, _], fraction) =
+            local.split_first_chunk::<19>()?
+        else {
+            return None;
+        };
+        let number = |digits: &[u8]| {
+            digits.iter().try_fold(0, |sum: i64, digit| {
+                digit.is_ascii_digit().then(|| sum * 10 + i64::from(digit - b'0'))
+            })
+        };
+        let part = |at: usize, limit: i64| number(&whole[at..at + 2]).filter(|part| *part < limit);
+
+        let day = Date::new(number(&whole[..4])? as i16, part(5, 13)? as i8, part(8, 32)? as i8).ok()?;
+        let seconds = day.duration_since(EPOCH.date()).as_secs()
+            + (part(11, 24)? * 60 + part(14, 60)?) * 60
+            + part(17, 60)?;
+        let micros = match fraction {
+            [] => 0,
+            [b'.', digits @ ..] if (1..=6).contains(&digits.len()) => {
+                number(digits)? * 10_i64.pow(6 - digits.len() as u32)
+            }
+            _ => return None,
+        };
+        Some(Self {
+            local: seconds * SECOND + micros,
+            has_time: true,
+            offset: (local.len() < text.len()).then_some(0),
+        })
     }
 
     /// Like [`Self::parse`], for a text that may be no time: `2026-12-22 14:00-16:00` is a slot, and has no offset.
@@ -72,6 +106,21 @@ pub fn time_of_day(text: &str) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn usual_form_agrees_with_the_general_parser() {
+        for day in
+            ["2024-02-29", "2025-02-29", "0000-01-01", "1969-12-31", "9999-12-31", "2026-00-10", "20x6-01-01"]
+        {
+            for time in ["T00:00:00", " 23:59:59", "T23:59:60", "T24:00:00", "t10:00:00", "T1o:00:00"] {
+                for end in ["", "Z", ".", ".5", ".123Z", ".000001", ".1234567", ".1x", "+01:00", "ZZ"] {
+                    let text = [day, time, end].concat();
+                    assert_eq!(IsoTime::parse(&text), IsoTime::parse_any(&text), "{text}");
+                }
+            }
+        }
+        assert!(IsoTime::parse_usual("2026-03-01 10:00:00.123").is_some());
+    }
 
     #[test]
     fn spellings_of_one_instant() {

@@ -8,7 +8,9 @@ use crate::{Dialect, HalfPairs, Kind, Tokenizer, is_plain};
 pub fn each<'a>(text: &'a str, mut each: impl FnMut(Cow<'a, str>, &'a str)) -> Option<()> {
     let mut tokens = open(text, Kind::Object)?;
     let mut is_first = true;
-    while let Some(name) = tokens.key(is_first, HalfPairs::Refused).ok()? {
+    while tokens.next_key(is_first).ok()? {
+        let name = tokens.string(HalfPairs::Refused).ok()?;
+        tokens.colon().ok()?;
         is_first = false;
         each(name, tokens.skip_value().ok()?);
     }

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{Array, ArrayRef, AsArray, StringArray, new_null_array};
+use datafusion::arrow::buffer::{NullBuffer, ScalarBuffer};
 use datafusion::arrow::compute::{CastOptions, cast_with_options};
 use datafusion::arrow::datatypes::{
     DataType, Date32Type, Decimal128Type, DurationMicrosecondType, Float32Type, Float64Type, Int16Type,
@@ -68,6 +69,18 @@ pub(crate) struct Cells {
     array: ArrayRef,
     /// The items of all lists, or each field of records.
     parts: Vec<Self>,
+    nulls: Option<NullBuffer>,
+    values: Values,
+}
+
+/// The array in its own type, if that is a common one. A downcast for each value would cost more than reading it.
+#[derive(Debug)]
+enum Values {
+    Integers(ScalarBuffer<i64>),
+    Timestamps(ScalarBuffer<i64>),
+    Instants(ScalarBuffer<i64>),
+    Texts(StringArray),
+    Other,
 }
 
 /// Converts an array. A value that the type cannot hold is an error.
@@ -137,24 +150,40 @@ impl Cells {
             _ => &[],
         };
         let parts = parts.iter().map(Self::new).collect::<Result<_, _>>()?;
-        Ok(Self { array, parts })
+
+        let times = || array.as_primitive::<TimestampMicrosecondType>().values().clone();
+        let values = match array.data_type() {
+            DataType::Int64 => Values::Integers(array.as_primitive::<Int64Type>().values().clone()),
+            DataType::Timestamp(_, None) => Values::Timestamps(times()),
+            DataType::Timestamp(_, Some(_)) => Values::Instants(times()),
+            DataType::Utf8 => Values::Texts(array.as_string().clone()),
+            _ => Values::Other,
+        };
+        Ok(Self { nulls: array.nulls().cloned(), array, parts, values })
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = Cell<'_>> {
         (0..self.array.len()).map(|row| self.get(row))
     }
 
+    #[inline]
     pub(crate) fn get(&self, row: usize) -> Cell<'_> {
-        let array = &self.array;
-        if array.is_null(row) {
-            return Cell::Null;
+        match &self.values {
+            _ if self.nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) => Cell::Null,
+            Values::Integers(values) => Cell::Integer(values[row]),
+            Values::Timestamps(values) => Cell::Timestamp(values[row]),
+            Values::Instants(values) => Cell::Instant(values[row]),
+            Values::Texts(values) => Cell::Text(values.value(row).into()),
+            Values::Other => self.other(row),
         }
-        let timestamp = || array.as_primitive::<TimestampMicrosecondType>().value(row);
+    }
+
+    fn other(&self, row: usize) -> Cell<'_> {
+        let array = &*self.array;
         match array.data_type() {
             DataType::Boolean => Cell::Bool(array.as_boolean().value(row)),
             DataType::Int16 => Cell::Integer(array.as_primitive::<Int16Type>().value(row).into()),
             DataType::Int32 => Cell::Integer(array.as_primitive::<Int32Type>().value(row).into()),
-            DataType::Int64 => Cell::Integer(array.as_primitive::<Int64Type>().value(row)),
             DataType::Float32 => Cell::Real(array.as_primitive::<Float32Type>().value(row)),
             DataType::Float64 => Cell::Double(array.as_primitive::<Float64Type>().value(row)),
             DataType::Decimal128(precision, scale) => {
@@ -182,8 +211,6 @@ impl Cells {
             ),
             DataType::Date32 => Cell::Date(array.as_primitive::<Date32Type>().value(row)),
             DataType::Time64(_) => Cell::Time(array.as_primitive::<Time64MicrosecondType>().value(row)),
-            DataType::Timestamp(_, None) => Cell::Timestamp(timestamp()),
-            DataType::Timestamp(_, Some(_)) => Cell::Instant(timestamp()),
             DataType::Duration(_) => {
                 let micros = array.as_primitive::<DurationMicrosecondType>().value(row);
                 Cell::Interval(0, (micros / DAY) as i32, micros % DAY)
@@ -209,7 +236,7 @@ impl Cell<'_> {
         match *self {
             Self::Null => {}
             Self::Bool(value) => out.push(if value { 't' } else { 'f' }),
-            Self::Integer(value) => drop(write!(out, "{value}")),
+            Self::Integer(value) => out.push_str(itoa::Buffer::new().format(value)),
             Self::Real(value) => write_float(out, value, 6),
             Self::Double(value) => write_float(out, value, 15),
             Self::Decimal(digits, scale) => drop(write!(out, "{}", Decimal { digits, scale: scale.into() })),

@@ -133,7 +133,18 @@ pub(crate) fn parse_literal(text: &str) -> Option<IsoTime> {
 
 /// `None` beyond the years -9999 to 9999.
 pub(crate) fn civil(local: i64) -> Option<DateTime> {
-    EPOCH.checked_add(SignedDuration::from_micros(local)).ok()
+    match Timestamp::from_microsecond(local) {
+        Ok(instant) => Some(Offset::UTC.to_datetime(instant)),
+        // Instants end a day before dates do.
+        Err(_) => EPOCH.checked_add(SignedDuration::from_micros(local)).ok(),
+    }
+}
+
+/// Writes a number from 0 to 99 with two digits.
+#[inline]
+pub(crate) fn write_two_digits(out: &mut String, number: u8) {
+    out.push(char::from(b'0' + number / 10 % 10));
+    out.push(char::from(b'0' + number % 10));
 }
 
 /// The midnight at which a day begins.

@@ -82,15 +82,18 @@ enum Piece<'a> {
 }
 
 fn pieces(mut pattern: &str) -> Result<Vec<Piece<'_>>> {
-    let (whole, mut pieces, mut is_trimmed) = (pattern, Vec::new(), false);
+    let (whole, mut pieces, mut is_trimmed) = (pattern, Vec::with_capacity(16), false);
     while let Some(first) = pattern.chars().next() {
         let begins =
             |name: &str| pattern.get(..name.len()).is_some_and(|start| start.eq_ignore_ascii_case(name));
+        let initial = pattern.as_bytes()[0].to_ascii_uppercase();
         let length = if begins("FM") {
             is_trimmed = true;
             2
-        } else if let Some(&(name, directive)) =
-            FIELDS.iter().find(|(name, _)| begins(name) && !begins("IDDD"))
+        } else if initial.is_ascii_uppercase()
+            && let Some(&(name, directive)) = FIELDS
+                .iter()
+                .find(|(name, _)| name.as_bytes()[0] == initial && begins(name) && !begins("IDDD"))
         {
             pieces.push(Piece::Field {
                 written: &pattern[..name.len()],
@@ -275,7 +278,7 @@ fn format_number(digits: i128, scale: u32, pattern: &str) -> Result<String> {
 }
 
 fn format(local: i64, offset: i32, pieces: &[Piece<'_>]) -> Option<String> {
-    let (time, mut out) = (times::civil(local)?, String::new());
+    let (time, mut out) = (times::civil(local)?, String::with_capacity(32));
     for piece in pieces {
         let (written, name, directive, is_trimmed) = match *piece {
             Piece::Literal(text) => {
@@ -288,6 +291,21 @@ fn format(local: i64, offset: i32, pieces: &[Piece<'_>]) -> Option<String> {
             }
             Piece::Field { written, name, directive, is_trimmed } => (written, name, directive, is_trimmed),
         };
+        let pairs: &[i8] = match name {
+            _ if is_trimmed => &[],
+            "YYYY" if time.year() > 0 => &[(time.year() / 100) as i8, (time.year() % 100) as i8],
+            "MM" => &[time.month()],
+            "DD" => &[time.day()],
+            "HH24" => &[time.hour()],
+            "MI" => &[time.minute()],
+            "SS" => &[time.second()],
+            _ => &[],
+        };
+        if !pairs.is_empty() {
+            pairs.iter().for_each(|pair| times::write_two_digits(&mut out, *pair as u8));
+            continue;
+        }
+
         let mut text = match name {
             "Q" => ((time.month() + 2) / 3).to_string(),
             "D" => time.weekday().to_sunday_one_offset().to_string(),

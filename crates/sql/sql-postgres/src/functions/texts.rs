@@ -93,6 +93,14 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         text(translated.collect::<String>())
     }),
     ("split_part(text, text, int) text", |a, _| {
+        if let (&[delimiter], Ok(number @ 1..)) = (a[1].bytes(), usize::try_from(a[2].int())) {
+            let mut ends = memchr::memchr_iter(delimiter, a[0].bytes());
+            let start = if number == 1 { Some(0) } else { ends.nth(number - 2).map(|end| end + 1) };
+            return text(
+                start.map_or("", |start| &a[0].str()[start..ends.next().unwrap_or_else(|| a[0].str().len())]),
+            );
+        }
+
         let parts: Vec<&str> =
             if a[1].str().is_empty() { vec![a[0].str()] } else { a[0].str().split(a[1].str()).collect() };
         let index = match a[2].int() {

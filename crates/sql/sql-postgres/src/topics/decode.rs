@@ -391,7 +391,7 @@ pub(super) fn repeated_rows_notice(topic: &str) -> String {
 /// Bytes that are no text of PostgreSQL are written as it writes bytes.
 fn text(bytes: &[u8]) -> Cow<'_, str> {
     if let Ok(text) = std::str::from_utf8(bytes)
-        && !bytes.contains(&0)
+        && memchr::memchr(0, bytes).is_none()
     {
         return Cow::Borrowed(text);
     }

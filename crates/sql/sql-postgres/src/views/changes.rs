@@ -14,6 +14,8 @@ pub(super) struct Changes {
 #[derive(Debug, Clone, Copy)]
 struct Entry {
     bounds: [usize; 4],
+    /// The first bytes, which decide most comparisons. Sorting sets it.
+    prefix: [u64; 2],
     weight: i64,
 }
 
@@ -51,11 +53,12 @@ impl Changes {
             return;
         }
         let start = self.bytes.len();
+        self.bytes.reserve(key.len() + order.len() + row.iter().map(|part| part.len()).sum::<usize>());
         self.bytes.extend_from_slice(key);
         self.bytes.extend_from_slice(order);
         row.iter().for_each(|part| self.bytes.extend_from_slice(part));
         let bounds = [start, start + key.len(), start + key.len() + order.len(), self.bytes.len()];
-        self.entries.push(Entry { bounds, weight });
+        self.entries.push(Entry { bounds, prefix: [0; 2], weight });
     }
 
     /// Adds a row of an operator's result.
@@ -82,7 +85,7 @@ impl Changes {
     }
 
     pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = Change<'_>> {
-        self.entries.iter().map(|&Entry { bounds: [key, order, row, end], weight }| Change {
+        self.entries.iter().map(|&Entry { bounds: [key, order, row, end], weight, .. }| Change {
             key: &self.bytes[key..order],
             item: &self.bytes[order..end],
             order_length: row - order,
@@ -93,10 +96,14 @@ impl Changes {
     /// Sorts the rows by key and order, and adds up the weights of equal ones.
     pub(super) fn consolidate(&mut self) -> Vec<Change<'_>> {
         let bytes = |entry: &Entry| &self.bytes[entry.bounds[0]..entry.bounds[3]];
+        for entry in &mut self.entries {
+            entry.prefix = prefix_of(bytes(entry));
+        }
+
         // This sort is quick for the sorted runs that other tasks send.
-        self.entries.sort_by(|a, b| bytes(a).cmp(bytes(b)));
+        self.entries.sort_by(|a, b| a.prefix.cmp(&b.prefix).then_with(|| bytes(a).cmp(bytes(b))));
         self.entries.dedup_by(|next, kept| {
-            let is_equal = bytes(next) == bytes(kept);
+            let is_equal = next.prefix == kept.prefix && bytes(next) == bytes(kept);
             kept.weight = kept.weight.wrapping_add(if is_equal { next.weight } else { 0 });
             is_equal
         });
@@ -114,6 +121,15 @@ impl Changes {
     pub(super) fn clear(&mut self) {
         self.remove_first(self.entries.len());
     }
+}
+
+fn prefix_of(bytes: &[u8]) -> [u64; 2] {
+    let prefix = u128::from_be_bytes(bytes.first_chunk().copied().unwrap_or_else(|| {
+        let mut padded = [0; 16];
+        padded[..bytes.len()].copy_from_slice(bytes);
+        padded
+    }));
+    [(prefix >> 64) as u64, prefix as u64]
 }
 
 /// The changes of each key, among consolidated ones.

@@ -28,6 +28,7 @@ pub(super) const FIRST_NULL: u8 = 0;
 const VALUE: u8 = 1;
 const END: u8 = 0;
 const ZERO: u8 = 128;
+const LONG: u8 = ZERO + 8;
 
 pub(super) fn damaged() -> QueryError {
     QueryError::new(
@@ -50,8 +51,13 @@ pub(super) fn supports(data_type: &DataType) -> bool {
 pub(super) fn write_integer(out: &mut Vec<u8>, number: impl Into<i128>) {
     let number: i128 = number.into();
     let length = (i128::BITS - (number ^ number >> 127).leading_zeros()).div_ceil(8) as u8;
-    out.push(if number < 0 { ZERO - 1 - length } else { ZERO + length });
-    out.extend_from_slice(&number.to_be_bytes()[16 - usize::from(length)..]);
+    let end = out.len() + 1 + usize::from(length);
+
+    // A copy of a fixed size needs no call.
+    let mut bytes = [if number < 0 { ZERO - 1 - length } else { ZERO + length }; 17];
+    bytes[1..].copy_from_slice(&number.wrapping_shl(i128::BITS - 8 * u32::from(length)).to_be_bytes());
+    out.extend_from_slice(&bytes);
+    out.truncate(end);
 }
 
 /// Bytes after their length, for [`Reader::part`].
@@ -182,12 +188,20 @@ impl<'a> Reader<'a> {
         Ok(self.take(length.into())?.iter().fold(sign, |number, byte| number << 8 | i128::from(*byte)))
     }
 
+    #[inline]
     pub(super) fn long(&mut self) -> Result<i64> {
+        if let [tag @ ZERO..=LONG, rest @ ..] = self.0
+            && let Some(word) = rest.first_chunk()
+        {
+            let length = tag - ZERO;
+            self.0 = &rest[length.into()..];
+            return Ok(u64::from_be_bytes(*word).unbounded_shr(u64::BITS - 8 * u32::from(length)) as i64);
+        }
         self.integer().map(|number| number as i64)
     }
 
     pub(super) fn count(&mut self) -> Result<usize> {
-        self.integer().map(|number| number as usize)
+        self.long().map(|number| number as usize)
     }
 
     pub(super) fn part(&mut self) -> Result<&'a [u8]> {

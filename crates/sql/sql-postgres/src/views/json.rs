@@ -14,7 +14,7 @@ use crate::error::{QueryError, Result, code};
 use crate::functions::builder::Builder;
 use crate::functions::types::{list_of, record_of};
 use crate::functions::{Context, bytes, intervals};
-use crate::times::{DAY, SECOND, Zone, civil};
+use crate::times::{DAY, SECOND, Zone, civil, write_two_digits};
 
 /// The columns of a view.
 pub(super) type Fields = Vec<(String, DataType)>;
@@ -97,11 +97,9 @@ fn write_text(out: &mut String, text: &str) {
     if text.bytes().fold(false, |has, byte| has | (byte < b' ') | (byte == b'"') | (byte == b'\\')) {
         return out.push_str(&Value::from(text).to_string());
     }
-    out.extend(["\"", text, "\""]);
-}
-
-fn write_digits(out: &mut String, number: i64, width: u32) {
-    out.extend((0..width).rev().map(|place| char::from(b'0' + (number / 10_i64.pow(place) % 10) as u8)));
+    out.push('"');
+    out.push_str(text);
+    out.push('"');
 }
 
 fn write_cell(out: &mut String, cell: &Cell<'_>, zone: &Zone) {
@@ -142,17 +140,27 @@ fn write_time(out: &mut String, cell: &Cell<'_>) {
     let Some(time) = civil(micros).filter(|time| time.year() > 0) else {
         return out.push_str(&cell.int().to_string());
     };
-    let date = [('"', time.year(), 4), ('-', time.month().into(), 2), ('-', time.day().into(), 2)];
-    let clock =
-        [('T', time.hour().into(), 2), (':', time.minute().into(), 2), (':', time.second().into(), 2)];
-    for (mark, number, width) in date.into_iter().chain(clock.into_iter().filter(|_| !is_date)) {
+    out.push('"');
+    write_two_digits(out, (time.year() / 100) as u8);
+    write_two_digits(out, (time.year() % 100) as u8);
+    let parts = [
+        ('-', time.month()),
+        ('-', time.day()),
+        ('T', time.hour()),
+        (':', time.minute()),
+        (':', time.second()),
+    ];
+    for &(mark, number) in &parts[..if is_date { 2 } else { parts.len() }] {
         out.push(mark);
-        write_digits(out, number.into(), width);
+        write_two_digits(out, number as u8);
     }
+
     let fraction = micros.rem_euclid(SECOND);
     if fraction > 0 {
         out.push('.');
-        write_digits(out, fraction, 6);
+        for pair in [fraction / 10_000, fraction / 100 % 100, fraction % 100] {
+            write_two_digits(out, pair as u8);
+        }
         out.truncate(out.trim_end_matches('0').len());
     }
     out.push_str(if matches!(cell, Cell::Instant(_)) { "Z\"" } else { "\"" });

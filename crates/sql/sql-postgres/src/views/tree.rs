@@ -163,7 +163,7 @@ fn write_pair(out: &mut Vec<u8>, item: &[u8], value: &[u8]) {
 fn page_bytes(level: usize, next_number: i64, body: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::new();
     if !body.is_empty() {
-        bytes.reserve(body.len() + 8);
+        bytes.reserve(body.len() + 32);
         write_integer(&mut bytes, level as u64);
         write_integer(&mut bytes, next_number);
         bytes.extend_from_slice(body);
@@ -297,9 +297,9 @@ pub(super) fn stored<'a>(item: &'a [u8], value: &[u8]) -> Result<Change<'a>> {
 impl Update<'_, '_> {
     /// The items of a page after the edits with these indexes. They may be too many for a page.
     fn merged(&mut self, page: &Page<'_>, mut edits: std::ops::Range<usize>) -> Result<Vec<u8>> {
-        let mut body = Vec::with_capacity(if page.items.len() > 1 { PAGE_BYTES_MAX } else { 64 });
+        let mut body = Vec::with_capacity(PAGE_BYTES_MAX);
         if page.level == 0 {
-            let (mut old, mut new) = (page.items.iter().peekable(), Vec::new());
+            let (mut old, mut new) = (page.items.iter().peekable(), Vec::with_capacity(64));
             for index in edits {
                 let item = self.items[index];
                 while let Some((before, value)) = old.next_if(|(own, _)| *own < item) {

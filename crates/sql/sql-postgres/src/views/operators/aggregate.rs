@@ -47,7 +47,7 @@ impl Aggregate {
                 }
             }
         }
-        let mut entry = Vec::new();
+        let mut entry = Vec::with_capacity(32 + 24 * states.len());
         if rows != 0 || is_total || states.iter().any(|state| *state != Accumulated::default()) {
             write_integer(&mut entry, if self.is_append_only { rows.min(1) } else { rows });
             self.calls.iter().zip(&states).for_each(|(call, state)| call.write(&mut entry, state));
@@ -60,7 +60,7 @@ impl Aggregate {
 
     /// The results of the calls, or why one has none.
     fn values(&self, states: &[Accumulated]) -> Result<Vec<u8>, String> {
-        let mut values = Vec::with_capacity(8 * states.len());
+        let mut values = Vec::with_capacity(16 + 9 * states.len());
         self.calls.iter().zip(states).try_for_each(|(call, state)| call.write_result(&mut values, state))?;
         Ok(values)
     }

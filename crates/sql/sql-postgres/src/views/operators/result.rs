@@ -55,8 +55,12 @@ impl KeyWriter {
     }
 }
 
-fn row_key(task: i32, name: impl std::fmt::Display) -> Vec<u8> {
-    format!("{}{task}-{name}{}", ROW_KEY[0], ROW_KEY[1]).into_bytes()
+fn row_key(task: i32, name: &str) -> Vec<u8> {
+    [ROW_KEY[0], itoa::Buffer::new().format(task), "-", name, ROW_KEY[1]].concat().into_bytes()
+}
+
+fn numbered_key(task: i32, number: i64) -> Vec<u8> {
+    row_key(task, itoa::Buffer::new().format(number))
 }
 
 impl ViewRows {
@@ -122,14 +126,13 @@ impl ViewRows {
                 }
                 Keys::Hashes => {
                     let (hash, count) = (String::from_utf8_lossy(key), reader.long()?);
-                    (0..count).all(|copy| {
-                        each((row_key(task, format_args!("{hash}-{copy}")), Some(reader.0.to_vec())))
-                    })
+                    (0..count)
+                        .all(|copy| each((row_key(task, &format!("{hash}-{copy}")), Some(reader.0.to_vec()))))
                 }
                 Keys::Numbers => {
                     let (mut number, mut goes_on) = (Reader(key).long()?, true);
                     while goes_on && !reader.0.is_empty() {
-                        goes_on = each((row_key(task, number), Some(reader.part()?.to_vec())));
+                        goes_on = each((numbered_key(task, number), Some(reader.part()?.to_vec())));
                         number += 1;
                     }
                     goes_on
@@ -186,7 +189,7 @@ impl ViewRows {
         for copy in
             (before.min(after).max(0)..before.max(after)).take_while(|_| context.progress.is_published)
         {
-            let key = row_key(context.place.number, format_args!("{hash}-{copy}"));
+            let key = row_key(context.place.number, &format!("{hash}-{copy}"));
             context.records.push((key, (after > before).then(|| change.item.to_vec())));
         }
         Ok(())
@@ -200,9 +203,10 @@ impl ViewRows {
             .peekable();
         while let Some(row) = rows.next() {
             match context.progress.is_published {
-                true => context
-                    .records
-                    .push((row_key(context.place.number, context.progress.next_row), Some(row.to_vec()))),
+                true => context.records.push((
+                    numbered_key(context.place.number, context.progress.next_row),
+                    Some(row.to_vec()),
+                )),
                 false => write_part(&mut chunk, row),
             }
             context.progress.next_row += 1;
