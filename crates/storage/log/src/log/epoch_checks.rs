@@ -16,13 +16,14 @@ fn differ_in_one_bit(one: LeaderEpoch, other: LeaderEpoch) -> bool {
 }
 
 impl Log {
-    /// Compares the epochs that recovery has found with the stored ones.
-    pub(super) fn check_recovered_epochs(&mut self) {
+    /// Compares the epochs that recovery has found with the stored ones. Returns whether the [alternative epoch](Self::alternative_epoch) is a
+    /// stored one.
+    pub(super) fn check_recovered_epochs(&mut self) -> bool {
         if !self.leader_epochs.is_dirty() && self.damage.unconfirmed_epoch.is_none() {
-            return;
+            return false;
         }
         let Ok(mut stored) = LeaderEpochCache::open(Arc::clone(&self.disk), Arc::clone(&self.dir)) else {
-            return;
+            return false;
         };
         stored.truncate_from_start(self.log_start_offset);
         if let Some(doubted) =
@@ -50,6 +51,9 @@ impl Log {
             (epoch < found.epoch && differ_in_one_bit(epoch, found.epoch))
                 .then_some(EpochEntry { epoch, ..found })
         });
+        self.damage
+            .alternative_epoch
+            .is_some_and(|batch| stored.epoch_for_offset(batch.start_offset) == Some(batch.epoch))
     }
 
     /// Confirms or corrects the epoch of the last batch, if the stored checksum is of that batch.
@@ -128,8 +132,8 @@ impl Log {
             .filter(|latest| self.batch_start(last_offset) == Some(latest.start_offset))
     }
 
-    /// The offset of the last batch and the lower epoch that it may have had, if nothing confirms its own. Either a bit has flipped, or the
-    /// node has crashed before it could store a new epoch.
+    /// The offset of the last batch and the lower epoch that it may have had, if nothing confirms its own. Either a bit has flipped, or an
+    /// earlier release has crashed before it could store a new epoch.
     pub fn alternative_epoch(&self) -> Option<EpochEntry> {
         self.damage.alternative_epoch.filter(|_| self.has_unconfirmed_epoch())
     }
@@ -155,6 +159,9 @@ impl Log {
 
     /// Accepts the epoch of the last batch, since the replica leads or has compared it with its leader's.
     pub fn confirm_last_epoch(&mut self) {
+        if self.damage.unconfirmed_epoch.is_some() {
+            self.store_leader_epochs();
+        }
         self.set_unconfirmed_epoch(None);
     }
 

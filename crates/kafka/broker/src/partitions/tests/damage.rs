@@ -905,16 +905,32 @@ fn flip_does_not_move_the_start_of_a_new_epoch() {
     assert_eq!(epoch, Some(LeaderEpoch(1)));
 }
 
+/// Without the list of segments, the files may be those of an earlier release.
+fn with_flipped_last_epoch(has_inventory: bool) -> Rig {
+    let rig = filled(NODE);
+    let path = file(6, FileKind::Log);
+    let epoch_at = 2 * batch(1).len() as u64 + 12;
+    rig.disk.open(&path, OpenMode::Write).unwrap().write_all_at(&1_i32.to_be_bytes(), epoch_at).unwrap();
+    if !has_inventory {
+        rig.disk.remove_file(&path.with_file_name(ottla_log::paths::SEGMENT_INVENTORY)).unwrap();
+    }
+
+    Rig::on(rig.disk.kill(), rig.clock, "")
+}
+
+#[test]
+fn last_epoch_that_was_not_stored_ahead_is_corrected() {
+    let rig = with_flipped_last_epoch(true);
+    let leader = lead(&rig, NODE);
+    repair(&rig, None);
+    assert_eq!((leader.all_batches(), lost(&rig)), (lead(&filled(NODE), NODE).all_batches(), vec![]));
+}
+
 #[test]
 fn unconfirmed_batch_stays_until_the_leader_has_sent_another() {
     let other = filled(OTHER);
     let leader = lead(&other, OTHER);
-    let rig = filled(NODE);
-    let epoch_at = 2 * batch(1).len() as u64 + 12;
-    let segment = rig.disk.open(&file(6, FileKind::Log), OpenMode::Write).unwrap();
-    segment.write_all_at(&1_i32.to_be_bytes(), epoch_at).unwrap();
-
-    let rig = Rig::on(rig.disk.kill(), rig.clock, "");
+    let rig = with_flipped_last_epoch(false);
     let follower = lead(&rig, OTHER);
     let throttled =
         Step::Append { epoch_max: LeaderEpoch(1), high_watermark: Offset(9), log_start: Offset(0) };
@@ -930,12 +946,7 @@ fn unconfirmed_batch_stays_until_the_leader_has_sent_another() {
 
 #[test]
 fn unconfirmed_batch_that_the_leader_lacks_is_removed_by_the_first_fetch() {
-    let rig = filled(NODE);
-    let epoch_at = 2 * batch(1).len() as u64 + 12;
-    let segment = rig.disk.open(&file(6, FileKind::Log), OpenMode::Write).unwrap();
-    segment.write_all_at(&1_i32.to_be_bytes(), epoch_at).unwrap();
-
-    let rig = Rig::on(rig.disk.kill(), rig.clock, "");
+    let rig = with_flipped_last_epoch(false);
     let follower = lead(&rig, OTHER);
     let caught_up =
         Step::Append { epoch_max: LeaderEpoch(1), high_watermark: Offset(8), log_start: Offset(0) };

@@ -130,11 +130,20 @@ impl Log {
         let records = &records[..bytes];
         let checked =
             Checked { bytes: records, batches: &batches, last_offset, placement, aborts, is_transactional };
+        let former = (self.leader_epochs.latest_epoch() != Some(last_leader_epoch))
+            .then(|| self.leader_epochs.entries().to_vec());
+        if former.is_some() {
+            self.assign_epochs(records);
+        }
+
         let written = self.write(&checked, now).and_then(|()| self.follow_producers(records));
+        match (former, &written) {
+            // If there is no room, the same batches come again, and assigning their epochs twice would lose a start offset.
+            (Some(former), Err(_)) => self.leader_epochs.replace(&former),
+            (None, Ok(())) => self.assign_epochs(records),
+            _ => {}
+        }
         self.poison_on_failure(written)?;
-        // Not before the write: if there is no room, the same batches come again, and assigning their epoch twice would
-        // lose its start offset.
-        self.assign_epochs(records);
         self.finish_append();
         Ok(Some(AppendInfo {
             first_offset,

@@ -68,6 +68,11 @@ impl Log {
             self.check_room_for_segment().map_err(StorageError::refused)?;
             self.roll_to(base_offset, now)?;
         }
+        // As in Kafka, an epoch is stored before its first records. Only the file can reveal a flip in their headers.
+        if self.inventory.is_used && self.leader_epochs.is_dirty() && self.leader_epochs.entries().len() > 1 {
+            self.leader_epochs.flush().map_err(StorageError::refused)?;
+        }
+
         let active = self.segments.active_mut();
         if checked.aborts {
             active.expect_abort().map_err(StorageError::refused)?;
@@ -100,11 +105,6 @@ impl Log {
 
     /// Updates the offsets and the producers' state after every append.
     fn finish_append(&mut self) {
-        // As in Kafka, an epoch is stored before its first records are acknowledged. Only the file can reveal a flip in their headers.
-        if self.has_unstored_epoch() {
-            self.store_leader_epochs();
-        }
-
         self.producers.update_map_end_offset(self.log_end_offset);
         self.follow_log_end_with_high_watermark();
         self.update_first_unstable_offset();

@@ -115,7 +115,7 @@ impl Log {
             checkpoints,
             recovery_point,
             inventory,
-            salvaging: Salvaging { mut damage, .. },
+            salvaging: Salvaging { mut damage, listed, .. },
             ..
         } = loader;
         damage.may_be_outdated = salvage.is_some() && segments.iter().any(|segment| segment.size() > 0);
@@ -179,11 +179,17 @@ impl Log {
         log.update_first_unstable_offset();
         log.trim_damage();
         if let Some(salvage) = salvage {
-            log.check_recovered_epochs();
+            // Other software removes the list of segments, and may write a batch before it stores its epoch.
+            let was_stored_ahead =
+                !listed.is_empty() && log.damage.unconfirmed_epoch.is_none() && log.damage.holes().is_empty();
+            let has_stored = log.check_recovered_epochs();
             log.last_header = salvage.last_header.map(|checksum| (log_end_offset, checksum));
             let may_have_checksum = salvage.is_replicated || salvage.last_header.is_some();
             if may_have_checksum && (!options.clean_shutdown || log.leader_epochs.is_dirty()) {
                 log.check_last_header();
+            }
+            if let Some(stored) = log.alternative_epoch().filter(|_| was_stored_ahead && has_stored) {
+                log.drop_corrupt_epoch(stored.epoch);
             }
         }
 
