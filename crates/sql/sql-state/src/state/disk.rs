@@ -289,7 +289,12 @@ impl StateDirectory {
             None => {
                 let task = leases.values().map(|lease| lease.task).max().unwrap_or(0) + 1;
                 shared.files()?.entries.insert(name_key(name), task.to_be_bytes()).map_err(failed)?;
-                Lease { task, owner: 0, location: Location::Here, recent: Arc::default() }
+                Lease {
+                    task,
+                    owner: 0,
+                    location: Location::Here,
+                    recent: Arc::new(Recent::of_new_task().into()),
+                }
             }
         };
         leases.insert(name.to_owned(), lease.clone());

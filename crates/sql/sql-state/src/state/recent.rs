@@ -24,6 +24,8 @@ pub(super) struct Recent {
     pub(super) bytes_max: usize,
     /// The number of changes since the last write to the disk. An entry may have changed several times.
     changes: usize,
+    /// Whether it has all entries of a new task, so that a missing one needs no search on the disk.
+    is_complete: bool,
 }
 
 #[derive(Debug)]
@@ -39,12 +41,16 @@ fn entry_bytes(key: &[u8], value: Option<&Vec<u8>>) -> usize {
 }
 
 impl Recent {
+    pub(super) fn of_new_task() -> Self {
+        Self { is_complete: true, ..Self::default() }
+    }
+
     /// The value of an entry, or `None` if it is not in memory whether the entry exists.
     pub(super) fn get(&mut self, key: &[u8]) -> Option<Option<&[u8]>> {
         if let Some(value) = self.changed.get(key) {
             return Some(value.as_deref());
         }
-        let read = self.read.get_mut(key)?;
+        let Some(read) = self.read.get_mut(key) else { return self.is_complete.then_some(None) };
         read.was_used = true;
         Some(read.value.as_deref())
     }
@@ -93,6 +99,7 @@ impl Recent {
         if self.bytes <= self.bytes_max {
             return;
         }
+        self.is_complete = false;
         self.read.retain(|_, read| std::mem::take(&mut read.was_used));
         self.bytes = self.read.iter().map(|(key, read)| entry_bytes(key, read.value.as_ref())).sum();
         // If few were removed, the next call would come soon, and pass over all entries again.
@@ -110,6 +117,17 @@ impl Recent {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn new_task_knows_its_missing_keys_until_it_evicts_one() {
+        let mut recent = Recent::of_new_task();
+        recent.change(b"a".to_vec(), Some(b"1".to_vec()));
+        recent.set_written();
+        assert_eq!(recent.get(b"b"), Some(None));
+
+        recent.shrink();
+        assert_eq!(recent.get(b"a"), None);
+    }
 
     #[test]
     fn size_and_removal() {
