@@ -10,7 +10,7 @@ use crate::model::{PERSON_IN_ANSWER, Record, Times, compare_sums};
 use crate::verdict::Finding;
 
 pub(super) const DEPARTMENT: Department =
-    Department { open: |firm| create(firm, ""), ..Department::new("views", check) };
+    Department { open: |firm| create(firm, "", ""), ..Department::new("views", check) };
 
 /// Each view has the columns `name` and `n`.
 pub(super) const VIEWS: [(&str, &str); 3] = [
@@ -23,10 +23,10 @@ pub(super) const VIEWS: [(&str, &str); 3] = [
 ];
 
 /// Earlier releases have no views.
-fn create(firm: &Firm, or_replace: &str) -> anyhow::Result<()> {
+fn create(firm: &Firm, or_replace: &str, options: &str) -> anyhow::Result<()> {
     if firm.main.site.has_teams {
         let statements = VIEWS.map(|(name, query)| {
-            format!("create {or_replace} materialized view {name} as {query} with no data")
+            format!("create {or_replace} materialized view {name} {options} as {query} with no data")
         });
         firm.main.run(&format!("ottla query '{}'", statements.join("; ")))?;
     }
@@ -37,7 +37,7 @@ fn create(firm: &Firm, or_replace: &str) -> anyhow::Result<()> {
 pub(super) fn follow_receipt(firm: &Firm, receipt: &str) -> anyhow::Result<bool> {
     let is_advised = receipt.contains("CREATE OR REPLACE MATERIALIZED VIEW");
     if is_advised {
-        create(firm, "or replace")?;
+        create(firm, "or replace", "with (discard_history = true)")?;
         firm.main
             .run("ottla query 'refresh materialized view best_shops; refresh materialized view paid'")?;
     }

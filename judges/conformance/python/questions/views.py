@@ -231,6 +231,13 @@ def patiently(server, zone, work):
     raise failure
 
 
+def rebuilding(statement):
+    """A replacement that is built although its query is the same."""
+    head, query = statement.replace("create", "create or replace", 1).split(" as ", 1)
+    head = head.replace("with (", "with (discard_history = true, ") if "with (" in head else f"{head} with (discard_history = true)"
+    return f"{head} as {query}"
+
+
 def play_on_cluster(nodes, number, count):
     round, views = Round(f"f{number}"), {}
     random = round.random
@@ -271,7 +278,7 @@ def play_on_cluster(nodes, number, count):
         if batch == 3:
             # A kill also meets views that are being replaced.
             for statement, _ in list(views.values())[:5]:
-                patiently(nodes.servers[victim], round.zone, lambda connection: connection.execute(statement.replace("create", "create or replace", 1) + " with no data"))
+                patiently(nodes.servers[victim], round.zone, lambda connection: connection.execute(rebuilding(statement) + " with no data"))
         time.sleep(random.random() * 0.3)
         nodes.order("kill", victim)
         if not stays_down:

@@ -20,8 +20,14 @@ pub(super) const SCENARIO: Scenario = Scenario {
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/python");
 
 /// A new program is added here.
-const PROGRAMS: [&str; 5] =
-    ["growth", "growth_story.py", "questions/view_epochs.py", "releases.py", "rolling_upgrade.py"];
+const PROGRAMS: [&str; 6] = [
+    "growth",
+    "growth_story.py",
+    "questions/view_epochs.py",
+    "questions/view_lifetime.py",
+    "releases.py",
+    "rolling_upgrade.py",
+];
 
 const CHECKS: [(&str, &str); 2] = [
     ("ruff", "check --isolated --no-cache --select=E4,E7,E9,F,W,UP"),

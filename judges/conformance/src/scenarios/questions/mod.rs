@@ -67,6 +67,15 @@ pub(super) const VIEW_EPOCHS: Scenario = Scenario {
     run: |bed, report| run(bed, report, &[&EPOCH_PARTS[..bed.pick(3, 2)]]),
 };
 
+pub(super) const VIEW_LIFETIME: Scenario = Scenario {
+    name: "views-lifetime",
+    about: "materialized views and their sinks stay equal to PostgreSQL through retention, migrations and redeployment",
+    is_of_our_tools: true,
+    run: |bed, report| {
+        run(bed, report, &[&[Part { name: "lifetime", program: "view_lifetime", node: NodeKind::WithViews }]])
+    },
+};
+
 /// The last one builds an earlier release, so the quick form leaves it out.
 const EPOCH_PARTS: [Part; 3] = [
     Part { name: "transfers", program: "view_epochs.transfers", node: NodeKind::Three("") },
