@@ -51,8 +51,16 @@ pub const TABLE_KEY: &str = "io.ottla.sql.TableKey";
 
 /// Whether a record comes from a table of SQL, where it replaces or deletes the row with its key.
 pub fn is_table_row(record: &SinkRecord) -> bool {
-    record.record.key.schema.as_ref().is_some_and(|schema| schema.name() == Some(TABLE_KEY))
+    record
+        .record
+        .key
+        .schema
+        .as_ref()
+        .is_some_and(|schema| matches!(schema.name(), Some(TABLE_KEY | VIEW_KEY)))
 }
+
+/// The name of the schema of keys from a materialized view whose rows change.
+pub const VIEW_KEY: &str = "io.ottla.sql.ViewKey";
 
 /// See [`Checks::drop_resources`]. Returns a sentence for each resource that was removed or left.
 pub type DropResources = fn(TaskContext) -> Work<'static, Vec<String>>;

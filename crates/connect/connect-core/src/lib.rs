@@ -52,7 +52,8 @@ pub use common_keys::{COMMON_KEYS, GUESS_COLUMNS, PIPELINE, RUNTIME, SINK_KEYS, 
 pub use config_key::{ConfigKey, ConfigType, DefaultValue, Importance, Validator, Width};
 pub use connector::{
     BuiltIn, Checks, DropResources, NOTES, OffsetUse, RecordCheck, Refused, Sink, SinkOffsets, Source,
-    StartTask, TABLE_KEY, TaskContext, TopicReader, TopicRecord, TopicWriter, Topics, Work, is_table_row,
+    StartTask, TABLE_KEY, TaskContext, TopicReader, TopicRecord, TopicWriter, Topics, VIEW_KEY, Work,
+    is_table_row,
 };
 pub use connectors::{Change, ConnectorEntry, Connectors};
 pub use copy_mark::{

@@ -106,12 +106,17 @@ impl TableSchema {
     /// type, the end of its schema's name, and for decimals the scale and the precision.
     pub fn row_types(&self) -> String {
         let member = |field: &Field| {
-            let schema = &field.schema;
+            let (array, schema) = match field.schema.kind() {
+                ottla_connect_data::Kind::Array(item) => (Some("array"), item),
+                _ => (None, &field.schema),
+            };
             let name = schema.name().and_then(|name| name.rsplit('.').next());
             let (scale, precision) =
                 (schema.parameter("scale"), schema.parameter("connect.decimal.precision"));
-            let words: Vec<&str> =
-                [Some(schema.kind().json_name()), name, scale, precision].into_iter().flatten().collect();
+            let words: Vec<&str> = [array, Some(schema.kind().json_name()), name, scale, precision]
+                .into_iter()
+                .flatten()
+                .collect();
             (field.name.to_string(), serde_json::Value::from(words.join(":")))
         };
         serde_json::Value::Object(self.row.fields().iter().map(member).collect()).to_string()

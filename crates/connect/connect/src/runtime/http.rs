@@ -44,6 +44,9 @@ pub const LEGACY: &str = "/ottla/legacy";
 /// Stores the settings of all connectors again, so that the newest key encrypts them.
 pub const REWRITE_SECRETS: &str = "/ottla/secrets";
 
+/// With a topic after it: requests a new snapshot of its table.
+const SNAPSHOTS: &str = "/ottla/snapshots/";
+
 /// Apache's workers sign the requests that they send each other. Those of other nodes reach the one of this node here.
 const SIGNATURE: [&str; 2] = ["x-connect-authorization", "x-connect-request-signature-algorithm"];
 
@@ -78,6 +81,9 @@ async fn respond(
         (&Method::GET, LEGACY) => {
             let legacy = user.config.settings().get("ottla.legacy").cloned().unwrap_or_default();
             Ok(Answer { status: 200, body: Some(legacy.into()), location: None })
+        }
+        (&Method::GET | &Method::POST, path) if let Some(topic) = path.strip_prefix(SNAPSHOTS) => {
+            super::copies::snapshot(&api.worker, user, topic, method == Method::POST).await
         }
         _ => api.answer(user, request).await,
     };

@@ -51,6 +51,7 @@ mod tolerance;
 mod topic_log;
 mod trial;
 mod truncates;
+mod view_rows;
 mod worker;
 
 use std::sync::Arc;

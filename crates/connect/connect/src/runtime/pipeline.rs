@@ -228,7 +228,14 @@ impl Pipeline {
             let read = self.key.converter.read(raw.topic(), header, raw.key_bytes().as_ref()).await;
             key = read.map_err(|error| self.key.refusal(error))?;
         }
-        let value = self.value.converter.read(raw.topic(), header, raw.value_bytes().as_ref()).await;
+        let of_view = match &mut self.sink_keys {
+            Some(keys) => keys.view_value(raw).await.transpose(),
+            None => None,
+        };
+        let value = match of_view {
+            Some(value) => value,
+            None => self.value.converter.read(raw.topic(), header, raw.value_bytes().as_ref()).await,
+        };
         let mut value = value.map_err(|error| self.value.refusal(error))?;
         if let Some(keys) = &mut self.sink_keys {
             let read = keys.read(&mut self.key.converter, raw, offset, &mut value, self.uses_keys).await;

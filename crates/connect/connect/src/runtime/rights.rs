@@ -107,6 +107,10 @@ impl User<'_> {
         check_administrator(self.cluster(), self.caller)
     }
 
+    pub(super) fn check_reader(&self, topic: &str) -> Result<(), String> {
+        check(self.cluster(), self.caller, AclOperation::Read, ResourceType::Topic, topic)
+    }
+
     /// The outcome of a request, or the refusal of what the user may not have done.
     pub(super) fn permitted(&self, outcome: Outcome) -> Outcome {
         match self.check(&outcome) {

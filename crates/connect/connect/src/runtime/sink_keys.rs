@@ -20,10 +20,14 @@ use serde_json::Value as Json;
 
 use super::sql_types::{Target, cast};
 use super::truncates::is_compacted;
+use super::view_rows::{ViewKeys, ViewRows};
 use super::worker::{Worker, kafka_error};
 use crate::sql_key::{KeyLayout, Window, describe, is_result};
 
 const SQL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How far the clock of a view's node may be behind.
+const CLOCK_SKEW_MS: i64 = 2000;
 
 const LOST_DELETION: &str = "its tombstones delete nothing, since the topic is not compacted and so each record has an id of its own. \
     To keep one document for each key, set key.converter.form=value, empty the target and reset the offsets";
@@ -35,6 +39,8 @@ pub(super) struct Shape {
     /// Whether it gets rows as the text of their JSON.
     has_lines: bool,
     target: Option<Target>,
+    /// Set if it wants the types and keys of materialized views.
+    views: Option<ViewKeys>,
 }
 
 impl Shape {
@@ -42,10 +48,15 @@ impl Shape {
         // A short name stores form=id. The user's later word counts more.
         let wants_key =
             settings.get("key.ignore").is_some_and(|word| word.trim().eq_ignore_ascii_case("false"));
+        let target = Target::of(settings).filter(|_| value == Some(Form::Value));
+        let knows_views =
+            settings.get("key.converter.views").is_some_and(|word| word.trim().eq_ignore_ascii_case("true"));
         Self {
+            views: (knows_views && key == Form::Fields && value == Some(Form::Value))
+                .then(|| ViewKeys::of(settings, target.is_some())),
             form: if key == Form::Id && wants_key { Form::Value } else { key },
             has_lines: value == Some(Form::Text),
-            target: Target::of(settings).filter(|_| value == Some(Form::Value)),
+            target,
         }
     }
 }
@@ -58,6 +69,7 @@ pub(super) struct SinkKeys {
     /// With the topic of its statements.
     sql: Option<(ServiceClient, String)>,
     topics: HashMap<String, TopicKeys>,
+    views: HashMap<String, Option<ViewRows>>,
     pub(super) warnings: Warnings,
 }
 
@@ -80,7 +92,7 @@ struct TopicKeys {
     value_columns: Vec<ByteString>,
 }
 
-type Column = (Field, Value);
+pub(super) type Column = (Field, Value);
 
 impl SinkKeys {
     pub(super) fn new(worker: &Worker, caller: &Caller, shape: Shape) -> Self {
@@ -91,7 +103,63 @@ impl SinkKeys {
             admin: worker.admin.clone(),
             sql,
             topics: HashMap::new(),
+            views: HashMap::new(),
             warnings: Warnings::default(),
+        }
+    }
+
+    /// The value of a view's record with its types. `None` for other records, and for those from before a change of the view.
+    pub(super) async fn view_value(
+        &mut self,
+        raw: &ConsumerRecord<'_>,
+    ) -> Result<Option<SchemaAndValue>, ConverterError> {
+        let Some(keys) = self.shape.views.filter(|_| raw.key().is_some_and(|key| key.starts_with(b"{")))
+        else {
+            return Ok(None);
+        };
+        let value = |view: &ViewRows| view.value(raw.value()?);
+        match self.views.get(raw.topic()) {
+            Some(None) => return Ok(None),
+            Some(Some(view)) => {
+                let value = value(view);
+                if value.is_some()
+                    || raw.value().is_none()
+                    || raw.timestamp().0 + CLOCK_SKEW_MS < view.described_at
+                {
+                    return Ok(value);
+                }
+            }
+            None => {}
+        }
+
+        let now = ottla_io::now_ms();
+        let description = Box::pin(self.view_description(raw.topic())).await.map_err(ConverterError::Task)?;
+        let view = ViewRows::of(&description, self.shape.target.unwrap_or(Target::Other), keys, now);
+        let value = view.as_ref().and_then(value);
+        self.views.insert(raw.topic().to_owned(), view);
+        Ok(value)
+    }
+
+    async fn view_description(&self, topic: &str) -> Result<Json, TaskError> {
+        let Some(server) = self.server().await? else { return Ok(Json::Null) };
+        let failed = |cause: String| {
+            TaskError::retriable(format!("the SQL server does not say whether {topic} is a view: {cause}"))
+        };
+        let body = serde_json::json!({ "name": topic, "refresh": true }).to_string();
+        let response = server
+            .send(
+                "POST",
+                "/views/describe",
+                &[("Content-Type", "application/json")],
+                body.as_bytes(),
+                SQL_TIMEOUT,
+            )
+            .await;
+        match response.map_err(|error| failed(error.to_string()))? {
+            response if matches!(response.status, 200 | 404) => {
+                Ok(serde_json::from_slice(&response.body).unwrap_or_default())
+            }
+            response => Err(failed(format!("status {}", response.status))),
         }
     }
 
@@ -105,6 +173,11 @@ impl SinkKeys {
         is_used: bool,
     ) -> Result<SchemaAndValue, ConverterError> {
         let (topic, form) = (raw.topic(), self.shape.form);
+        if let Some((key, added)) = self.views.get(topic).and_then(|view| view.as_ref()?.key(raw.key()?)) {
+            add_columns(value, &added);
+            return Ok(key);
+        }
+
         // A tombstone has no document of its own to delete.
         let needs_id = form == Form::Id && !value.value.is_null();
         let in_place_of_key = || match needs_id {
@@ -149,16 +222,21 @@ impl SinkKeys {
         Ok(keys)
     }
 
-    async fn description(&self, topic: &str) -> Result<Json, TaskError> {
-        let Some((server, commands)) = &self.sql else { return Ok(Json::Null) };
+    /// `None` if it is not in use.
+    async fn server(&self) -> Result<Option<&ServiceClient>, TaskError> {
+        let Some((server, commands)) = &self.sql else { return Ok(None) };
         // A server that was never used would start, and create its topic.
         let commands = [TopicSelector::Name(commands.as_str().into())];
         let found = self.admin.describe_topics(&commands, DescribeTopicsOptions::default()).await;
         match found.and_then(|topics| topics.into_values().try_for_each(|topic| topic.map(drop))) {
-            Ok(()) => {}
-            Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => return Ok(Json::Null),
-            Err(error) => return Err(kafka_error(error.code(), &error)),
+            Ok(()) => Ok(Some(server)),
+            Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => Ok(None),
+            Err(error) => Err(kafka_error(error.code(), &error)),
         }
+    }
+
+    async fn description(&self, topic: &str) -> Result<Json, TaskError> {
+        let Some(server) = self.server().await? else { return Ok(Json::Null) };
         describe(server, topic, SQL_TIMEOUT).await.map_err(|cause| {
             TaskError::retriable(format!(
                 "the SQL server does not say how the keys of {topic} are written: {cause}; a sink with another key.converter does not ask it"
@@ -168,7 +246,7 @@ impl SinkKeys {
 }
 
 impl TopicKeys {
-    fn of(description: &Json, Shape { form, has_lines, target }: Shape) -> Self {
+    fn of(description: &Json, Shape { form, has_lines, target, .. }: Shape) -> Self {
         let layout = KeyLayout::of(description);
         let is_result = is_result(description);
         let is_plain = description["keyFormat"] == "KAFKA";
@@ -327,7 +405,7 @@ fn column(name: ByteString, data: SchemaAndValue) -> Result<Column, DataError> {
     Ok((Field::new(name, Schema::new(kind).optional()), value))
 }
 
-fn row(name: Option<&str>, columns: Vec<Column>) -> SchemaAndValue {
+pub(super) fn row(name: Option<&str>, columns: Vec<Column>) -> SchemaAndValue {
     let (fields, values): (Vec<_>, Vec<_>) = columns.into_iter().unzip();
     let schema = Schema::of_fields(fields);
     let schema = if let Some(name) = name { schema.named(name) } else { schema }.shared();
@@ -374,7 +452,7 @@ mod tests {
 
     use super::*;
 
-    const PLAIN: Shape = Shape { form: Form::Value, has_lines: false, target: None };
+    const PLAIN: Shape = Shape { form: Form::Value, has_lines: false, target: None, views: None };
 
     fn parsed(json: &'static str) -> SchemaAndValue {
         SchemaAndValue::schemaless(read_in_order(&json.into()).unwrap())

@@ -9,8 +9,8 @@ use ottla_connect_data::{Decimal, Field, Kind, Schema, SchemaAndValue, Struct, V
 use ottla_connect_formats::as_text;
 use serde_json::Value as Json;
 
-const ANY_SCALE: &str = "io.debezium.data.VariableScaleDecimal";
-const JSON: &str = "io.debezium.data.Json";
+pub(super) const ANY_SCALE: &str = "io.debezium.data.VariableScaleDecimal";
+pub(super) const JSON: &str = "io.debezium.data.Json";
 
 /// Where a sink creates its columns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,7 +39,7 @@ impl Target {
         Some(Field::new(field["name"].as_str()?, self.schema(&field["schema"])?))
     }
 
-    fn schema(self, sql: &Json) -> Option<Schema> {
+    pub(super) fn schema(self, sql: &Json) -> Option<Schema> {
         let (member, digits) = (&sql["memberSchema"], &sql["parameters"]);
         let is_postgres = self == Self::Postgres;
         let is_nested = matches!(member["type"].as_str(), Some("ARRAY" | "MAP" | "STRUCT"));

@@ -13,6 +13,7 @@ type Setting = (&'static str, &'static str);
 
 const GUESSES: Setting = (GUESS_COLUMNS.name, "true");
 const KEY_FIELDS: Setting = ("key.converter.form", "fields");
+const VIEWS: Setting = ("key.converter.views", "true");
 const KEY_TEXT: Setting = ("key.converter.form", "text");
 const VALUE_BYTES: Setting = ("value.converter.form", "bytes");
 const MESSAGE: Setting = ("value.converter.text.field", "message");
@@ -66,14 +67,14 @@ pub(crate) fn defaults(kind: &str, given: &Settings) -> Vec<Setting> {
                 defaults.push(("http.headers.content.type", "application/json"));
             }
         }
-        "MongoSink" => defaults.push(KEY_FIELDS),
+        "MongoSink" => defaults.extend([KEY_FIELDS, VIEWS]),
         "JdbcSink"
         | "ClickHouseSink"
         | "SnowflakeStreamingSink"
         | "BigQuerySink"
         | "RedshiftSink"
         | "IcebergSink" => {
-            defaults.extend([KEY_FIELDS, GUESSES]);
+            defaults.extend([KEY_FIELDS, VIEWS, GUESSES]);
             defaults.extend(ENVELOPES);
         }
         // With an alias, the key identifies the document, as it did in earlier releases.

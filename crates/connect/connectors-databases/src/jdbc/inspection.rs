@@ -57,7 +57,9 @@ pub(super) async fn inspect(mut settings: Settings, context: &TaskContext) -> Re
 /// What the sink demands of records, whatever their tables are.
 pub(super) fn record_check(settings: Settings) -> RecordCheck {
     Box::new(move |record| match settings.unchosen_mode() {
-        Some(problem) if is_table_row(record) => Err(problem.to_owned()),
+        Some(problem) if is_table_row(record) && !settings.upserts_by_default(record) => {
+            Err(problem.to_owned())
+        }
         // If its source copies tables anew, such an event gets a key.
         _ if settings.creates_tables && change::is_event(record) && record.record.key.value.is_null() => {
             Ok(())

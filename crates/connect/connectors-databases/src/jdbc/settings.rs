@@ -1,6 +1,7 @@
 //! What the keys of both classes ask for.
 
-use ottla_connect_core::{GUESS_COLUMNS, KeyValues, TaskError, choices};
+use ottla_connect_core::{GUESS_COLUMNS, KeyValues, TaskError, VIEW_KEY, choices};
+use ottla_connect_data::SinkRecord;
 use ottla_connect_data::topics::Settings as Configuration;
 use ottla_debezium::unavailable::Placeholder;
 
@@ -206,6 +207,23 @@ impl Settings {
     pub(super) fn time_unit(&self, field: &str) -> Option<Unit> {
         let named = self.time_units.iter().find(|(name, _)| name.as_deref() == Some(field));
         named.or_else(|| self.time_units.iter().find(|(name, _)| name.is_none())).map(|(_, unit)| *unit)
+    }
+
+    /// Whether the record is a view's row that replaces the one with its key, since the user has not chosen how to write it.
+    pub(super) fn upserts_by_default(&self, record: &SinkRecord) -> bool {
+        !self.has_insert_mode
+            && record.record.key.schema.as_ref().is_some_and(|schema| schema.name() == Some(VIEW_KEY))
+    }
+
+    /// The settings for such rows.
+    pub(super) fn for_views(&self) -> Self {
+        Self {
+            insert_mode: InsertMode::Upsert,
+            has_insert_mode: true,
+            key_mode: KeyMode::RecordKey,
+            deletes: true,
+            ..self.clone()
+        }
     }
 
     /// What is wrong with the changes of a table of SQL, unless the user has chosen how to write them.

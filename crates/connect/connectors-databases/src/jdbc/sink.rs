@@ -91,6 +91,30 @@ impl JdbcSink {
         })
     }
 
+    /// Writes the rows of views with their own settings, and so apart from other records.
+    async fn write_runs(&mut self, records: &[SinkRecord]) -> Result<Vec<Refused>, TaskError> {
+        let kinds: Vec<bool> =
+            records.iter().map(|record| self.settings.upserts_by_default(record)).collect();
+        let mut refused = Vec::new();
+        let mut start = 0;
+        for run in kinds.chunk_by(PartialEq::eq) {
+            let chosen = run[0]
+                .then(|| self.settings.for_views())
+                .map(|of_views| std::mem::replace(&mut self.settings, of_views));
+            let written = self.write(&records[start..start + run.len()]).await;
+            if let Some(chosen) = chosen {
+                self.settings = chosen;
+            }
+
+            refused.extend(written?.into_iter().map(|own| Refused { index: start + own.index, ..own }));
+            start += run.len();
+            if !refused.is_empty() && !self.leaves_out {
+                break;
+            }
+        }
+        Ok(refused)
+    }
+
     /// Writes records in one transaction, and returns those that are refused.
     async fn write(&mut self, records: &[SinkRecord]) -> Result<Vec<Refused>, TaskError> {
         let (indices, rows, mut refused) = self.rows(records).await?;
@@ -417,7 +441,7 @@ impl JdbcSink {
 impl Sink for JdbcSink {
     fn put(&mut self, mut records: Vec<SinkRecord>) -> Work<'_, Vec<Refused>> {
         Box::pin(async move {
-            let mut refused = self.write(&records).await?;
+            let mut refused = self.write_runs(&records).await?;
             // The name of a topic may not tell its table.
             for Refused { index, cause } in
                 refused.iter_mut().filter(|refused| is_event(&records[refused.index]))

@@ -69,6 +69,14 @@ fn content_type(record: &SinkRecord, body: &[u8]) -> String {
     .to_owned()
 }
 
+/// What takes the place of the key for the order of a view's rows, whose keys are only numbers.
+pub(super) fn order_of(record: &SinkRecord) -> Option<&[u8]> {
+    match &record.record.headers.last("__ottla.order")?.value {
+        Value::Bytes(bytes) => Some(bytes),
+        other => other.as_str().map(str::as_bytes),
+    }
+}
+
 /// The bytes by which records are in order with each other. None without a key.
 pub(super) fn key_of(converter: &mut JsonConverter, record: &SinkRecord) -> Option<Bytes> {
     let key = &record.record.key;

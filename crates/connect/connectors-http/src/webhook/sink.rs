@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::answer::outcome_of;
 use super::lanes::{Attempt, Lanes, Outcome, Partition, Record};
-use super::message::{KEY_CHARS_MAX, Message, key_header, key_of};
+use super::message::{KEY_CHARS_MAX, Message, key_header, key_of, order_of};
 use super::settings::WebhookSettings;
 
 /// How long requests under way may take when others go on with their records.
@@ -203,7 +203,8 @@ impl Sink for WebhookSink {
                     written: Duration::from_millis(written),
                     content: self.message(record, key.as_deref()),
                 };
-                self.shared.lanes.lock().handle_record(&record.original, key.as_deref(), taken, now);
+                let order = order_of(record).or(key.as_deref());
+                self.shared.lanes.lock().handle_record(&record.original, order, taken, now);
             }
             self.shared.is_due.notify_one();
             Ok(Vec::new())

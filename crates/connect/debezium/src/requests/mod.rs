@@ -157,6 +157,7 @@ impl Requests {
         match signal {
             Signal::Execute(order) => self.add(id, &order, captured, events),
             Signal::Copy(topic, cause) => {
+                let reader = if id.is_empty() { "SQL".to_owned() } else { format!("the sink {id}") };
                 let is_meant = |table: &&String| events.anew.is_on() && events.topic_of(table) == topic;
                 for table in captured.iter().filter(is_meant) {
                     // The sink will meet the start of a copy that has not sent anything yet.
@@ -164,7 +165,7 @@ impl Requests {
                     if !running.is_some_and(|running| running.table == *table && !running.has_first) {
                         self.need(
                             table,
-                            Need::new(NeedKind::Rows, format!("the sink {id} needs all of {table}: {cause}")),
+                            Need::new(NeedKind::Rows, format!("{reader} needs all of {table}: {cause}")),
                         );
                     }
                 }

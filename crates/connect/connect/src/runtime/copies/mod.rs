@@ -5,6 +5,7 @@
 
 mod appending;
 mod holds;
+mod requests;
 mod source;
 mod verify;
 
@@ -25,6 +26,7 @@ use tokio::time::Instant;
 pub(super) use self::appending::appends;
 use self::appending::takes_key_from_value;
 use self::holds::{FAILURES_BEFORE_COPY, Holds};
+pub(super) use self::requests::snapshot;
 use self::source::CopySource;
 pub(super) use self::verify::Verifications;
 use super::pipeline::Refusal;

@@ -64,7 +64,7 @@ impl CopySource {
         )
     }
 
-    /// Writes the signal with the rights of the sink's owner.
+    /// Writes the signal with the permissions of these clients. SQL leaves `sink` empty.
     pub(super) async fn ask(
         &self,
         clients: &Clients,
