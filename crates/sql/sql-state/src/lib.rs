@@ -16,6 +16,9 @@ pub const REPEAT_HEADER: &[u8] = b"__ottla.repeat";
 /// The header of a row that its topic may have had. Such a row is counted, with a warning.
 pub const OVERLAP_HEADER: &[u8] = b"__ottla.overlap";
 
+/// The header of a view's record whose key is only a number. It has a short hash of the source record's key, by which a sink keeps the order.
+pub const ORDER_HEADER: &[u8] = b"__ottla.order";
+
 /// An error that stops the query.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]

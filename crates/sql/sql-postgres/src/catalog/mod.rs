@@ -88,7 +88,7 @@ pub(crate) fn mark(field: &Field) -> Mark {
         (Some(_), DataType::Int32) => Mark::Catalog(Type::OID),
         (Some(alias), _) if alias == "char" => Mark::Catalog(Type::CHAR),
         (Some(_), _) => Mark::Catalog(Type::REGPROC),
-        (None, _) => Mark::None,
+        (None, _) => crate::topics::arrays::Items::of(field).map_or(Mark::None, Mark::Array),
     }
 }
 

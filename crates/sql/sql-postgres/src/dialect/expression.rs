@@ -321,6 +321,7 @@ impl Binder<'_> {
             value = match step {
                 AccessExpr::Subscript(Subscript::Index { index }) => {
                     let index = self.expr(index)?;
+                    let value = self.context.as_array(value);
                     let name = match &value.data_type {
                         DataType::List(_) => "[]",
                         nested if nested.is_nested() => "get_field",
@@ -589,7 +590,7 @@ impl Binder<'_> {
             Written::Subquery(query) => self.any_row(left, operator, query, false)?,
             array => {
                 let (value, array) = (self.expr(left)?, self.expr(array)?);
-                self.context.any(value, operator, array)?
+                self.context.any(value, operator, self.context.as_array(array))?
             }
         };
         Ok(negation(is_all, any))

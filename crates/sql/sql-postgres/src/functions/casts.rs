@@ -24,6 +24,7 @@ impl Context {
             let shown = system::named(self, value);
             return self.cast(Typed::new(shown.expr, shown.data_type), to);
         }
+        let value = if matches!(to, DataType::List(_)) { self.as_array(value) } else { value };
         let from = &value.data_type;
         if from == to {
             return Ok(Typed::new(value.expr, value.data_type));

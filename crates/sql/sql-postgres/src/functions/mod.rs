@@ -55,6 +55,8 @@ pub(crate) enum Mark {
     Catalog(Type),
     /// `char(n)`, whose value lacks the spaces at its end.
     Padded(usize),
+    /// `jsonb` that is an array in a captured table.
+    Array(crate::topics::arrays::Items),
 }
 
 /// What the functions of one question know. Cheap to clone.

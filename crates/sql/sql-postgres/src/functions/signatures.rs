@@ -53,6 +53,7 @@ impl Context {
     }
 
     pub(crate) fn call(&self, name: &str, arguments: Vec<Typed>) -> Result<Called> {
+        let arguments = self.with_arrays(name, arguments);
         if let Some(value) = numbers::arithmetic(self, name, &arguments)? {
             return Ok(Called::Value(value));
         }

@@ -25,6 +25,9 @@ pub(crate) const CLIENT_ID: (&str, &str) = ("client.id", ottla_sql_state::views:
 const MARKER_TIMEOUT: Duration = Duration::from_secs(30);
 const MARKER_PAUSE: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_millis(200));
 
+/// Kafka's default.
+const RETENTION_MS: i64 = 7 * 24 * 3_600_000;
+
 /// Where a session reads, and as which user.
 #[derive(Debug, Clone)]
 pub struct Source {
@@ -68,6 +71,8 @@ pub(super) type Offsets = BTreeMap<i32, Range<i64>>;
 pub(super) struct Cleanup {
     pub(super) only_compacts: bool,
     pub(super) compaction_lag_ms: i64,
+    /// `None` if there is no limit.
+    pub(super) retention_ms: Option<i64>,
 }
 
 impl Cluster {
@@ -153,6 +158,10 @@ impl Cluster {
         let value = |name: &str| entries.get(name);
         Ok(Cleanup {
             only_compacts: value("cleanup.policy").is_some_and(|policy| policy.trim() == "compact"),
+            retention_ms: Some(
+                value("retention.ms").and_then(|kept| kept.parse().ok()).unwrap_or(RETENTION_MS),
+            )
+            .filter(|kept| *kept >= 0),
             compaction_lag_ms: value("min.compaction.lag.ms").and_then(|lag| lag.parse().ok()).unwrap_or(0),
         })
     }
@@ -193,6 +202,10 @@ impl Cluster {
 }
 
 impl Topic {
+    pub(super) fn has(&self, place: ottla_sql_state::views::Truncation) -> bool {
+        self.offsets.get(&place.partition).is_some_and(|range| range.contains(&place.offset))
+    }
+
     /// The number of its offsets. It has that many records at most.
     pub(super) fn size(&self) -> i64 {
         self.offsets.values().map(|range| range.end - range.start).sum()

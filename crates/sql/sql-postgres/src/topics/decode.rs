@@ -11,8 +11,10 @@ use ottla_client::consumer::ConsumerRecord;
 use ottla_json::members;
 use ottla_sql_state::{OVERLAP_HEADER, REPEAT_HEADER};
 use serde_json::Value;
+use sha2::{Digest, Sha256};
 
 use super::declared::Window;
+use super::markers::{Marker, Markers, is_skipped, mark_of};
 use ottla_service::Mask;
 
 use super::guess::Guess;
@@ -21,7 +23,7 @@ use super::layout::{Column, Extras, KeyFormat, Layout, Origin};
 use super::sample::{open_envelope, row_after};
 use super::schemas::{Part, WriterSchemas};
 use super::truncations::{Truncations, place_of, truncation_of};
-use super::typing::{Typing, Typings, types_header};
+use super::typing::{Kinds, Typing, Typings, types_header};
 use super::values::{ColumnBuilder, Kind, is_valid_json};
 use crate::cells::{postgres_type, write_hex};
 use crate::error::Result;
@@ -51,8 +53,18 @@ pub(super) struct Decoder {
     met: Truncations,
     /// The records that may be before or after a truncation.
     unordered: Tally,
-    /// The kinds in which records have the `members`.
-    typings: Typings<Vec<Option<Kind>>>,
+    /// The rows of a table without a key that it may have twice.
+    overlaps: Tally,
+    /// The markers of the records so far.
+    pub(super) markers: Markers,
+    /// The kinds in which records have the `members`, and those of all their fields.
+    typings: Typings<(Vec<Option<Kind>>, Arc<Kinds>)>,
+    /// The kinds that the last record has stated, and a member in use that they lack.
+    pub(super) stated: Arc<Kinds>,
+    lost_member: Option<String>,
+    /// Whether the next record is newer than the columns, so that it must have all of them.
+    pub(super) expects_all: bool,
+    incomplete: Tally,
     mask: Mask,
     /// Whether the key is a declared column that the mask names.
     hides_key_column: bool,
@@ -104,6 +116,7 @@ impl Decoder {
                 matches!(
                     origin,
                     Origin::Key
+                        | Origin::Identity
                         | Origin::KeyColumn
                         | Origin::KeyField(_)
                         | Origin::WindowStart
@@ -123,6 +136,12 @@ impl Decoder {
             met: Truncations::default(),
             unordered: Tally::default(),
             typings: Typings::default(),
+            overlaps: Tally::default(),
+            markers: Markers::default(),
+            stated: Arc::default(),
+            lost_member: None,
+            expects_all: false,
+            incomplete: Tally::default(),
             mask: Mask::default(),
             hides_key_column: false,
         }
@@ -151,16 +170,29 @@ impl Decoder {
         [key.then_some(Part::Key), value.then_some(Part::Value)].into_iter().flatten()
     }
 
+    fn value<'a>(&self, record: &ConsumerRecord<'a>) -> Option<Cow<'a, str>> {
+        let bytes = record.value()?;
+        let decoded = self.layout.has_value_schemas.then(|| self.schemas.json(record, Part::Value)).flatten();
+        Some(hidden::value(&self.mask, decoded.map_or_else(|| text(bytes), Cow::Owned)))
+    }
+
     pub(super) fn add(&mut self, record: &ConsumerRecord<'_>) {
+        let value = if self.needs_value { self.value(record) } else { None };
+        let row = value.as_deref().and_then(|value| self.row(record, value));
+        self.add_row(record, row, 0);
+    }
+
+    /// `count` is the value of [`Origin::Count`].
+    fn add_row(&mut self, record: &ConsumerRecord<'_>, row: Option<&str>, count: i64) {
         let mut key = if self.needs_key { self.key(record) } else { Key::default() };
         key.text = key.text.map(|text| hidden::key(&self.mask, text, self.hides_key_column));
-        let value = record.value().filter(|_| self.needs_value).map(|bytes| {
-            let decoded =
-                self.layout.has_value_schemas.then(|| self.schemas.json(record, Part::Value)).flatten();
-            hidden::value(&self.mask, decoded.map_or_else(|| text(bytes), Cow::Owned))
-        });
-        let row = value.as_deref().and_then(|value| self.row(record, value));
         let place = || format!("partition {} at offset {}", record.partition(), record.offset().0);
+
+        let mut misfit_count = 0;
+        if let Some(name) = self.lost_member.as_ref().filter(|_| self.expects_all && row.is_some()) {
+            self.incomplete.add(|| format!("{name} in {}", place()));
+            misfit_count += 1;
+        }
 
         // Most questions use a few columns, which need no allocation.
         let (mut few, mut many) = ([None; 16], Vec::new());
@@ -173,6 +205,7 @@ impl Decoder {
         {
             found.fill(None);
             self.unreadable.add(place);
+            misfit_count += 1;
         }
 
         let time = (record.timestamp().0 >= 0).then(|| record.timestamp().0.saturating_mul(1000));
@@ -181,7 +214,11 @@ impl Decoder {
                 Origin::Field(_) => *found,
                 Origin::KeyField(name) => key.text.as_deref().and_then(|key| member_of_any_case(key, name)),
                 Origin::KeyColumn if self.layout.key_format != KeyFormat::Plain => key.text.as_deref(),
-                Origin::KeyColumn | Origin::Key | Origin::Value => {
+                Origin::Identity if count != 0 => {
+                    values.push_text(&identity(row.unwrap_or_default()));
+                    continue;
+                }
+                Origin::KeyColumn | Origin::Key | Origin::Identity | Origin::Value => {
                     match if column.origin == Origin::Value { row } else { key.text.as_deref() } {
                         Some(text) if !values.push_text(text) => misfits.add(place),
                         Some(_) => {}
@@ -200,6 +237,8 @@ impl Decoder {
                         Origin::Partition => Some(record.partition().into()),
                         Origin::Offset => Some(record.offset().0),
                         Origin::IsDeleted => Some(row.is_none().into()),
+                        Origin::Count => Some(count),
+                        Origin::Misfits => Some(misfit_count),
                         Origin::Progress => {
                             let highest = self.progress.entry(record.partition()).or_default();
                             *highest = time.unwrap_or(0).max(*highest);
@@ -217,6 +256,7 @@ impl Decoder {
             match json {
                 Some(json) if self.layout.unwraps_changes && UNAVAILABLE.contains(&json) => {
                     self.unavailable.add(|| format!("{} in {}", column.name, place()));
+                    misfit_count += 1;
                     values.push_null();
                 }
                 Some(json) => {
@@ -232,6 +272,7 @@ impl Decoder {
                         None => values.push_json(json),
                     };
                     if !fits {
+                        misfit_count += 1;
                         misfits
                             .add(|| format!("{} in {}", json.chars().take(40).collect::<String>(), place()));
                     }
@@ -242,25 +283,64 @@ impl Decoder {
         self.rows += 1;
     }
 
-    /// Adds a record for `latest`, unless it has no key or its table was truncated after it.
+    /// Adds a record for `latest`, unless a truncation or a snapshot after it has replaced its row.
     pub(super) fn add_to_state(&mut self, record: &ConsumerRecord<'_>) {
         let place = || format!("partition {} at offset {}", record.partition(), record.offset().0);
-        if record.key().is_some() {
-            match self.followed.order_of(place_of(record)) {
-                Ordering::Less => return,
-                Ordering::Equal => self.unordered.add(place),
-                Ordering::Greater => {}
+        match self.followed.order_of(place_of(record)) {
+            Ordering::Less => return,
+            _ if is_skipped(record) => return,
+            Ordering::Equal if record.key().is_some() && mark_of(record).is_none() => {
+                self.unordered.add(place)
             }
-            return self.add(record);
+            _ => self.markers.0.extend(Marker::of(record)),
         }
-        let truncation = record.value().filter(|_| self.layout.unwraps_changes).and_then(|bytes| {
-            let value = self.schemas.json(record, Part::Value).map_or_else(|| text(bytes), Cow::Owned);
-            truncation_of(record, open_envelope(&value).map_or(&*value, |(_, payload)| payload))
+
+        if record.key().is_some() {
+            self.add(record);
+        } else if self.add_keyless_change(record).is_none() {
+            self.keyless.add(place);
+        }
+    }
+
+    /// `None` if the record is no change event that can be applied.
+    fn add_keyless_change(&mut self, record: &ConsumerRecord<'_>) -> Option<()> {
+        let counts_rows = self.layout.unwraps_changes && self.layout.lacks_keys;
+        let Some(value) = self.value(record).filter(|_| self.layout.unwraps_changes) else {
+            return counts_rows.then_some(());
+        };
+        let after = self.row(record, &value);
+        let event = open_envelope(&value).map_or(&*value, |(_, payload)| payload);
+        if let Some(truncation) = truncation_of(record, event) {
+            self.met.add(truncation);
+            self.markers.0.push(Marker::truncation(truncation));
+            return Some(());
+        }
+        if !counts_rows || record.partition() > 0 {
+            return None;
+        }
+
+        if mark_of(record).is_none() {
+            if is_repeated(record) {
+                return Some(());
+            } else if is_overlap(record) {
+                self.overlaps.add(|| format!("the one at offset {}", record.offset().0));
+            }
+        }
+        if let "\"u\"" | "\"d\"" = members::member(event, "op")? {
+            let before = members::member(event, "before").filter(|before| before.starts_with('{'))?;
+            self.add_row(record, Some(before), -1);
+        }
+        after.inspect(|after| self.add_row(record, Some(after), 1));
+        Some(())
+    }
+
+    /// The names of the fields in a record's key.
+    pub(super) fn key_names(&self, record: &ConsumerRecord<'_>) -> Vec<String> {
+        let mut names = Vec::new();
+        let _ = members::each(&self.key(record).text.unwrap_or_default(), |name, _| {
+            names.push(name.into_owned())
         });
-        match truncation {
-            Some(truncation) => self.met.add(truncation),
-            None => self.keyless.add(place),
-        }
+        names
     }
 
     /// Takes the rows so far.
@@ -275,6 +355,15 @@ impl Decoder {
         notices.count(&mut self.unordered, || {
             format!("change events of {topic} have the time of a TRUNCATE in another partition, and count as later; with one partition the order is exact")
         });
+        notices.count(&mut self.overlaps, || {
+            format!(
+                "{topic} has no key, and may have rows twice until ottla connector snapshot replaces them"
+            )
+        });
+        notices.count(&mut self.incomplete, || {
+            format!("the table of {topic} has lost a column, which counts as null")
+        });
+
         let mut arrays = Vec::new();
         for (Output { column, values, misfits, guess }, field) in
             self.outputs.iter_mut().zip(self.schema.fields())
@@ -310,12 +399,18 @@ impl Decoder {
 
     fn follow(&mut self, typing: Typing<'_>) {
         let (layout, members, schemas) = (&self.layout, &self.members, &self.schemas);
-        let find = || -> Vec<Option<Kind>> {
+        let find = || {
             let kinds = typing.kinds(schemas, layout.unwraps_changes, layout.type_rules);
             layout.learn_kinds(&kinds, |name| members.iter().any(|(member, _)| member == name));
-            members.iter().map(|(name, _)| kinds.get(name).copied()).collect()
+            (members.iter().map(|(name, _)| kinds.get(name).copied()).collect(), kinds.into())
         };
-        let Some(kinds) = self.typings.follow(typing, find) else { return };
+        let Some((kinds, stated)) = self.typings.follow(typing, find) else { return };
+
+        self.stated = Arc::clone(stated);
+        let is_lost = |name: &&String| {
+            !stated.is_empty() && layout.stated.contains_key(*name) && !stated.contains_key(*name)
+        };
+        self.lost_member = members.iter().map(|(name, _)| name).find(is_lost).cloned();
         for ((_, index), kind) in members.iter().zip(kinds) {
             self.outputs[*index].values.written_kind = *kind;
         }
@@ -364,6 +459,17 @@ impl Decoder {
         };
         Key { text: Some(decoded.map_or_else(|| text(bytes), Cow::Owned)), window_start, window_end }
     }
+}
+
+/// Nulls do not count, since a new column is missing in the earlier records of a row.
+fn identity(row: &str) -> String {
+    let mut hasher = Sha256::new();
+    let _ = members::each(row, |name, value| {
+        if value != "null" {
+            [&*name, "\0", value, "\0"].iter().for_each(|part| hasher.update(part));
+        }
+    });
+    hex::encode(&hasher.finalize()[..16])
 }
 
 /// Whether the record is a row of a repeated snapshot.

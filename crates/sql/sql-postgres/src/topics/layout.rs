@@ -1,6 +1,6 @@
 //! The columns of a topic, and where a record has their values.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -57,6 +57,12 @@ pub(super) enum Origin {
     /// The highest timestamp of its partition up to the record. It orders the records of a key, also across partitions.
     Progress,
     IsDeleted,
+    /// The key, or for a table without one a hash of the row.
+    Identity,
+    /// 1 or −1 for a row that a table without a key gains or loses; otherwise 0.
+    Count,
+    /// How many values of the earlier columns have not fitted.
+    Misfits,
 }
 
 /// How keys are written.
@@ -92,6 +98,13 @@ pub(super) struct Layout {
     pub(super) ignores_case: bool,
     pub(super) lacks_keys: bool,
     pub(super) may_lack_originals: bool,
+    pub(super) may_be_captured: bool,
+    /// Whether the records are known to have all rows, even if they are not the first of their topic.
+    pub(super) is_whole: bool,
+    /// By partition, the offset behind the records that the columns were taken from.
+    pub(super) ends: BTreeMap<i32, i64>,
+    /// See [`arrays`](super::arrays).
+    pub(super) arrays: Kinds,
     pub(super) record_bytes: usize,
     /// Why columns may be missing.
     pub(super) problems: Vec<String>,
@@ -135,6 +148,10 @@ impl Layout {
             ignores_case: declared.is_some(),
             lacks_keys: sample.lacks_keys,
             may_lack_originals: sample.may_lack_originals,
+            may_be_captured: sample.may_be_captured,
+            is_whole: false,
+            ends: sample.ends.clone(),
+            arrays: sample.arrays.clone(),
             record_bytes: sample.record_bytes,
             problems: sample.problem.iter().cloned().collect(),
             misordered: Vec::new(),

@@ -3,6 +3,8 @@
 //! A [`Moment`] resolves the names of one question. It finds a topic's [`Layout`] in a [`sample`], and makes a [`table`] of it, whose
 //! scans [`read`] records and [`decode`] the columns in use.
 
+pub(crate) mod arrays;
+mod captured;
 mod cluster;
 mod declared;
 mod decode;
@@ -10,7 +12,9 @@ mod follow;
 mod guess;
 mod hidden;
 mod layout;
+pub(crate) mod markers;
 mod read;
+mod renames;
 mod sample;
 mod schemas;
 mod seek;
@@ -209,19 +213,35 @@ impl Moment {
         view: View,
         extras: Extras,
     ) -> Result<Arc<dyn TableProvider>> {
-        let (topic, declaration) = self.names().await?.resolve(name)?;
-        let is_table = declaration.is_some_and(|declared| declared.is_table_named(name));
-        let (topic, records, state) = self.topic(topic, declaration).await?;
-        let table = |layout, view| {
-            let (cluster, zone, notices) =
-                (Arc::clone(&self.cluster), self.zone.clone(), self.notices.clone());
-            TopicTable::new(cluster, Arc::clone(&topic), layout, extras, view, zone, notices)
+        let (topic, layout, view) = Box::pin(self.records(name, view)).await?;
+        let table = TopicTable::new(
+            Arc::clone(&self.cluster),
+            topic,
+            layout,
+            extras,
+            view,
+            self.zone.clone(),
+            self.notices.clone(),
+        );
+        if view.is_latest() { table.latest() } else { Ok(Arc::new(table)) }
+    }
+
+    /// The records that a name stands for, their layout, and which of them count.
+    async fn records(&self, name: &str, view: View) -> Result<(Arc<Topic>, Arc<Layout>, View)> {
+        let is_announced = self.topics.lock().values().any(|(topic, ..)| topic.name == name);
+        let (topic, declaration) = match self.names().await?.resolve(name) {
+            Err(_) if is_announced || view == View::Latest && self.announce(name).await? => (name, None),
+            resolved => resolved?,
         };
-        match view {
-            View::Named if is_table => table(state, View::Latest).latest(),
-            View::Named | View::History => Ok(Arc::new(table(records, view))),
-            View::Latest | View::LatestAt(_) => table(state, view).latest(),
+
+        let is_table =
+            view == View::Named && declaration.is_some_and(|declared| declared.is_table_named(name));
+        if is_table || view.is_latest() {
+            let (topic, state) = Box::pin(self.state(topic, declaration, view)).await?;
+            return Ok((topic, state, if is_table { View::Latest } else { view }));
         }
+        let (topic, records, _) = self.topic(topic, declaration).await?;
+        Ok((topic, records, view))
     }
 
     async fn topic(&self, name: &str, declaration: Option<&Declaration>) -> Result<SampledTopic> {
@@ -233,13 +253,16 @@ impl Moment {
             .topics
             .lock()
             .values()
-            .find(|(topic, ..)| topic.name == name)
+            // An entry that has only a state may lack the first records.
+            .find(|(topic, records, state)| {
+                topic.name == name && (!Arc::ptr_eq(records, state) || !state.may_be_captured)
+            })
             .map(|(topic, ..)| Arc::clone(topic));
         let topic = match seen {
             Some(topic) => topic,
             None => Arc::new(self.cluster.topic(name, &self.notices).await?),
         };
-        let sample = self.shared.samples.get(&self.cluster, &topic, self.type_rules).await?;
+        let sample = self.shared.samples.get(&self.cluster, &topic, (self.type_rules, None)).await?;
         let columns = match declaration {
             Some(declaration) => Some(declaration.columns(&self.cluster, &sample).await?),
             None => None,

@@ -1,6 +1,6 @@
 //! Finds the fields of a topic in the first and last records of its partitions.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +20,7 @@ use super::cluster::{Cluster, Offsets, Topic};
 use super::decode::is_repeated;
 use super::guess::add_value;
 use super::layout::Layout;
+use super::markers::mark_of;
 use super::read::RangeReader;
 use super::schemas::{Part, WriterSchemas};
 use super::truncations::truncation_of;
@@ -37,7 +38,7 @@ const WHOLE_MAX: i64 = 20_000;
 /// How long the sample of a larger topic serves, although the topic has grown.
 const AGE_MAX: Duration = Duration::from_secs(10);
 
-const CACHED_MAX: usize = 10_000;
+pub(super) const CACHED_MAX: usize = 10_000;
 
 /// How many records, and how many bytes, the search for a field reads of a topic. A typo must fail within seconds.
 const SEARCHED_MAX: i64 = 3_000_000;
@@ -65,6 +66,12 @@ pub(super) struct Sample {
     pub(super) lacks_keys: bool,
     /// Whether it has rows of a repeated snapshot, and retention or compaction has removed records.
     pub(super) may_lack_originals: bool,
+    /// Whether a connector for the changes of a table may write the topic.
+    pub(super) may_be_captured: bool,
+    /// The offsets behind its records.
+    pub(super) ends: BTreeMap<i32, i64>,
+    /// The columns that are arrays in their table, with the kinds of their items.
+    pub(super) arrays: Kinds,
     /// The mean size of its values.
     pub(super) record_bytes: usize,
     /// Why the schemas of values are not known.
@@ -95,10 +102,14 @@ pub(super) type Learnt = Mutex<[Fields; 2]>;
 pub(crate) struct SampleCache {
     samples: Mutex<HashMap<SampleKey, TakenSample>>,
     learnt: Mutex<HashMap<SampleKey, Arc<Learnt>>>,
+    pub(super) markers: super::captured::MarkerCache,
 }
 
-/// The user, the id of the topic, and the rules of the session.
-type SampleKey = (String, Uuid, TypeRules);
+/// The user, the id of the topic, and the variant.
+type SampleKey = (String, Uuid, Variant);
+
+/// The rules of the session, and the time of the snapshot at which the sampled records begin.
+type Variant = (TypeRules, Option<i64>);
 
 /// A sample with the offsets that its topic had, and its time.
 type TakenSample = (Offsets, Instant, Arc<Sample>);
@@ -124,14 +135,14 @@ impl SampleCache {
         &self,
         cluster: &Arc<Cluster>,
         topic: &Arc<Topic>,
-        rules: TypeRules,
+        variant: Variant,
     ) -> Result<Sample> {
-        let mut sample = Arc::unwrap_or_clone(self.taken(cluster, topic, rules).await?);
+        let mut sample = Arc::unwrap_or_clone(self.taken(cluster, topic, variant).await?);
         let mut all = self.learnt.lock();
         if all.len() >= CACHED_MAX {
             all.clear();
         }
-        let learnt = all.entry((cluster.source.user.clone(), topic.id, rules)).or_default();
+        let learnt = all.entry((cluster.source.user.clone(), topic.id, variant)).or_default();
         sample.learnt = Arc::clone(learnt);
         let [fields, changed] = learnt.lock().clone();
         sample.fields.learn(fields);
@@ -145,16 +156,16 @@ impl SampleCache {
         &self,
         cluster: &Arc<Cluster>,
         topic: &Arc<Topic>,
-        rules: TypeRules,
+        variant: Variant,
     ) -> Result<Arc<Sample>> {
-        let key = (cluster.source.user.clone(), topic.id, rules);
+        let key = (cluster.source.user.clone(), topic.id, variant);
         if let Some((offsets, taken, sample)) = self.samples.lock().get(&key)
             && (*offsets == topic.offsets && taken.elapsed() < 6 * AGE_MAX
                 || topic.size() > WHOLE_MAX && taken.elapsed() < AGE_MAX)
         {
             return Ok(Arc::clone(sample));
         }
-        let sample = Arc::new(take(cluster, topic, rules).await?);
+        let sample = Arc::new(take(cluster, topic, variant.0).await?);
         if sample.problem.is_none() && !sample.fields.seen.is_empty() {
             let mut samples = self.samples.lock();
             if samples.len() >= CACHED_MAX {
@@ -219,7 +230,15 @@ async fn take(cluster: &Arc<Cluster>, topic: &Arc<Topic>, rules: TypeRules) -> R
     Ok(Sample {
         changed_fields: (sampler.changes > 0 && sampler.changes == sampler.values)
             .then_some(sampler.changed_fields),
-        has_key_schemas: sampler.keys > 0 && sampler.keys == sampler.keys_with_schema,
+        has_key_schemas: if sampler.keys > 0 {
+            sampler.keys == sampler.keys_with_schema
+        } else {
+            sampler.changes > 0 && sampler.sample.has_value_schemas
+        },
+        may_be_captured: sampler.sample.may_be_captured
+            || sampler.changes > 0
+            || is_cut && sampler.values == 0 && topic.name.contains('.'),
+        ends: topic.offsets.iter().map(|(partition, range)| (*partition, range.end)).collect(),
         lacks_keys: sampler.records > 0 && sampler.keys == 0,
         may_lack_originals: is_cut && sampler.has_repeated_rows,
         record_bytes: sampler.bytes / sampler.values.max(1),
@@ -306,6 +325,9 @@ impl Sampler {
 
     fn add(&mut self, record: &ConsumerRecord<'_>, key_schemas: &WriterSchemas, schemas: &WriterSchemas) {
         self.records += 1;
+        let mark = mark_of(record);
+        self.sample.may_be_captured |=
+            mark.is_some() || record.headers().any(|(name, _)| name.starts_with(b"__debezium."));
         self.has_repeated_rows |= is_repeated(record);
         self.keys += usize::from(record.key().is_some());
         let decoded_key = key_schemas.json(record, Part::Key);
@@ -335,6 +357,9 @@ impl Sampler {
         if let Some([kinds, changed]) = self.typings.follow(typing, find) {
             self.sample.fields.state(kinds);
             self.changed_fields.state(changed);
+            if rules == TypeRules::Current && (after.is_some() || !typing.header.is_empty()) {
+                self.sample.arrays = typing.item_kinds(schemas);
+            }
         }
         self.sample.fields.has_type_headers |= !of_value.header.is_empty();
         self.changed_fields.has_type_headers |= !typing.header.is_empty();
@@ -348,7 +373,19 @@ impl Sampler {
             // MongoDB's rows are texts.
             self.changes += usize::from(after == "null" || after.starts_with('{'));
             self.changed_fields.add(after);
-            self.changed_fields.truncations.extend(truncation_of(record, json));
+            let truncation = truncation_of(record, json);
+            self.changed_fields.truncations.extend(truncation);
+            // A truncation lacks a key, whether or not its table has one.
+            match mark.and_then(|mark| mark.empty) {
+                Some(places) if places.is_empty() => {}
+                Some(places) => {
+                    let columns =
+                        places.iter().filter_map(|place| self.changed_fields.stated.get_index(*place));
+                    self.sample.primary_key = Some(columns.map(|(name, _)| name.clone()).collect());
+                    self.records -= usize::from(truncation.is_some());
+                }
+                None => self.records -= usize::from(truncation.is_some()),
+            }
             if let Some(key) = record.key() {
                 self.add_primary_key(
                     decoded_key.as_deref().unwrap_or_else(|| str::from_utf8(key).unwrap_or_default()),

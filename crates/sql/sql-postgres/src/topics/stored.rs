@@ -1,10 +1,11 @@
 //! The layout of a topic as a view stores it, so that all servers decode its records alike for as long as the view exists.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::mem::discriminant;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use datafusion::arrow::datatypes::{DataType, SchemaRef};
+use datafusion::arrow::datatypes::{DataType, Field, SchemaRef};
 use ottla_client::consumer::ConsumerRecord;
 use ottla_columns::Shape;
 use ottla_service::ServiceClient;
@@ -15,7 +16,11 @@ use super::declared::Window;
 use super::decode::Decoder;
 use super::guess::Guess;
 use super::layout::{Column, Extras, KeyFormat, Layout, Origin};
+use super::markers::mark_of;
+use super::renames::renamed;
 use super::schemas::WriterSchemas;
+use super::truncations::place_of;
+use super::typing::Kinds;
 use super::values::Kind;
 use crate::error::Result;
 use crate::notices::Notices;
@@ -93,6 +98,13 @@ pub(crate) struct StoredLayout {
     unwraps_changes: bool,
     primary_key: Vec<String>,
     ignores_case: bool,
+    lacks_keys: bool,
+    arrays: Kinds,
+    /// See [`Layout::ends`]. For a partition that it lacks, the creation time of the view counts, in milliseconds.
+    ends: BTreeMap<i32, i64>,
+    created_ms: i64,
+    /// The new names of the columns in use that a migration has renamed.
+    renamed: BTreeMap<String, String>,
     zone: Zone,
 }
 
@@ -104,6 +116,10 @@ pub(crate) struct StoredDecoder {
     decoder: Decoder,
     is_latest: bool,
     lacks_reader: bool,
+    /// The last record so far.
+    last: Option<Truncation>,
+    /// The start of the last snapshot, with its layout, if that differs.
+    migration: Option<(Truncation, StoredLayout)>,
 }
 
 fn name_of<T: PartialEq>(table: &[(&'static str, T)], value: &T) -> Value {
@@ -114,7 +130,7 @@ fn named<T: Clone>(table: &[(&str, T)], name: &Value) -> Option<T> {
     table.iter().find(|(own, _)| name == own).map(|(_, value)| value.clone())
 }
 
-fn kind_json(kind: Kind) -> Value {
+pub(super) fn kind_json(kind: Kind) -> Value {
     match kind {
         Kind::Decimal { precision, scale, is_base64 } => json!(["decimal", precision, scale, is_base64]),
         Kind::Time { unit } => json!(["time", unit]),
@@ -124,7 +140,7 @@ fn kind_json(kind: Kind) -> Value {
     }
 }
 
-fn read_kind(json: &Value) -> Option<Kind> {
+pub(super) fn read_kind(json: &Value) -> Option<Kind> {
     Some(match (json[0].as_str(), json[1].as_i64().filter(|number| *number > 0)) {
         (Some("decimal"), Some(precision)) => {
             Kind::decimal(precision as u32, json[2].as_u64()? as u32, json[3].as_bool()?)
@@ -187,6 +203,11 @@ impl StoredLayout {
             unwraps_changes: layout.unwraps_changes,
             primary_key: layout.primary_key.clone(),
             ignores_case: layout.ignores_case,
+            lacks_keys: layout.lacks_keys,
+            arrays: layout.arrays.clone(),
+            ends: layout.ends.clone(),
+            created_ms: 0,
+            renamed: BTreeMap::new(),
             zone: zone.clone(),
         }
     }
@@ -210,10 +231,14 @@ impl StoredLayout {
             "changes": self.unwraps_changes,
             "primaryKey": self.primary_key,
             "ignoresCase": self.ignores_case,
+            "lacksKeys": self.lacks_keys,
+            "arrays": self.arrays.iter().map(|(name, kind)| (name, kind_json(*kind))).collect::<Value>(),
+            "ends": Vec::from_iter(&self.ends),
+            "renamed": self.renamed,
         })
     }
 
-    pub(crate) fn from_json(json: &Value, zone: &Zone) -> Option<Self> {
+    pub(crate) fn from_json(json: &Value, zone: &Zone, created_ms: i64) -> Option<Self> {
         let column = |json: &Value| {
             let origin = match (json[2][0].as_str(), json[2][1].as_str()) {
                 (Some("field"), Some(name)) => Origin::Field(name.to_owned()),
@@ -235,15 +260,81 @@ impl StoredLayout {
             unwraps_changes: json["changes"].as_bool()?,
             primary_key: serde_json::from_value(json["primaryKey"].clone()).unwrap_or_default(),
             ignores_case: json["ignoresCase"].as_bool()?,
+            lacks_keys: json["lacksKeys"] == true,
+            arrays: json["arrays"]
+                .as_object()
+                .into_iter()
+                .flatten()
+                .filter_map(|(name, kind)| Some((name.clone(), read_kind(kind)?)))
+                .collect(),
+            ends: serde_json::from_value::<Vec<_>>(json["ends"].clone()).into_iter().flatten().collect(),
+            created_ms,
+            renamed: serde_json::from_value(json["renamed"].clone()).unwrap_or_default(),
             zone: zone.clone(),
         })
     }
 
-    pub(crate) fn fields(&self) -> Vec<(String, DataType)> {
+    pub(crate) fn fields(&self) -> Vec<Field> {
         self.columns
             .iter()
-            .map(|(column, _)| (column.name.clone(), column.kind.data_type(&self.zone)))
+            .map(|(column, _)| super::arrays::field_of(column, &self.arrays, &self.zone))
             .collect()
+    }
+
+    fn is_older_than(&self, record: Truncation) -> bool {
+        self.ends.get(&record.partition).map_or(record.time_ms > self.created_ms, |end| record.offset >= *end)
+    }
+
+    /// The layout for a snapshot with these columns and this key, if it differs in what the view uses.
+    fn migrated(&self, used: &[usize], stated: &Kinds, key: Vec<String>) -> Option<Self> {
+        let is_stated = |basis: Basis| matches!(basis, Basis::Stated | Basis::Places) && !stated.is_empty();
+        let fields =
+            self.columns.iter().enumerate().filter_map(|(index, (column, basis))| match &column.origin {
+                Origin::Field(name) if is_stated(*basis) => Some((index, &**name)),
+                _ => None,
+            });
+        let (indexes, old): (Vec<_>, Vec<_>) = fields.unzip();
+        let new: Vec<&str> = stated.keys().map(String::as_str).collect();
+
+        let mut next = self.clone();
+        let mut differs = false;
+        for (place, &index) in indexes.iter().enumerate().rev().filter(|(_, index)| used.contains(index)) {
+            let (column, basis) = &mut next.columns[index];
+            let own = if *basis == Basis::Places { Kind::Numeric } else { column.kind };
+            let renamed = || {
+                renamed(&old, &new, place).filter(|found| discriminant(&stated[*found]) == discriminant(&own))
+            };
+            let Some(found) = stated.get_index_of(old[place]).or_else(renamed) else {
+                next.columns.remove(index);
+                differs = true;
+                continue;
+            };
+
+            (column.kind, *basis) = match stated[found] {
+                Kind::Numeric if own != Kind::Numeric => {
+                    (Guess::of_decimals(&Shape::Unknown).kind, Basis::Places)
+                }
+                Kind::Numeric => (column.kind, *basis),
+                kind => (kind, Basis::Stated),
+            };
+            if new[found] != old[place] {
+                column.origin = Origin::Field(new[found].to_owned());
+                next.arrays.extend(self.arrays.get(old[place]).map(|item| (new[found].to_owned(), *item)));
+                next.renamed.insert(column.name.clone(), new[found].to_owned());
+                next.renamed.retain(|column, name| column != name);
+            }
+            differs |= next.columns[index] != self.columns[index];
+        }
+
+        if self.unwraps_changes
+            && (self.lacks_keys || !self.primary_key.is_empty())
+            && key != self.primary_key
+        {
+            next.lacks_keys = key.is_empty();
+            next.primary_key = key;
+            differs = true;
+        }
+        differs.then_some(next)
     }
 
     fn places(&self, is_wanted: fn(&Origin) -> bool) -> Vec<usize> {
@@ -261,6 +352,10 @@ impl StoredLayout {
 
     /// The columns that a table of streaming SQL declares as its key, the primary key of a captured table, and those of [`key`](Self::key).
     pub(crate) fn keys(&self) -> Vec<Vec<usize>> {
+        if self.lacks_keys {
+            return Vec::new();
+        }
+
         let has_declared =
             !self.places(|origin| matches!(origin, Origin::KeyColumn | Origin::KeyField(_))).is_empty();
         let declared = self.places(|origin| {
@@ -286,7 +381,7 @@ impl StoredLayout {
         schema: &SchemaRef,
         registry: Option<ServiceClient>,
     ) -> StoredDecoder {
-        let (mut stated, mut guesses) = (super::typing::Kinds::new(), HashMap::new());
+        let (mut stated, mut guesses) = (Kinds::new(), HashMap::new());
         for (Column { kind, origin, .. }, basis) in &self.columns {
             if let Origin::Field(name) = origin {
                 guesses.extend(guess_of(*kind, *basis).map(|guess| (name.clone(), guess)));
@@ -311,7 +406,11 @@ impl StoredLayout {
             primary_key: Vec::new(),
             truncations: BTreeSet::new(),
             ignores_case: self.ignores_case,
-            lacks_keys: false,
+            lacks_keys: self.lacks_keys,
+            may_be_captured: false,
+            is_whole: false,
+            ends: BTreeMap::new(),
+            arrays: Kinds::new(),
             may_lack_originals: false,
             record_bytes: 0,
             problems: Vec::new(),
@@ -330,7 +429,12 @@ impl StoredLayout {
                 (Kind::Long, Origin::Offset),
             ];
             columns.extend(own.map(|(kind, origin)| Column { name: String::new(), kind, origin }));
-            columns.extend(self.key().iter().map(column));
+            let identifying = |key: Column| {
+                if key.origin == Origin::Key { Column { origin: Origin::Identity, ..key } } else { key }
+            };
+            columns.extend(self.key().iter().map(column).map(identifying));
+            let details = [Origin::Partition, Origin::Count, Origin::Misfits];
+            columns.extend(details.map(|origin| Column { name: String::new(), kind: Kind::Long, origin }));
         }
         let decoder = Decoder::new(
             Arc::clone(&layout),
@@ -346,6 +450,8 @@ impl StoredLayout {
             decoder,
             is_latest,
             lacks_reader: self.has_value_schemas,
+            last: None,
+            migration: None,
         }
     }
 }
@@ -365,8 +471,36 @@ impl StoredDecoder {
             decoder.schemas.fetch(ids).await?;
         }
         for record in records.iter().filter(|record| is_wanted(record)) {
-            if self.is_latest { decoder.add_to_state(record) } else { decoder.add(record) }
+            if !self.is_latest {
+                decoder.add(record);
+                continue;
+            }
+
+            let is_new = self.stored.is_older_than(place_of(record));
+            let known = decoder.markers.0.len();
+            decoder.expects_all = is_new && self.stored.unwraps_changes;
+            decoder.add_to_state(record);
+            if let Some(first) =
+                decoder.markers.0.get(known).filter(|marker| is_new && marker.is_first && marker.id != 0)
+            {
+                let name = |place: &usize| Some(decoder.stated.get_index(*place)?.0.clone());
+                let key = match mark_of(record).and_then(|mark| mark.empty) {
+                    Some(places) => places
+                        .iter()
+                        .map(name)
+                        .collect::<Option<_>>()
+                        .unwrap_or_else(|| self.stored.primary_key.clone()),
+                    None => decoder.key_names(record),
+                };
+                let migrated = self.stored.migrated(&self.used, &decoder.stated, key);
+                // A migration that was undone still needs a new build, which ends the warning about it.
+                self.migration = migrated
+                    .or_else(|| self.migration.as_ref().map(|_| self.stored.clone()))
+                    .map(|layout| (first.place, layout));
+            }
         }
+        self.last = records.last().map(place_of).or(self.last);
+
         let notices = Notices::default();
         let rows = decoder.finish(topic, &notices)?;
         Ok(Decoded {
@@ -374,17 +508,22 @@ impl StoredDecoder {
             misfits: notices.total() as i64,
             problems: notices.take(),
             has_overlap: false,
-            is_narrow: self.wider().is_some() || self.decoder.new_truncations().is_some(),
+            markers: std::mem::take(&mut decoder.markers),
+            records: Vec::new(),
+            is_narrow: self.migration.is_some() || self.wider().is_some(),
         })
     }
 
     /// Puts into a source what the records so far have shown.
     pub(crate) fn update(&self, source: &mut ViewSource) {
-        if let Some(wider) = self.wider() {
-            source.layout = wider.to_json();
+        if let Some((start, _)) = self.migration {
+            source.truncations = vec![start];
+            source.awaits_snapshot = Some(0);
         }
-        if let Some(truncations) = self.decoder.new_truncations() {
-            source.truncations = truncations.iter().collect();
+        if let Some((last, mut layout)) = self.migration.clone().or_else(|| self.last.zip(self.wider())) {
+            let end = layout.ends.entry(last.partition).or_default();
+            *end = (last.offset + 1).max(*end);
+            source.layout = layout.to_json();
         }
     }
 

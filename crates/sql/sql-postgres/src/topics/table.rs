@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use datafusion::arrow::array::RecordBatch;
-use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
+use datafusion::arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::catalog::view::ViewTable;
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::stats::Precision;
@@ -16,7 +16,12 @@ use datafusion::common::{Statistics, TableReference};
 use datafusion::datasource::provider_as_source;
 use datafusion::error::{DataFusionError, Result as FusionResult};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::logical_expr::{Expr, LogicalPlanBuilder, TableProviderFilterPushDown, TableType, ident};
+use datafusion::functions_aggregate::sum::sum_udaf;
+use datafusion::functions_window::expr_fn::row_number;
+use datafusion::logical_expr::expr::WindowFunction;
+use datafusion::logical_expr::{
+    Expr, ExprFunctionExt, LogicalPlanBuilder, TableProviderFilterPushDown, TableType, cast, ident,
+};
 use datafusion::physical_expr::{EquivalenceProperties, PhysicalExpr};
 use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
@@ -46,6 +51,10 @@ const INNER_COLUMNS: [(&str, Kind, Origin); 3] = [
     ("\0offset", Kind::Long, Origin::Offset),
     ("\0deleted", Kind::Bool, Origin::IsDeleted),
 ];
+
+/// The further ones for a captured table without a key.
+const KEYLESS_COLUMNS: [(&str, Kind, Origin); 2] =
+    [("\0row", Kind::Text, Origin::Identity), ("\0count", Kind::Long, Origin::Count)];
 
 /// The records of a topic. For `latest`, those with a key and up to its time.
 #[derive(Debug, Clone)]
@@ -102,10 +111,15 @@ impl TopicTable {
                 origin,
             }));
         }
-        let fields: Vec<_> = columns
-            .iter()
-            .map(|column| Field::new(&column.name, column.kind.data_type(&zone), true))
-            .collect();
+        if view.is_latest() && layout.lacks_keys {
+            columns.extend(KEYLESS_COLUMNS.map(|(name, kind, origin)| Column {
+                name: name.to_owned(),
+                kind,
+                origin,
+            }));
+        }
+        let fields: Vec<_> =
+            columns.iter().map(|column| super::arrays::field_of(column, &layout.arrays, &zone)).collect();
         Self { cluster, topic, layout, columns, schema: Arc::new(Schema::new(fields)), view, notices }
     }
 
@@ -123,6 +137,10 @@ impl TopicTable {
     /// The last record of each key, without those that delete it.
     pub(super) fn latest(self) -> Result<Arc<dyn TableProvider>> {
         let name = self.topic.name.clone();
+        // Nothing orders the changes and the snapshots of such a table between partitions.
+        if self.layout.lacks_keys && self.layout.unwraps_changes && self.topic.offsets.len() == 1 {
+            return self.counted_rows();
+        }
         if self.layout.lacks_keys {
             let remedy = format!(
                 "SELECT DISTINCT ON (id) * FROM \"{name}\" ORDER BY id, _time DESC takes the last of each id"
@@ -148,10 +166,41 @@ impl TopicTable {
         Ok(Arc::new(ViewTable::new(plan, None)))
     }
 
+    /// Each row of a table without a key, as often as it was inserted and not deleted.
+    fn counted_rows(self) -> Result<Arc<dyn TableProvider>> {
+        let shown: Vec<Expr> = self
+            .columns
+            .iter()
+            .filter(|column| !column.name.starts_with('\0'))
+            .map(|column| ident(&column.name))
+            .collect();
+        let [_, offset, _] = INNER_COLUMNS.map(|(name, ..)| ident(name));
+        let [row, count] = KEYLESS_COLUMNS.map(|(name, ..)| ident(name));
+        let copies = Expr::from(WindowFunction::new(sum_udaf(), vec![count.clone()]))
+            .partition_by(vec![row.clone()])
+            .build()?;
+        let rank = row_number()
+            .partition_by(vec![row])
+            .order_by(vec![count.sort(false, false), offset.sort(false, false)])
+            .build()?;
+
+        let records = LogicalPlanBuilder::scan(
+            TableReference::bare(&*self.topic.name),
+            provider_as_source(Arc::new(self)),
+            None,
+        )?;
+        let ranked = records.window([rank.alias("\0rank")])?.window([copies.alias("\0copies")])?;
+        let plan = ranked
+            .filter(cast(ident("\0rank"), DataType::Int64).lt_eq(ident("\0copies")))?
+            .project(shown)?
+            .build()?;
+        Ok(Arc::new(ViewTable::new(plan, None)))
+    }
+
     /// Says so if the state lacks records. Returns what the readers must watch for, if that is not known yet.
     async fn check_history(&self) -> Result<Option<Arc<CompactionSigns>>> {
         let name = &self.topic.name;
-        let is_cut = self.topic.offsets.values().any(|range| range.start > 0);
+        let is_cut = !self.layout.is_whole && self.topic.offsets.values().any(|range| range.start > 0);
         if !self.view.is_latest() || self.view == View::Latest && !is_cut {
             return Ok(None);
         }

@@ -1,6 +1,6 @@
 //! Which records of a captured table its `TRUNCATE`s have removed.
 //!
-//! The event comes after the records that it removes, so a reader that meets a new one must begin again.
+//! The event comes after the records that it removes, so a query that meets a new one must begin again.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use ottla_sql_state::views::Truncation;
 
 /// The last truncation of each partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Truncations(BTreeMap<i32, Truncation>);
+pub(crate) struct Truncations(BTreeMap<i32, Truncation>);
 
 /// The truncation, if `event` is one. Its record has no key, since it is about all rows.
 pub(super) fn truncation_of(record: &ConsumerRecord<'_>, event: &str) -> Option<Truncation> {
@@ -36,13 +36,13 @@ impl Truncations {
         *last = truncation.max(*last);
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = Truncation> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = Truncation> {
         self.0.values().copied()
     }
 
     /// Whether the record at this place comes before the last truncation, or after all. Between partitions only the times can tell,
     /// and those may be equal.
-    pub(super) fn order_of(&self, place: Truncation) -> Ordering {
+    pub(crate) fn order_of(&self, place: Truncation) -> Ordering {
         let order = |last: Truncation| match last.partition == place.partition {
             true => place.offset.cmp(&last.offset),
             false => place.time_ms.cmp(&last.time_ms),

@@ -64,6 +64,39 @@ impl Typing<'_> {
         });
         kinds
     }
+
+    /// The arrays in the changed row, each with the kind of its items.
+    pub(super) fn item_kinds(self, schemas: &WriterSchemas) -> Kinds {
+        let mut kinds = Kinds::new();
+        let fields_of =
+            |data_type| if let DataType::Record(fields) = data_type { fields } else { Vec::new() };
+        let event = self.id.and_then(|id| schemas.data_type(id)).map(fields_of).unwrap_or_default();
+        for (name, field) in
+            event.into_iter().filter(|(name, _)| name == "after").flat_map(|(_, row)| fields_of(row))
+        {
+            if let DataType::List(item) = field {
+                kinds.insert(name, Kind::from(&*item));
+            }
+        }
+
+        for field in envelope_fields(self.envelope, true).iter().filter(|field| field["type"] == "array") {
+            kinds.extend(
+                field["field"]
+                    .as_str()
+                    .map(|name| (name.to_owned(), envelope_kind(&field["items"], TypeRules::Current))),
+            );
+        }
+
+        let _ = members::each(str::from_utf8(self.header).unwrap_or_default(), |name, value| {
+            let mut words = value.trim_matches('"').split(':');
+            if words.next() == Some("array") {
+                // Earlier releases did not name the type of the items.
+                let item = [words.next().or(Some("string")), words.next(), words.next(), words.next()];
+                kinds.insert(name.into_owned(), connect_kind(item));
+            }
+        });
+        kinds
+    }
 }
 
 impl<T> Typings<T> {
@@ -107,24 +140,26 @@ pub(super) fn registered_kinds(data_type: &DataType, is_of_changes: bool, rules:
     fields.iter().map(|(name, field)| (name.clone(), kind(field))).collect()
 }
 
-fn envelope_kinds(schema: &str, is_of_changes: bool, rules: TypeRules) -> Kinds {
-    let schema: Value = serde_json::from_str(schema).unwrap_or_default();
-    let mut fields = schema["fields"].as_array();
+fn envelope_fields(schema: &str, is_of_changes: bool) -> Vec<Value> {
+    let fields = |schema: &Value| schema["fields"].as_array().cloned().unwrap_or_default();
+    let outer = fields(&serde_json::from_str(schema).unwrap_or_default());
     if is_of_changes {
-        fields = fields
-            .and_then(|fields| fields.iter().find(|field| field["field"] == "after")?["fields"].as_array());
+        outer.iter().find(|field| field["field"] == "after").map(fields).unwrap_or_default()
+    } else {
+        outer
     }
-    let kind = |field: &Value| {
-        let (name, parameters) = (field["name"].as_str().and_then(Logical::short_name), &field["parameters"]);
-        let name = name.filter(|name| rules == TypeRules::Current || LEGACY_NAMES.contains(name));
-        let (scale, precision) =
-            (parameters["scale"].as_str(), parameters["connect.decimal.precision"].as_str());
-        Some((
-            field["field"].as_str()?.to_owned(),
-            connect_kind([field["type"].as_str(), name, scale, precision]),
-        ))
-    };
-    fields.into_iter().flatten().filter_map(kind).collect()
+}
+
+fn envelope_kinds(schema: &str, is_of_changes: bool, rules: TypeRules) -> Kinds {
+    let kind = |field: &Value| Some((field["field"].as_str()?.to_owned(), envelope_kind(field, rules)));
+    envelope_fields(schema, is_of_changes).iter().filter_map(kind).collect()
+}
+
+fn envelope_kind(field: &Value, rules: TypeRules) -> Kind {
+    let name = field["name"].as_str().and_then(Logical::short_name);
+    let name = name.filter(|name| rules == TypeRules::Current || LEGACY_NAMES.contains(name));
+    let parameter = |name: &str| field["parameters"][name].as_str();
+    connect_kind([field["type"].as_str(), name, parameter("scale"), parameter("connect.decimal.precision")])
 }
 
 fn connect_kind([written, name, scale, precision]: [Option<&str>; 4]) -> Kind {

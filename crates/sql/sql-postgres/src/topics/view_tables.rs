@@ -38,7 +38,7 @@ impl Moment {
         }
 
         let names = self.names().await?;
-        let (topic, _) = names.resolve(name)?;
+        let Ok((topic, _)) = names.resolve(name) else { return Ok(None) };
         if names.declarations.is_none() || self.cluster.source.sql.is_none() {
             // As a plain topic, a view would show all rows that it has ever had.
             let part = format!("query_{QUERY_PREFIX}{topic}_");
@@ -130,30 +130,36 @@ impl Moment {
             && let Some(described) = Box::pin(self.view(name)).await?
         {
             let (topic, view) = (described.name.clone(), Some(described.shape.clone()));
-            return Ok(ViewSource {
-                written,
-                topic,
-                is_latest: true,
-                layout: Value::Null,
-                view,
-                truncations: Vec::new(),
-            });
+            return Ok(ViewSource { written, topic, is_latest: true, view, ..ViewSource::default() });
         }
-        let (topic, declaration) = self.names().await?.resolve(name)?;
-        let is_latest = view == View::Latest
-            || view == View::Named && declaration.is_some_and(|declared| declared.is_table_named(name));
+        let (topic, layout, counted) = Box::pin(self.records(name, view)).await?;
+        let is_latest = counted.is_latest();
         if is_latest {
             // It refuses records without keys.
             self.table(name, view, extras).await?;
         }
-        let (topic, records, state) = self.topic(topic, declaration).await?;
-        let layout = if is_latest { state } else { records };
+        let is_cut = topic.offsets.values().any(|range| range.start > 0);
+        if is_latest && is_cut && !layout.is_whole && !self.cluster.cleanup(&topic.name).await?.only_compacts
+        {
+            self.notices.add(format!(
+                "retention has removed the first records of {}, so keys without a later record are missing",
+                topic.name
+            ));
+        }
+
         layout.problems.iter().for_each(|problem| self.notices.add(format!("{}: {problem}", topic.name)));
         if layout.may_lack_originals && view == View::Named && !is_latest {
             self.notices.add(repeated_rows_notice(&topic.name));
         }
         let truncations = layout.truncations.iter().copied().collect::<Truncations>().iter().collect();
         let layout = StoredLayout::new(&layout, extras, topic.size() == 0, &self.zone).to_json();
-        Ok(ViewSource { written, topic: topic.name.clone(), is_latest, layout, view: None, truncations })
+        Ok(ViewSource {
+            written,
+            topic: topic.name.clone(),
+            is_latest,
+            layout,
+            truncations,
+            ..ViewSource::default()
+        })
     }
 }

@@ -1,5 +1,7 @@
 //! The steps of a view, each after those that it reads.
 
+use std::any::Any;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, RecordBatch, StringArray};
@@ -11,7 +13,7 @@ use ottla_sql_state::views::{Circuit, CircuitTask, Definition, Progress, Scan, S
 
 use super::delta::Formula;
 use super::index::{self, RowIndex};
-use super::operators::result::{Keys, ViewRows};
+use super::operators::result::{Keys, ViewRows, numbered_key, row_name};
 use super::operators::{Operator, Place};
 use super::source::SourcePlan;
 use super::task::ViewTask;
@@ -72,6 +74,12 @@ impl From<QueryError> for Failure {
 }
 
 impl ViewCircuit {
+    fn of(circuit: &dyn Circuit) -> Result<&Self> {
+        (circuit as &dyn Any)
+            .downcast_ref()
+            .ok_or_else(|| QueryError::unsupported("the state of another kind of view"))
+    }
+
     pub(super) const fn result_space(&self) -> Space {
         Space(self.nodes.len() - 1, 0)
     }
@@ -116,6 +124,45 @@ impl Circuit for ViewCircuit {
 
     fn follows_clock(&self) -> bool {
         self.nodes.iter().any(|node| matches!(&node.work, Work::Run(operator) if operator.follows_clock()))
+    }
+
+    fn has_query(&self, query: &str) -> bool {
+        super::statement::is_same_query(&self.definition.query, query)
+    }
+
+    fn period_of(&self, topic: &str, now: i64) -> Option<i64> {
+        self.period(topic, now)
+    }
+
+    fn plan_inheritance(
+        &self,
+        old: &dyn Circuit,
+        topics: &mut BTreeSet<String>,
+        after_clock_step: bool,
+    ) -> Result<(), Failure> {
+        Ok(self.check_inheritance(Self::of(old)?, topics, after_clock_step)?)
+    }
+
+    fn inherit(
+        &self,
+        old: &dyn Circuit,
+        entries: &Committed,
+        (number, count): (i32, i32),
+        each: &mut dyn FnMut(i32, Vec<u8>) -> bool,
+    ) -> Result<i64, Failure> {
+        Ok(self.convert_state(Self::of(old)?, entries, Place { number, count }, each)?)
+    }
+
+    fn inherits_source(&self, source: usize) -> bool {
+        self.sources.get(source).is_some_and(|source| self.definition.sources[source.index].is_inherited)
+    }
+
+    fn numbered_key(&self, task: i32, number: i64) -> Vec<u8> {
+        numbered_key(task, number)
+    }
+
+    fn number_of(&self, key: &[u8]) -> Option<i64> {
+        row_name(key)?.parse().ok()
     }
 
     fn row(&self, entries: &Committed, progress: &Progress, key: &[u8]) -> Result<StoredRow, Failure> {

@@ -146,6 +146,7 @@ impl ViewClient<'_> {
     ) -> Result<()> {
         let body = json!({
             "definition": definition.to_json(), "partitions": view.partitions, "replace": view.replaces, "ifNotExists": view.if_not_exists,
+            "retentionMs": view.retention_ms, "discardHistory": view.discards_history,
         });
         let answer = self.post("create", body, 3 * TIMEOUT).await?;
         texts(&answer["warnings"]).into_iter().for_each(|warning| notices.add(warning));
@@ -168,6 +169,13 @@ impl ViewClient<'_> {
             .await?;
         texts(&answer["warnings"]).into_iter().for_each(|warning| notices.add(warning));
         Ok(())
+    }
+
+    /// Returns whether a connector is going to write all rows of this topic's table again.
+    pub(crate) async fn request_snapshot(self, topic: &str) -> bool {
+        self.post("snapshot", json!({ "topic": topic }), TIMEOUT)
+            .await
+            .is_ok_and(|answer| answer["requested"] == true)
     }
 
     /// Waits until the view has all records that its sources have now.

@@ -19,6 +19,7 @@ use super::client::{ViewClient, ViewDescription};
 use super::compile::{condition, session_json};
 use super::json::Fields;
 use super::selection::Selection;
+use super::statement::is_same_query;
 use super::statement::{CreateView, ViewStatement, quoted};
 use super::subscription::Subscription;
 use super::transaction::no_rename;
@@ -66,15 +67,15 @@ impl Planner {
         let server = ViewClient(&cluster);
         match statement {
             ViewStatement::Create(view) => {
-                let circuit = self.circuit(view).await?;
-                server.create(view, &circuit.definition, &notices).await?;
+                let definition = self.circuit_or_stored(view).await?.definition;
+                server.create(view, &definition, &notices).await?;
             }
             ViewStatement::Drop { names, if_exists, cascades } => {
                 server.drop(names, *if_exists, *cascades, &notices).await?
             }
             ViewStatement::Refresh(name) => server.wait(name, &notices).await?,
             ViewStatement::Rename { from, .. } => return Err(no_rename(from)),
-            ViewStatement::ExplainCreate(view) => return explained(&self.circuit(view).await?),
+            ViewStatement::ExplainCreate(view) => return explained(&self.circuit_or_stored(view).await?),
             ViewStatement::Explain(name) => {
                 let hidden = || {
                     QueryError::new(
@@ -107,7 +108,33 @@ impl Planner {
                 format!("{name} is no materialized view; SHOW MATERIALIZED VIEWS lists them"),
             )
         };
-        self.moment.view(name).await?.ok_or_else(missing)
+        let view = self.moment.view(name).await?;
+        if view.is_none() && !self.moment.has_table(name).await? {
+            return Err(QueryError::new(
+                code::NO_TABLE,
+                format!("relation \"{name}\" does not exist; SHOW MATERIALIZED VIEWS lists the views"),
+            ));
+        }
+        view.ok_or_else(missing)
+    }
+
+    /// The sources of an unchanged view may no longer have the records that show their columns.
+    async fn circuit_or_stored(&mut self, view: &CreateView) -> Result<ViewCircuit> {
+        match self.circuit(view).await {
+            Err(error) => ViewCircuit::new(&self.unchanged(view).await.ok_or(error)?),
+            planned => planned,
+        }
+    }
+
+    /// The stored definition, if a statement only repeats it.
+    async fn unchanged(&self, view: &CreateView) -> Option<Definition> {
+        let stored = self.moment.view(&view.name).await.ok()??.definition.clone()?;
+        let is_same = (view.replaces || view.if_not_exists)
+            && !view.discards_history
+            && is_same_query(&stored.query, &view.query)
+            && (&stored.column_names, &stored.declared_key, stored.is_distributed)
+                == (&view.columns, &view.key, view.is_distributed);
+        is_same.then_some(stored)
     }
 
     /// Plans a new view, with the columns that its sources have now.

@@ -27,7 +27,7 @@ use super::operators::latest::Latest;
 use super::operators::result::{Keys, ViewRows};
 use super::operators::unnest::Unnest;
 use super::operators::{Arrangement, Operator, Route};
-use super::source::{self, KEY, SourcePlan, SourceTable, TIME, not_constant};
+use super::source::{self, DETAILS, KEY, SourcePlan, SourceTable, TIME, not_constant};
 use super::{codec, now, refusal, subqueries};
 use crate::cells::plain_type;
 use crate::dialect::{self, Bound, Known, Need, Request, plans, rules};
@@ -63,6 +63,7 @@ pub(super) struct Compiler<'a> {
     sources: BTreeMap<usize, (Vec<usize>, Rows)>,
     /// All that decides the meaning of the state.
     outline: String,
+    keeps_null_keys: bool,
 }
 
 /// What a definition stores of the session that creates it.
@@ -149,6 +150,7 @@ impl ViewCircuit {
                 stores: Vec::new(),
                 sources: BTreeMap::new(),
                 outline: String::new(),
+                keeps_null_keys: definition.rules.keeps_null_keys,
             };
             let sources = compiler.read_sources(&plan, definition)?;
             let rows = compiler.plan(&plan)?;
@@ -317,7 +319,7 @@ impl Compiler<'_> {
             if plan.is_latest {
                 let place = |column: &usize| plan.used.iter().position(|own| own == column);
                 let keys = table.keys.iter().filter_map(|key| key.iter().map(place).collect()).collect();
-                rows = self.latest(&rows, &plan, keys)?;
+                rows = self.latest(&rows, &plan, keys, source.awaits_snapshot)?;
                 self.note_state(
                     format!("latest rows of {}", source.topic),
                     "the row of each key",
@@ -330,8 +332,16 @@ impl Compiler<'_> {
         Ok(plans)
     }
 
-    fn latest(&mut self, records: &Rows, source: &SourcePlan, keys: Vec<Vec<usize>>) -> Result<Rows> {
-        let (all, width) = (records.columns(), source.used.len());
+    fn latest(
+        &mut self,
+        records: &Rows,
+        source: &SourcePlan,
+        keys: Vec<Vec<usize>>,
+        awaits_snapshot: Option<i64>,
+    ) -> Result<Rows> {
+        let width = source.used.len();
+        let mut all = records.columns();
+        let details = all.split_off(all.len() - DETAILS);
         let input = Arrangement {
             key: all[width + KEY..].to_vec(),
             order: all[width + TIME..width + KEY].to_vec(),
@@ -346,7 +356,17 @@ impl Compiler<'_> {
             growth: Growth::Keys,
             ..*records
         };
-        self.run(Latest(input.clone()), &[(records, &input)], "latest", rows)
+
+        // Entries may lack the details, so these do not change the fingerprint.
+        let mut detailed = input.clone();
+        detailed.order.extend(details);
+        detailed.directions.resize(detailed.order.len(), SortOptions::default());
+        self.run(
+            Latest { input: detailed, source: source.index, awaits_snapshot },
+            &[(records, &input)],
+            "latest",
+            rows,
+        )
     }
 
     pub(super) fn plan(&mut self, plan: &LogicalPlan) -> Result<Rows> {
@@ -470,7 +490,8 @@ impl Compiler<'_> {
             shown(join.on.iter().map(|(own, _)| own))
         };
         self.note_state(format!("join{by}"), "the rows of both sides", left.growth.max(right.growth));
-        let operator = Join { sides: sides.clone(), kind, condition: of_pairs };
+        let keeps_null_keys = [&left, &right].map(|side| side.is_append_only && self.keeps_null_keys);
+        let operator = Join { sides: sides.clone(), kind, condition: of_pairs, keeps_null_keys };
         let rows =
             self.run(operator, &[(&left, &sides[0]), (&right, &sides[1])], &format!("join {kind:?}"), rows)?;
         match join.filter.as_ref().filter(|_| kind == JoinType::Inner) {

@@ -7,6 +7,8 @@ use datafusion::arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatc
 use datafusion::arrow::compute::{concat, filter_record_batch};
 use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::physical_expr::PhysicalExpr;
+use ottla_client::consumer::ConsumerRecord;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::changes::{Change, Changes};
 use super::codec::decode;
@@ -29,6 +31,21 @@ pub(super) struct Formula {
 pub(super) struct Delta {
     pub(super) rows: RecordBatch,
     pub(super) weights: Vec<i64>,
+    /// The record of each row. It is empty behind the first operator.
+    pub(super) records: Vec<RecordId>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RecordId {
+    pub(super) offset: i64,
+    /// A hash of its key, which is too short to reveal that.
+    pub(super) key_hash: Option<u8>,
+}
+
+impl RecordId {
+    pub(super) fn of(record: &ConsumerRecord<'_>) -> Self {
+        Self { offset: record.offset().0, key_hash: record.key().map(|key| xxh3_64(key) as u8) }
+    }
 }
 
 /// The rows of a step for which the query fails. They are left out when they come and when they go, so the others stay right.
@@ -36,6 +53,8 @@ pub(super) struct Delta {
 pub(super) struct Failures {
     pub(super) weight: i64,
     pub(super) first: Option<String>,
+    /// The record of that first row, if it is known.
+    pub(super) record: Option<RecordId>,
 }
 
 impl Failures {
@@ -92,6 +111,10 @@ impl Formula {
 }
 
 impl Delta {
+    pub(super) const fn new(rows: RecordBatch, weights: Vec<i64>) -> Self {
+        Self { rows, weights, records: Vec::new() }
+    }
+
     pub(super) fn of(changes: &Changes, schema: &SchemaRef, failures: &mut Failures) -> Result<Self> {
         let mut all: Vec<Change<'_>> = changes.iter().collect();
         let rows = match decoded(schema, all.iter().map(Change::row)) {
@@ -105,7 +128,7 @@ impl Delta {
             }
             rows => rows?,
         };
-        Ok(Self { rows, weights: all.iter().map(|change| change.weight).collect() })
+        Ok(Self::new(rows, all.iter().map(|change| change.weight).collect()))
     }
 
     /// The values of formulas. A row for which one of them fails gets the weight 0.
@@ -142,6 +165,9 @@ impl Delta {
                     ranges.extend([(start + count / 2, count - count / 2), (start, count / 2)])
                 }
                 Err(error) => {
+                    if failures.first.is_none() && self.weights.get(start).is_some_and(|weight| *weight > 0) {
+                        failures.record = self.records.get(start).copied();
+                    }
                     self.weights[start..start + count]
                         .iter_mut()
                         .for_each(|weight| failures.add(std::mem::take(weight), &error));
@@ -167,6 +193,8 @@ impl Delta {
         if self.weights.contains(&0) {
             let counts = self.weights.iter().map(|weight| Some(*weight != 0)).collect();
             self.rows = filter_record_batch(&self.rows, &counts)?;
+            let mut weights = self.weights.iter();
+            self.records.retain(|_| weights.next() != Some(&0));
             self.weights.retain(|weight| *weight != 0);
         }
         Ok(self)

@@ -92,8 +92,7 @@ mod tests {
             topic: "t".to_owned(),
             is_latest,
             layout: layout.clone(),
-            view: None,
-            truncations: Vec::new(),
+            ..ViewSource::default()
         };
         let (sources, session) =
             ([("name", false), ("latest", true)].map(source).into(), json!({ "zone": "UTC" }));

@@ -10,7 +10,7 @@ use futures_util::FutureExt;
 use ottla_client::TopicPartition;
 use ottla_client::consumer::PartitionRecords;
 use ottla_record::{Offset, Timestamp};
-use ottla_sql_state::views::{Definition, ViewSource};
+use ottla_sql_state::views::{BuildRules, Definition, ViewSource};
 use serde_json::{Value, json};
 use sqllogictest::{DB, DBOutput, DefaultColumnType, Runner};
 
@@ -40,8 +40,7 @@ fn source(table: &str) -> ViewSource {
         topic: table.to_owned(),
         is_latest: true,
         layout,
-        view: None,
-        truncations: Vec::new(),
+        ..ViewSource::default()
     }
 }
 
@@ -152,4 +151,74 @@ fn windows_equal_postgresql() {
 #[test]
 fn subqueries_equal_postgresql() {
     replay(include_str!("answers/subqueries.slt"));
+}
+
+/// The column `v` of the topic `a` has this kind; `b` has only its latest rows.
+fn widening_view(query: &str, kind: &Value, seed: u64) -> SimulatedView {
+    let mut sources =
+        ["a", "b"].map(|name| ViewSource { is_latest: name == "b", is_inherited: true, ..source(name) });
+    sources.iter_mut().for_each(|source| source.layout["columns"][2][1] = kind.clone());
+    let rules = BuildRules { keeps_null_keys: true, ..BuildRules::default() };
+    let definition = Definition {
+        query: query.to_owned(),
+        sources: sources.into(),
+        session: json!({ "zone": "UTC" }),
+        rules,
+        ..Definition::default()
+    };
+    SimulatedView::new(&definition, seed as i32 + 1, PARTITIONS, seed).unwrap()
+}
+
+#[test]
+fn inherited_state_equals_a_build_from_all_records() {
+    let queries = [
+        "select count(*), sum(v), avg(v), min(v), max(k), sum(v) / 4 as quarter from a",
+        "select k, count(distinct v), sum(distinct v), array_agg(v order by id desc), max(v) filter (where id > 1) from a group by k",
+        "select v, count(*) from a group by rollup (v)",
+        "select a.id, a.v, b.v as other from a left join b on a.k = b.k",
+        "select count(*) from a join b on a.v = b.v",
+        "select id, v from a order by v desc, id limit 3",
+        "select id, sum(v) over (partition by k order by id) from a",
+        "select sum(v) from a where _time > now() - interval '1 hour'",
+    ];
+    for (query, (seed, kind)) in queries
+        .iter()
+        .flat_map(|query| [(query, (0, json!("double"))), (query, (2, json!(["decimal", 20, 2, false])))])
+    {
+        let mut database = Database::default();
+        database.views.insert("whole".to_owned(), widening_view(query, &kind, seed));
+        database.views.insert("heir".to_owned(), widening_view(query, &json!("long"), seed));
+        database
+            .execute(
+                "insert into a values (1, 'x', 3), (2, 'x', 3), (3, 'y', -7), (4, null, 10), (5, 'y', null)",
+            )
+            .unwrap();
+        database.execute("insert into b values (1, 'x', 3), (2, 'z', 10)").unwrap();
+
+        let mut old = database.views.insert("heir".to_owned(), widening_view(query, &kind, seed)).unwrap();
+        old.rows().unwrap();
+        database.views.get_mut("heir").unwrap().inherit(&old).expect(query);
+        database.execute("insert into a values (6, 'x', 3), (7, 'y', 4.5)").unwrap();
+        database.execute("insert into b values (1, 'y', 4.5)").unwrap();
+
+        let [heir, whole] = ["heir", "whole"].map(|name| {
+            let mut rows = database.views.get_mut(name).unwrap().rows().unwrap();
+            rows.sort_unstable();
+            rows.join("\n")
+        });
+        assert_eq!(heir, whole, "{query} with {kind}");
+    }
+}
+
+#[test]
+fn state_that_lacks_rows_is_not_inherited() {
+    for (query, cause) in [
+        ("select sum(v) from (select v from a union all select v from b) both_tables", "UNION"),
+        ("select sum(v) from a where _time < now()", "whose time has come"),
+    ] {
+        let error = widening_view(query, &json!("double"), 0)
+            .inherit(&widening_view(query, &json!("long"), 0))
+            .unwrap_err();
+        assert!(error.contains(cause), "{error}");
+    }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ottla_client::consumer::ConsumerRecord;
 use ottla_sql_state::state::{KeyValues, Memory, StoreSpec, TaskState};
-use ottla_sql_state::views::{Circuit, Definition, Progress, ViewRecord, ViewTask};
+use ottla_sql_state::views::{Circuit, Definition, Progress, ViewRecord, ViewTask, split_order};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::compile::context_of;
@@ -95,6 +95,23 @@ impl SimulatedView {
             random: seed,
             now: 0,
         })
+    }
+
+    /// Takes over the state of another view, whose changes must all have arrived.
+    #[cfg(test)]
+    pub(super) fn inherit(&mut self, old: &Self) -> Result<(), String> {
+        let mut topics = self.definition().topics().into_iter().map(str::to_owned).collect();
+        self.circuit.plan_inheritance(&*old.circuit, &mut topics, false).map_err(|failure| failure.0)?;
+        for (number, task) in (0..old.count).zip(&old.tasks) {
+            let send = &mut |task, changes| {
+                self.in_flight.push((task, changes));
+                true
+            };
+            self.circuit
+                .inherit(&*old.circuit, &task.state.committed(), (number, old.count), send)
+                .map_err(|failure| failure.0)?;
+        }
+        self.rows().map(drop)
     }
 
     /// The definition with its columns.
@@ -197,7 +214,10 @@ impl SimulatedView {
     fn publish(&mut self, records: Vec<ViewRecord>) -> Result<(), String> {
         let mut keys = BTreeSet::new();
         for (key, value) in records {
-            let value = value.map(String::from_utf8).transpose().map_err(|error| error.to_string())?;
+            let value = value
+                .map(|value| String::from_utf8(split_order(&value).0.to_vec()))
+                .transpose()
+                .map_err(|error| error.to_string())?;
             if self.rows.remove(&key) == value || !keys.insert(key.clone()) {
                 return Err(format!("{value:?} is no net change of {}", String::from_utf8_lossy(&key)));
             }
@@ -240,7 +260,8 @@ impl SimulatedView {
         let sum = |count: fn(&Progress) -> i64| {
             self.tasks.iter().map(|task| count(&task.view.progress)).sum::<i64>()
         };
-        match (sum(|progress| progress.left_out), sum(|progress| progress.misfits)) {
+        match (sum(|progress| progress.left_out), sum(|progress| progress.misfits + progress.latest_misfits))
+        {
             (0, 0) => Ok(self.rows.values().map(String::as_str).collect()),
             (rows, values) => {
                 Err(format!("{rows} rows are left out, and {values} values: {:?}", self.problems.last()))

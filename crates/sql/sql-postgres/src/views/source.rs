@@ -14,18 +14,22 @@ use ottla_service::ServiceClient;
 use ottla_sql_state::views::{Truncation, ViewSource};
 use serde_json::{Value, json};
 
-use super::delta::{batch, schema_of};
+use super::delta::{RecordId, batch, schema_of};
 use super::json::{Fields, fields_of, read_objects};
 use super::refusal;
 use crate::dialect::TableName;
 use crate::error::{QueryError, Result, code};
 use crate::functions::Context;
+use crate::topics::markers::Markers;
 use crate::topics::{StoredDecoder, StoredLayout, View, is_overlap, is_repeated};
 
 /// Of the columns that a source of latest rows has after those in use: whether the record deletes its key, its time, and its offset. The
 /// columns of the key follow.
 pub(super) const TIME: usize = 1;
 pub(super) const KEY: usize = 3;
+
+/// The number of columns after the key: the record's partition, the count of a row without a key, and its values that have not fitted.
+pub(super) const DETAILS: usize = 3;
 
 /// Stands for a source in the plan.
 #[derive(Debug)]
@@ -63,6 +67,7 @@ pub(super) struct SourcePlan {
 pub(super) struct SourceReader {
     schema: SchemaRef,
     decoder: Decoder,
+    is_latest: bool,
     skips_repeated: bool,
 }
 
@@ -78,7 +83,10 @@ pub(crate) struct Decoded {
     pub(crate) problems: Vec<String>,
     /// Whether the view may have had some of the rows before.
     pub(crate) has_overlap: bool,
-    /// Whether a column needs a wider type for them, or one of them truncates the table.
+    pub(crate) markers: Markers,
+    /// See [`Delta::records`](super::delta::Delta::records).
+    pub(crate) records: Vec<RecordId>,
+    /// Whether they need other columns than the view has.
     pub(crate) is_narrow: bool,
 }
 
@@ -103,7 +111,11 @@ impl SourceTable {
             let fields = fields_of(shape, context)?;
             let place = |name: &String| fields.iter().position(|(own, _)| own == name);
             let key = shape.key.as_ref().and_then(|key| key.iter().map(place).collect());
-            (fields.clone(), Format::View(fields), key.into_iter().collect())
+            (
+                fields.iter().map(|(name, data_type)| Field::new(name, data_type.clone(), true)).collect(),
+                Format::View(fields),
+                key.into_iter().collect(),
+            )
         } else {
             let unknown = || {
                 QueryError::new(
@@ -111,12 +123,12 @@ impl SourceTable {
                     format!("this release cannot read {} as the view says", source.topic),
                 )
             };
-            let layout = StoredLayout::from_json(&source.layout, context.zone()).ok_or_else(unknown)?;
+            let layout = StoredLayout::from_json(&source.layout, context.zone(), context.now / 1000)
+                .ok_or_else(unknown)?;
             let keys = if source.is_latest { layout.keys() } else { Vec::new() };
             (layout.fields(), Format::Topic(layout), keys)
         };
-        let fields: Vec<_> =
-            fields.into_iter().map(|(name, data_type)| Field::new(name, data_type, true)).collect();
+
         Ok(Self { index, schema: Arc::new(Schema::new(fields)), format, keys })
     }
 
@@ -129,6 +141,7 @@ impl SourceTable {
                 Format::Topic(layout) => types.extend(layout.key_types()),
                 Format::View(_) => types.push(DataType::Binary),
             }
+            types.extend([const { DataType::Int64 }; DETAILS]);
         }
         let (index, is_latest, format) = (self.index, source.is_latest, self.format.clone());
         SourcePlan {
@@ -185,7 +198,12 @@ impl SourcePlan {
                 Decoder::View(self.used.iter().map(|index| fields[*index].clone()).collect())
             }
         };
-        SourceReader { schema: Arc::clone(&self.schema), decoder, skips_repeated: self.skips_repeated }
+        SourceReader {
+            schema: Arc::clone(&self.schema),
+            decoder,
+            is_latest: self.is_latest,
+            skips_repeated: self.skips_repeated,
+        }
     }
 
     /// Gives the rows no earlier time than the records before them had, which another task may have decoded.
@@ -205,9 +223,15 @@ impl SourceReader {
     pub(super) async fn read(&mut self, records: &[ConsumerRecord<'_>]) -> Result<Decoded> {
         let fields = match &mut self.decoder {
             Decoder::Topic(decoder) => {
-                let decoded =
-                    decoder.read(records, |record| !(self.skips_repeated && is_repeated(record))).await?;
+                let is_wanted = |record: &ConsumerRecord<'_>| !(self.skips_repeated && is_repeated(record));
+                let decoded = decoder.read(records, is_wanted).await?;
+                if let Some(of_rows) = decoded.rows.columns().last().filter(|_| self.is_latest) {
+                    // The operator counts these for as long as their rows exist.
+                    let counted: i64 = of_rows.as_primitive::<Int64Type>().values().iter().sum();
+                    return Ok(Decoded { misfits: decoded.misfits - counted, ..decoded });
+                }
                 return Ok(Decoded {
+                    records: records.iter().filter(|record| is_wanted(record)).map(RecordId::of).collect(),
                     has_overlap: self.skips_repeated && records.iter().any(is_overlap),
                     ..decoded
                 });
@@ -217,12 +241,23 @@ impl SourceReader {
         let values = records
             .iter()
             .map(|record| record.value().map(|value| str::from_utf8(value).unwrap_or_default()));
-        let (mut columns, misfits) = read_objects(values, fields)?;
-        let own: [ArrayRef; 4] = [
+        let (mut columns, misfits) = read_objects(values.clone(), fields)?;
+        let of_row = |value| {
+            if misfits == 0 {
+                Ok(0)
+            } else {
+                read_objects([value].into_iter(), fields).map(|(_, count)| count)
+            }
+        };
+        let zeros = Arc::new(Int64Array::from_value(0, records.len()));
+        let own: [ArrayRef; KEY + 1 + DETAILS] = [
             Arc::new(records.iter().map(|record| Some(record.value().is_none())).collect::<BooleanArray>()),
-            Arc::new(Int64Array::from_value(0, records.len())),
+            Arc::clone(&zeros) as _,
             Arc::new(Int64Array::from_iter_values(records.iter().map(|record| record.offset().0))),
             Arc::new(records.iter().map(ConsumerRecord::key).collect::<BinaryArray>()),
+            Arc::clone(&zeros) as _,
+            zeros,
+            Arc::new(Int64Array::from(values.map(of_row).collect::<Result<Vec<_>>>()?)),
         ];
         columns.extend(own);
         let problem = |record: &ConsumerRecord<'_>| {
@@ -231,7 +266,9 @@ impl SourceReader {
         let problems = records.first().filter(|_| misfits > 0).map(problem).into_iter().collect();
         Ok(Decoded {
             rows: batch(&self.schema, columns, records.len())?,
-            misfits,
+            misfits: 0,
+            markers: Markers::default(),
+            records: Vec::new(),
             problems,
             is_narrow: false,
             has_overlap: false,

@@ -1,9 +1,15 @@
 //! The statements about materialized views.
 
-use super::index_statement::IndexStatement;
-use crate::error::{QueryError, Result, code};
+use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
+use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
 
-const CREATE: &str = "CREATE [OR REPLACE] MATERIALIZED VIEW [IF NOT EXISTS] name [(columns)] [WITH (key = 'columns', partitions = n, distributed = true)] AS query";
+use super::index_statement::IndexStatement;
+use crate::cells::Cell;
+use crate::error::{QueryError, Result, code};
+use crate::functions::intervals;
+use crate::times::DAY;
+
+const CREATE: &str = "CREATE [OR REPLACE] MATERIALIZED VIEW [IF NOT EXISTS] name [(columns)] [WITH (key = 'columns', partitions = n, distributed = true, retention = '7 days', discard_history = true)] AS query";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ViewStatement {
@@ -39,6 +45,10 @@ pub(crate) struct CreateView {
     pub(crate) key: Vec<String>,
     pub(crate) partitions: Option<i32>,
     pub(crate) is_distributed: bool,
+    /// How long its topic keeps a row.
+    pub(crate) retention_ms: Option<i64>,
+    /// Whether a replacement is built even if it is unchanged, or loses the rows of expired records.
+    pub(crate) discards_history: bool,
     pub(crate) query: String,
     pub(crate) replaces: bool,
     pub(crate) if_not_exists: bool,
@@ -55,6 +65,27 @@ pub(super) fn usage(right: &str) -> QueryError {
 
 pub(crate) fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// A month has 30 days.
+fn milliseconds(interval: &str) -> Option<i64> {
+    let Cell::Interval(months, days, micros) = intervals::parse(interval)? else { return None };
+    Some((i64::from(months) * 30 + i64::from(days)) * (DAY / 1000) + micros / 1000)
+}
+
+/// Whether two queries differ only in white space, comments and the case of unquoted words.
+pub(super) fn is_same_query(one: &str, other: &str) -> bool {
+    let tokens = |text| {
+        let tokens = Tokenizer::new(&PostgreSqlDialect {}, text).tokenize().ok()?;
+        Some(Vec::from_iter(tokens.into_iter().filter_map(|token| match token {
+            Token::Whitespace(_) => None,
+            Token::Word(word) if word.quote_style.is_none() => {
+                Some(Token::make_word(&word.value.to_ascii_lowercase(), None))
+            }
+            other => Some(other),
+        })))
+    };
+    one == other || tokens(one).is_some_and(|own| Some(own) == tokens(other))
 }
 
 /// Takes a name from the start of some words. As in queries, the dots in the name of a topic need no quotes.
@@ -210,6 +241,12 @@ impl CreateView {
                     view.partitions = Some(count)
                 }
                 ["distributed", "=", value] if let Ok(value) = value.parse() => view.is_distributed = value,
+                ["discard_history", "=", value] if let Ok(value) = value.parse() => {
+                    view.discards_history = value
+                }
+                ["retention", "=", period] if let Some(period @ 1..) = milliseconds(period) => {
+                    view.retention_ms = Some(period)
+                }
                 _ => return Err(usage(CREATE)),
             }
         }
@@ -239,7 +276,9 @@ impl CreateView {
             (!self.key.is_empty()).then(|| format!("key = '{}'", self.key.join(",").replace('\'', "''")));
         let partitions = self.partitions.map(|count| format!("partitions = {count}"));
         let distributed = self.is_distributed.then(|| "distributed = true".to_owned());
-        let options = [key, partitions, distributed].into_iter().flatten().collect();
+        let retention = self.retention_ms.map(|period| format!("retention = '{period} milliseconds'"));
+        let discards = self.discards_history.then(|| "discard_history = true".to_owned());
+        let options = [key, partitions, distributed, retention, discards].into_iter().flatten().collect();
         format!(
             "CREATE {}MATERIALIZED VIEW {}{}{}{} AS {}{}",
             word(self.replaces, "OR REPLACE "),
@@ -250,5 +289,26 @@ impl CreateView {
             self.query,
             word(self.is_in_background, " WITH NO DATA"),
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn formatting_does_not_change_a_query() {
+        let query = "select a from t where b = 'x'";
+        assert!(is_same_query(query, "SELECT A -- one\n FROM t WHERE b='x'"));
+        assert!(!is_same_query(query, "select a from t where b = 'X'"));
+        assert!(!is_same_query(query, "select \"A\" from t where b = 'x'"));
+    }
+
+    #[test]
+    fn retention_is_an_interval() {
+        assert_eq!(
+            ["1 day 2 s", "86402000 milliseconds", "soon"].map(milliseconds),
+            [Some(86_402_000), Some(86_402_000), None]
+        );
     }
 }

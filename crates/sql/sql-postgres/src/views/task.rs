@@ -13,16 +13,20 @@ use ottla_client::consumer::ConsumerRecord;
 use ottla_service::ServiceClient;
 use ottla_sql_state::Failure;
 use ottla_sql_state::state::State;
-use ottla_sql_state::views::{Circuit as _, CircuitTask, Progress, Staleness, Step, Stepped, ViewSource};
+use ottla_sql_state::views::{
+    CLOCK_TOLERANCE, Circuit as _, CircuitTask, LEFT_OUT, Progress, Staleness, Step, Stepped, ViewSource,
+};
 
 use super::changes::Changes;
 use super::circuit::{Node, ViewCircuit, Work};
 use super::codec::{Reader, damaged, write_integer, write_part};
 use super::delta::{Delta, Failures, batch, guarded};
+use super::operators::latest::MARKERS;
 use super::operators::{Context, Inbox, Place, Router};
 use super::source::{Decoded, SourceReader};
 use super::tree::{Entries as _, Space, Store};
 use crate::error::Result;
+use crate::topics::markers::Markers;
 
 const VERSION: u8 = 1;
 
@@ -58,7 +62,7 @@ enum Input {
 
 /// Collects changes for other tasks, or for the backlog.
 #[derive(Default)]
-struct Chunks(Vec<Vec<u8>>);
+pub(super) struct Chunks(pub(super) Vec<Vec<u8>>);
 
 impl Chunks {
     fn add(&mut self, node: usize, side: usize, bytes: &[u8]) {
@@ -71,7 +75,7 @@ impl Chunks {
         }
     }
 
-    fn add_changes(&mut self, node: usize, side: usize, changes: &Changes) {
+    pub(super) fn add_changes(&mut self, node: usize, side: usize, changes: &Changes) {
         let (mut bytes, count) = (Vec::new(), changes.iter().len());
         for (index, change) in changes.iter().enumerate() {
             change.write(&mut bytes);
@@ -171,7 +175,9 @@ impl ViewTask {
         }
         let resumed = self.inboxes.iter().rposition(|inbox| !inbox.is_empty());
         let input = resumed.is_none().then(|| self.queue.pop_front()).flatten();
-        let (starts, ticks) = (!step.progress.has_started, resumed.is_none() && step.now >= self.next_tick);
+        let starts = !step.progress.has_started;
+        let was_set_back = self.next_tick != i64::MAX && step.now + CLOCK_TOLERANCE < self.next_tick;
+        let ticks = resumed.is_none() && (step.now >= self.next_tick || was_set_back);
         let mut stepped = match &input {
             Some(_) => Stepped::Input,
             None if starts || resumed.is_some() || staleness != step.progress.staleness => Stepped::Work,
@@ -179,18 +185,26 @@ impl ViewTask {
             None => return Ok(Stepped::Nothing),
         };
         let mut read = Vec::new();
+        let mut outgoing: Vec<_> = (0..self.place.count).map(|_| Chunks::default()).collect();
         match input {
             Some(Input::Records(decoded)) => {
+                for (source, Decoded { markers, .. }) in
+                    decoded.iter().filter(|(_, decoded)| !decoded.markers.0.is_empty())
+                {
+                    self.broadcast(*source, markers, &mut outgoing);
+                }
                 read = self.accept(decoded, step.progress, &mut step.problems)?
             }
             Some(Input::Exchanged(chunks)) => chunks.iter().try_for_each(|chunk| self.deliver(chunk))?,
             None => {}
         }
-        let outgoing = (0..self.place.count).map(|_| Chunks::default()).collect();
         let (progress, records, now) = (&mut *step.progress, &mut step.records, step.now);
         let mut pass =
             Pass { store, progress, records, now, starts, ticks, failures: Failures::default(), outgoing };
         let circuit = Arc::clone(&self.circuit);
+        let topic = read
+            .first()
+            .map_or("", |(source, _)| &circuit.definition.sources[circuit.sources[*source].index].topic);
         let mut results: Vec<Vec<Delta>> = vec![Vec::new(); resumed.unwrap_or(0)];
         for (index, node) in circuit.nodes.iter().enumerate().skip(results.len()) {
             let deltas = match node.work {
@@ -199,7 +213,9 @@ impl ViewTask {
                 }
                 _ => self.run_node(index, node, &results, &mut pass)?,
             };
-            if stepped == Stepped::Nothing && (!deltas.is_empty() || pass.store.written > 0) {
+            if stepped == Stepped::Nothing
+                && (!deltas.is_empty() || pass.store.written > 0 || staleness != pass.progress.staleness)
+            {
                 stepped = Stepped::Work;
             }
             results.push(deltas);
@@ -212,11 +228,36 @@ impl ViewTask {
         pass.progress.has_started = true;
         pass.progress.inputs += i64::from(stepped == Stepped::Input);
         pass.progress.left_out = pass.progress.left_out.wrapping_add(pass.failures.weight);
-        step.problems.extend(pass.failures.first.map(|cause| format!("the view leaves out a row: {cause}")));
+        let record = pass.failures.record.map(|record| {
+            format!(", in partition {} of {topic} at offset {}", self.place.number, record.offset)
+        });
+        step.problems.extend(
+            pass.failures.first.map(|cause| format!("{LEFT_OUT}{cause}{}", record.unwrap_or_default())),
+        );
         for (task, chunks) in (0..).zip(pass.outgoing) {
             step.exchanged.extend(chunks.0.into_iter().map(|chunk| (task, chunk)));
         }
         Ok(stepped)
+    }
+
+    /// Sends markers to the operator `latest` of their source in all tasks, ahead of the rows that were read with them.
+    fn broadcast(&mut self, source: usize, markers: &Markers, outgoing: &mut [Chunks]) {
+        let read = self
+            .circuit
+            .nodes
+            .iter()
+            .take_while(|node| !matches!(node.work, Work::Read(own) if own == source))
+            .count();
+        let bytes = markers.to_bytes();
+        let mut changes = Changes::default();
+        changes.emit(&[&bytes], 1);
+
+        for (task, chunks) in (0..).zip(outgoing) {
+            match task == self.place.number {
+                true => self.inboxes[read + 1].sides[MARKERS].emit(&[&bytes], 1),
+                false => chunks.add_changes(read + 1, MARKERS, &changes),
+            }
+        }
     }
 
     /// The rows of decoded records, by source.
@@ -235,7 +276,7 @@ impl ViewTask {
             }
             problems.extend(decoded.problems);
             let rows = self.circuit.sources[source].after(decoded.rows, &mut progress.times[source])?;
-            Ok((source, Delta { weights: vec![1; rows.num_rows()], rows }))
+            Ok((source, Delta { weights: vec![1; rows.num_rows()], rows, records: decoded.records }))
         };
         decoded.into_iter().map(accept).collect()
     }
@@ -251,7 +292,7 @@ impl ViewTask {
         let mut deltas = Vec::new();
         match &node.work {
             Work::Unit if pass.starts && self.place.number == 0 => {
-                deltas.push(Delta { rows: batch(&node.schema, Vec::new(), 1)?, weights: vec![1] });
+                deltas.push(Delta::new(batch(&node.schema, Vec::new(), 1)?, vec![1]));
             }
             Work::Unit | Work::Read(_) => {}
             Work::Union => deltas.extend(inputs),
@@ -325,6 +366,11 @@ impl CircuitTask for ViewTask {
             self.queue.push_back(Input::Records(decoded));
             Ok(())
         })
+    }
+
+    fn refuse_outgrown(&mut self) -> bool {
+        let is_outgrown = |input: &mut Input| matches!(input, Input::Records(all) if all.iter().any(|(_, decoded)| decoded.is_narrow));
+        self.queue.pop_back_if(is_outgrown).is_some()
     }
 
     fn receive(&mut self, values: &mut dyn Iterator<Item = &[u8]>) {

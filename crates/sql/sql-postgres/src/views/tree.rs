@@ -22,6 +22,8 @@ const PAGE_BYTES_MAX: usize = 2048;
 /// The store takes keys of 64 KiB. In place of a longer key than this, it gets a hash.
 pub(super) const KEY_BYTES_MAX: usize = 16 << 10;
 
+type Entry = (Vec<u8>, Stored);
+
 /// Reads the entries of a task.
 pub(super) trait Entries {
     fn bytes(&self, key: &[u8]) -> Result<Option<Arc<[u8]>>>;
@@ -37,6 +39,13 @@ pub(super) struct Store<'a> {
 impl<'a> Store<'a> {
     pub(super) fn new(state: &'a mut dyn State) -> Self {
         Self { state, written: 0 }
+    }
+
+    /// The next entries of a collection from this key in the store on, and the key at which its other entries begin.
+    pub(super) fn part_from(&mut self, space: Space, start: &[u8]) -> (Vec<Entry>, Option<Vec<u8>>) {
+        let end = Space(space.0, space.1 + 1).key(&[]);
+        let split = self.state.split_key(0, start..&end);
+        (self.state.range(0, start..split.as_ref().unwrap_or(&end)), split)
     }
 
     /// No bytes delete the entry.
@@ -95,6 +104,33 @@ impl Space {
             key.long().ok()?;
         }
         Some([&space[..4], &[kind & !2], key.0].concat())
+    }
+
+    /// Visits the entries of the collection. The key is `None` for a page below a root, or if only its hash is stored.
+    pub(super) fn each_entry(
+        self,
+        entries: &Committed,
+        mut visit: impl FnMut(Option<&[u8]>, &[u8]) -> Result<()>,
+    ) -> Result<()> {
+        let prefix = self.key(&[]);
+        let mut result = Ok(());
+        let scanned = entries.with_prefix(0, &prefix[..prefix.len() - 1], &mut |key, stored| {
+            result = content(stored).and_then(|entry| visit(key.strip_prefix(&prefix[..]), &entry));
+            result.is_ok()
+        });
+        scanned.map_err(|error| QueryError::new(code::INTERNAL, error.to_string())).and(result)
+    }
+
+    /// Visits the items of all its trees, with their values.
+    pub(super) fn each_item(
+        self,
+        entries: &Committed,
+        mut visit: impl FnMut(&[u8], &[u8]) -> Result<()>,
+    ) -> Result<()> {
+        self.each_entry(entries, |_, bytes| {
+            let page = Page::read(bytes)?;
+            page.items.iter().filter(|_| page.level == 0).try_for_each(|(item, value)| visit(item, value))
+        })
     }
 
     pub(super) fn tree(self, key: &[u8]) -> Tree {
@@ -238,8 +274,18 @@ impl Tree {
 
     /// The first item with a positive [weight](Self::add).
     pub(super) fn first(&self, entries: &dyn Entries, direction: Direction) -> Result<Option<Vec<u8>>> {
+        entries.bytes(&self.root)?.map_or(Ok(None), |root| self.first_below(entries, &root, direction))
+    }
+
+    /// The same, if the root is read already.
+    pub(super) fn first_below(
+        &self,
+        entries: &dyn Entries,
+        root: &[u8],
+        direction: Direction,
+    ) -> Result<Option<Vec<u8>>> {
         let mut found = None;
-        self.scan(entries, None, direction, &mut |item, value| {
+        self.scan_page(entries, root, None, direction, &mut |item, value| {
             found = (Reader(value).long()? > 0).then(|| item.to_vec());
             Ok(found.is_none())
         })?;
@@ -248,8 +294,26 @@ impl Tree {
 
     /// Adds consolidated changes to a tree whose values are a weight and the length of the order. [`stored`] reads them.
     pub(super) fn add(&self, store: &mut Store<'_>, changes: &[Change<'_>]) -> Result<()> {
+        if changes.is_empty() {
+            return Ok(());
+        }
+        self.add_below(store, &self.root(store)?, changes).map(drop)
+    }
+
+    /// Empty if the tree is.
+    pub(super) fn root(&self, entries: &dyn Entries) -> Result<Arc<[u8]>> {
+        Ok(entries.bytes(&self.root)?.unwrap_or_default())
+    }
+
+    /// Like [`Self::add`], if the root is read already. Returns the new one.
+    pub(super) fn add_below(
+        &self,
+        store: &mut Store<'_>,
+        root: &[u8],
+        changes: &[Change<'_>],
+    ) -> Result<Vec<u8>> {
         let items: Vec<&[u8]> = changes.iter().map(|change| change.item).collect();
-        self.update(store, &items, &mut |index, old, new| {
+        self.update_below(store, root, &items, &mut |index, old, new| {
             let weight = weight_of(old)?.wrapping_add(changes[index].weight);
             if weight != 0 {
                 write_integer(new, weight);
@@ -264,8 +328,17 @@ impl Tree {
         if items.is_empty() {
             return Ok(());
         }
-        let old = store.bytes(&self.root)?.unwrap_or_default();
-        let page = Page::read(&old)?;
+        self.update_below(store, &self.root(store)?, items, edit).map(drop)
+    }
+
+    fn update_below(
+        &self,
+        store: &mut Store<'_>,
+        old: &[u8],
+        items: &[&[u8]],
+        edit: &mut Edit<'_>,
+    ) -> Result<Vec<u8>> {
+        let page = Page::read(old)?;
         let edit = &mut |index, old: &[u8], new: &mut Vec<u8>| edit(index, old, new);
         let mut update = Update { tree: self, store, items, edit, next_number: page.next_number };
         let (mut level, mut body) = (page.level, update.merged(&page, 0..items.len())?);
@@ -278,7 +351,7 @@ impl Tree {
         if new != *old {
             store.put(self.root.clone(), &new);
         }
-        Ok(())
+        Ok(new)
     }
 }
 

@@ -88,6 +88,16 @@ pub(super) async fn run(
     Ok(entity)
 }
 
+/// Whether a running connector can write all rows of this topic's table again. With `requests`, it is asked to.
+pub(super) async fn snapshot(engine: &Engine, caller: &Caller, topic: &str, requests: bool) -> bool {
+    let Some(ConnectAddress::Node(peer, ..)) = &engine.clients.connect else { return false };
+    let target = format!("/ottla/snapshots/{}", percent::encode(topic));
+    Connect(ServiceClient::of_peer(peer, caller))
+        .ask(if requests { "POST" } else { "GET" }, &target, None)
+        .await
+        .is_ok()
+}
+
 fn path(name: &str, rest: &str) -> String {
     format!("/connectors/{}{rest}", percent::encode(name))
 }

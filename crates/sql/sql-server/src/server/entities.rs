@@ -184,13 +184,17 @@ pub(super) fn running_query(query: &PersistentQuery, health: &Health, rights: &R
     let last_problem = health.last_problem.as_ref().filter(|_| rights.sees_problems(query));
     // A view reads topics that have no stream.
     let sources: Vec<_> = query.origin.inputs.iter().filter(|topic| rights.may_describe(topic)).collect();
-    json!({
+    let mut answer = json!({
         "sourceKafkaTopics": sources,
         "queryString": query.statement, "sinks": [query.sink], "sinkKafkaTopics": [query.sink_topic],
         "id": query.id, "statusCount": { state: 1 }, "queryType": "PERSISTENT", "state": state,
         "error": error(query, health, rights), "skippedRecords": health.problems, "lateRecords": health.late,
         "lastProblem": last_problem, "owner": query.origin.owner.principal.as_str(),
-    })
+    });
+    if last_problem.is_some() && query.id.starts_with(ottla_sql_state::views::QUERY_PREFIX) {
+        answer["viewProblems"] = json!(health.view_problems);
+    }
+    answer
 }
 
 /// A type as JSON.

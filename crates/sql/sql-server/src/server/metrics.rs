@@ -42,6 +42,15 @@ pub(super) fn samples(engine: &Engine) -> Vec<Sample> {
     for build in views.iter().flat_map(View::builds) {
         let tasks = running.get(&build.id).map_or(0, |running| running.stores.all().len());
         let id = || vec![("query", build.id.clone())];
+        if tasks > 0
+            && (build.job.is_degraded.load(Ordering::Relaxed) || build.reads_degraded.load(Ordering::Relaxed))
+        {
+            samples.push((
+                "ottla_sql_query_status",
+                [id(), vec![("status", "degraded".to_owned())]].concat(),
+                1.0,
+            ));
+        }
         samples.push(("ottla_sql_view_tasks", id(), tasks as f64));
         samples.push((
             "ottla_sql_view_store_reads_total",

@@ -105,6 +105,10 @@ impl PeerStates {
             if is_worse || health.last_problem.is_none() {
                 health.last_problem = query["lastProblem"].as_str().map(str::to_owned);
             }
+            for (index, problem) in health.view_problems.iter_mut().enumerate() {
+                *problem =
+                    query["viewProblems"][index].as_str().map(str::to_owned).or_else(|| problem.take());
+            }
             health.problems = health.problems.saturating_add(count("skippedRecords"));
             health.late = health.late.saturating_add(count("lateRecords"));
             if let Some(error) = query["error"].as_str() {

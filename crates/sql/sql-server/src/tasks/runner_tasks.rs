@@ -1,5 +1,6 @@
 //! The tasks of a runner and the transaction that they share.
 
+mod differences;
 pub(super) mod epochs;
 pub(super) mod processor;
 mod view_topic;

@@ -20,6 +20,8 @@ pub(crate) struct Health {
     /// How many of these rows were late.
     pub(crate) late: u64,
     pub(crate) last_problem: Option<String>,
+    /// The last one of a view about a row for which its query fails, and the last other one.
+    pub(crate) view_problems: [Option<String>; 2],
 }
 
 impl Health {
@@ -69,6 +71,7 @@ impl Status {
     pub(crate) fn clear_texts(&self) {
         let mut health = self.health.lock();
         health.errors.clear();
+        health.view_problems = Default::default();
         if let Some(problem) = &mut health.last_problem {
             "ottla forget has removed the message".clone_into(problem);
         }
@@ -81,6 +84,9 @@ impl Status {
     pub(crate) fn add_problem(&self, problem: &Problem) {
         let mut health = self.health.lock();
         health.problems += 1;
+        let failure = problem.message.strip_prefix(ottla_sql_state::views::LEFT_OUT);
+        health.view_problems[usize::from(failure.is_none())] =
+            Some(failure.unwrap_or(&problem.message).to_owned());
         health.late += u64::from(problem.is_late);
         health.last_problem = Some(problem.message.clone());
     }

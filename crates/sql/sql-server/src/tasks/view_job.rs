@@ -1,13 +1,14 @@
 //! What the runners of a materialized view share with their server.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::{Arc, Weak};
 
 use ottla_service::ServiceClient;
 use ottla_sql_state::views::{Circuit, Compile, Definition, ViewSource};
 use parking_lot::Mutex;
-use tokio::sync::{Notify, OnceCell, RwLock};
+use tokio::sync::{Notify, OnceCell, RwLock, oneshot};
 
+use super::runner_tasks::epochs::Handover;
 use super::view_host::Requests;
 
 /// How the errors begin that another attempt does not mend.
@@ -32,6 +33,15 @@ pub(crate) struct ViewJob {
     pub(crate) rebuild: Mutex<Option<Vec<ViewSource>>>,
     /// Whether that build was refused, so that this one must continue.
     pub(crate) is_irreplaceable: AtomicBool,
+    /// Whether a view that it reads has got other columns, so that its next records would not fit.
+    pub(crate) is_outdated: AtomicBool,
+    /// Whether its tasks in this process have rows that differ from its query, and whether they lack those of a snapshot.
+    pub(crate) is_degraded: AtomicBool,
+    pub(crate) lacks_snapshot: AtomicBool,
+    /// The build whose state it inherits, while that runs.
+    pub(crate) predecessor: Mutex<Weak<Self>>,
+    /// The request of a build that inherits its state.
+    pub(super) heir: Mutex<Option<oneshot::Sender<Handover>>>,
     /// A runner holds its lock from before a commit until its stores have the changes.
     pub(crate) commits: Vec<RwLock<Visibility>>,
     pub(super) requests: Requests,
@@ -88,6 +98,11 @@ impl ViewJob {
             turn: Mutex::new(Turn::Later),
             rebuild: Mutex::default(),
             is_irreplaceable: AtomicBool::new(false),
+            is_outdated: AtomicBool::new(false),
+            is_degraded: AtomicBool::new(false),
+            lacks_snapshot: AtomicBool::new(false),
+            predecessor: Mutex::default(),
+            heir: Mutex::default(),
             commits,
             requests: Requests::default(),
             wake: Notify::new(),
@@ -103,7 +118,7 @@ impl ViewJob {
         let plan = || async {
             let circuit = compiled(self.compile, self.definition.clone()).await?;
             let is_same = circuit.definition().fingerprint == self.definition.fingerprint;
-            let other = "this release keeps other state for its query; CREATE OR REPLACE MATERIALIZED VIEW builds it anew";
+            let other = "this release keeps other state for its query; CREATE OR REPLACE MATERIALIZED VIEW rebuilds it";
             is_same.then_some(circuit).ok_or_else(|| other.to_owned())
         };
         self.circuit.get_or_init(plan).await.as_ref().map_err(|cause| format!("{STUCK}{cause}"))

@@ -67,6 +67,12 @@ pub trait State {
     /// The entries with these keys, in the order of the keys.
     fn range(&mut self, store: StoreId, keys: Range<&[u8]>) -> Vec<(Vec<u8>, Stored)>;
 
+    /// A key that splits a range, so that its first part fits into memory. `None` if the whole range does.
+    fn split_key(&self, store: StoreId, keys: Range<&[u8]>) -> Option<Vec<u8>> {
+        let _ = (store, keys);
+        None
+    }
+
     /// The entry with the highest of these keys.
     fn last(&mut self, store: StoreId, keys: Range<&[u8]>) -> Option<(Vec<u8>, Stored)>;
 

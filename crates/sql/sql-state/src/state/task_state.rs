@@ -24,6 +24,9 @@ const ENTRY_BYTES: usize = 100;
 /// The maximum size of [`Buffer::early`]. Beyond it, the next [`State::first`] scans more entries.
 const EARLY_MAX: usize = 10_000;
 
+/// The size of the committed entries before a [`State::split_key`].
+const PART_BYTES: usize = 1 << 20;
+
 /// The uncommitted changes of a store.
 #[derive(Debug, Default)]
 struct Buffer {
@@ -251,6 +254,22 @@ impl State for TaskState {
             };
         }
         found.into_iter().collect()
+    }
+
+    fn split_key(&self, store: StoreId, keys: Range<&[u8]>) -> Option<Vec<u8>> {
+        let mut bytes = 0;
+        let mut split = None;
+        let scanned = self.committed.scan(
+            store,
+            Some(keys.start)..Some(keys.end),
+            Order::LowestFirst,
+            &mut |key, value| {
+                split = (bytes > PART_BYTES).then(|| key.to_vec());
+                bytes += change_bytes(key.len(), value().ok().as_ref());
+                split.is_none()
+            },
+        );
+        self.read(scanned.map(|()| split))
     }
 
     fn last(&mut self, store: StoreId, keys: Range<&[u8]>) -> Option<(Vec<u8>, Stored)> {

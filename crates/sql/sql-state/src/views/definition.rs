@@ -16,6 +16,7 @@ pub struct Definition {
     /// The user, the time zone and the like.
     pub session: Value,
     pub sources: Vec<ViewSource>,
+    pub rules: BuildRules,
     /// The rest follows from the fields above.
     pub shape: Shape,
     /// How often a change may pass the repartition topic.
@@ -24,8 +25,19 @@ pub struct Definition {
     pub fingerprint: String,
 }
 
+/// How one build of a view runs. Release 8fb4b272 stored none of these.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct BuildRules {
+    /// Whether it skips the rows that the view's topic has already.
+    pub writes_differences: bool,
+    /// Whether it may take over only after the snapshots that its sources await.
+    pub needs_snapshots: bool,
+    /// Whether its outer joins also store rows whose key is null, which only a later build needs.
+    pub keeps_null_keys: bool,
+}
+
 /// A table that the query names.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ViewSource {
     /// How the query names it.
     pub written: Value,
@@ -37,9 +49,13 @@ pub struct ViewSource {
     pub view: Option<Shape>,
     /// The last one of each partition, as far as earlier builds have read.
     pub truncations: Vec<Truncation>,
+    /// Set if its rows are complete only after a snapshot that begins at this time or later, in milliseconds.
+    pub awaits_snapshot: Option<i64>,
+    /// Whether the build takes over the state and the offsets that its predecessor has for this source.
+    pub is_inherited: bool,
 }
 
-/// The event of a `TRUNCATE` in the topic of a captured table.
+/// The event of a `TRUNCATE`, or the start of a snapshot, in the topic of a captured table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Truncation {
     pub partition: i32,
@@ -68,12 +84,33 @@ impl Definition {
         topics
     }
 
+    /// Whether the build takes over any state of its predecessor.
+    pub fn inherits(&self) -> bool {
+        self.sources.iter().any(|source| source.is_inherited)
+    }
+
+    pub fn inherits_topic(&self, topic: &str) -> bool {
+        self.sources.iter().any(|source| source.is_inherited && source.topic == topic)
+    }
+
     pub fn to_json(&self) -> Value {
-        let source = |ViewSource { written, topic, is_latest, layout, view, truncations }: &ViewSource| {
+        let source = |ViewSource {
+                          written,
+                          topic,
+                          is_latest,
+                          layout,
+                          view,
+                          truncations,
+                          awaits_snapshot,
+                          is_inherited,
+                      }: &ViewSource| {
             let view = view.as_ref().map(Shape::to_json);
             let truncations: Value =
                 truncations.iter().map(|own| json!([own.partition, own.offset, own.time_ms])).collect();
-            json!({ "written": written, "topic": topic, "latest": is_latest, "layout": layout, "view": view, "truncations": truncations })
+            json!({
+                "written": written, "topic": topic, "latest": is_latest, "layout": layout, "view": view, "truncations": truncations,
+                "awaitsSnapshot": awaits_snapshot, "inherited": is_inherited,
+            })
         };
         json!({
             "name": self.name,
@@ -85,6 +122,9 @@ impl Definition {
             "sources": self.sources.iter().map(source).collect::<Value>(),
             "shape": self.shape.to_json(),
             "hops": self.hops,
+            "writesDifferences": self.rules.writes_differences,
+            "needsSnapshots": self.rules.needs_snapshots,
+            "keepsNullKeys": self.rules.keeps_null_keys,
             "fingerprint": self.fingerprint,
         })
     }
@@ -102,6 +142,8 @@ impl Definition {
                 topic: text(&source["topic"])?,
                 is_latest: source["latest"].as_bool()?,
                 layout: source["layout"].clone(),
+                awaits_snapshot: source["awaitsSnapshot"].as_i64(),
+                is_inherited: source["inherited"] == true,
                 view: Shape::from_json(&source["view"]),
                 truncations: source["truncations"]
                     .as_array()?
@@ -117,11 +159,38 @@ impl Definition {
             declared_key: texts(&json["declaredKey"])?,
             is_distributed: json["distributed"] == true,
             session: json["session"].clone(),
+            rules: BuildRules {
+                writes_differences: json["writesDifferences"] == true,
+                needs_snapshots: json["needsSnapshots"] == true,
+                keeps_null_keys: json["keepsNullKeys"] == true,
+            },
             sources: json["sources"].as_array()?.iter().map(source).collect::<Option<_>>()?,
             shape: Shape::from_json(&json["shape"])?,
             hops: json["hops"].as_u64()?.try_into().ok()?,
             fingerprint: text(&json["fingerprint"])?,
         })
+    }
+}
+
+impl ViewSource {
+    /// Whether its records are change events of a table.
+    pub fn is_captured(&self) -> bool {
+        self.layout["changes"] == true
+    }
+
+    /// Drops what refers to offsets, since its topic may have been replaced.
+    pub fn forget_offsets(&mut self) {
+        self.truncations.clear();
+        self.layout.as_object_mut().map(|layout| layout.remove("ends"));
+    }
+
+    /// The columns that it reads under another name since a migration, each with that name.
+    pub fn renamed_columns(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.layout["renamed"]
+            .as_object()
+            .into_iter()
+            .flatten()
+            .filter_map(|(column, name)| Some((&**column, name.as_str()?)))
     }
 }
 

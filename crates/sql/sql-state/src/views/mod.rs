@@ -11,6 +11,8 @@ mod progress;
 mod queue;
 mod scan;
 
+use std::any::Any;
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::sync::Arc;
 
@@ -18,7 +20,7 @@ use futures_util::future::BoxFuture;
 use ottla_client::consumer::ConsumerRecord;
 use ottla_service::ServiceClient;
 
-pub use self::definition::{Definition, Shape, Truncation, ViewSource};
+pub use self::definition::{BuildRules, Definition, Shape, Truncation, ViewSource};
 pub use self::epoch::{TaskOutput, ViewTask};
 pub use self::local::{FoundRow, LocalViews, RowKey, RowSource};
 pub use self::outbox::published_row;
@@ -36,11 +38,25 @@ pub const QUERY_CLIENT_ID: &str = "ottla-query";
 /// Plans a view. The error says why it cannot be kept up to date.
 pub type Compile = fn(&Definition) -> Result<Arc<dyn Circuit>, String>;
 
+/// A clock that goes back further than this, in microseconds, was wrong. The clocks of two nodes may differ by less.
+pub const CLOCK_TOLERANCE: i64 = 30_000_000;
+
+/// How a problem begins that is about a row for which the query fails.
+pub const LEFT_OUT: &str = "the view leaves out a row: ";
+
+/// Splits the value of [`ORDER_HEADER`](crate::ORDER_HEADER) from the value of a [`ViewRecord`]. It follows a zero byte, which no JSON has.
+pub fn split_order(value: &[u8]) -> (&[u8], Option<&[u8]>) {
+    match value.split_last_chunk::<4>() {
+        Some((row, [0, order @ ..])) => (row, Some(order)),
+        _ => (value, None),
+    }
+}
+
 /// The key and the value of a record in the view's topic.
 pub type ViewRecord = (Vec<u8>, Option<Vec<u8>>);
 
 /// The operators of a view.
-pub trait Circuit: Debug + Send + Sync {
+pub trait Circuit: Any + Debug + Send + Sync {
     /// The definition with what follows from its query.
     fn definition(&self) -> &Definition;
 
@@ -57,6 +73,37 @@ pub trait Circuit: Debug + Send + Sync {
 
     /// Whether its rows change with the time alone.
     fn follows_clock(&self) -> bool;
+
+    /// Whether another query differs from its own only in white space, comments and the case of unquoted words.
+    fn has_query(&self, query: &str) -> bool;
+
+    /// For how many milliseconds a record of this topic counts, if conditions with `now()` limit that.
+    fn period_of(&self, topic: &str, now: i64) -> Option<i64>;
+
+    /// Checks that it can take over the state that a build of the same query has for these topics. Adds the topics that share that state.
+    fn plan_inheritance(
+        &self,
+        old: &dyn Circuit,
+        topics: &mut BTreeSet<String>,
+        after_clock_step: bool,
+    ) -> Result<(), Failure>;
+
+    /// Converts the state of the task `number` of `count` in that build. Calls `each` with changes and their task, until it returns `false`.
+    /// Returns the number of rows for which the query fails now.
+    fn inherit(
+        &self,
+        old: &dyn Circuit,
+        entries: &Committed,
+        task: (i32, i32),
+        each: &mut dyn FnMut(i32, Vec<u8>) -> bool,
+    ) -> Result<i64, Failure>;
+
+    /// Whether it inherits the source with this index in [`Progress::times`].
+    fn inherits_source(&self, source: usize) -> bool;
+
+    /// The key of the appended row with this number, and the reverse.
+    fn numbered_key(&self, task: i32, number: i64) -> Vec<u8>;
+    fn number_of(&self, key: &[u8]) -> Option<i64>;
 
     /// The row with this key of a record, among the entries of a task.
     fn row(&self, entries: &Committed, progress: &Progress, key: &[u8]) -> Result<StoredRow, Failure>;
@@ -99,6 +146,9 @@ pub trait CircuitTask: Debug + Send + Sync {
         topic: usize,
         records: &'a [ConsumerRecord<'a>],
     ) -> BoxFuture<'a, Result<(), Failure>>;
+
+    /// Drops the queued records if they need other columns than the view has. Returns whether it has.
+    fn refuse_outgrown(&mut self) -> bool;
 
     /// Queues the values of records in the repartition topic as one input.
     fn receive(&mut self, values: &mut dyn Iterator<Item = &[u8]>);

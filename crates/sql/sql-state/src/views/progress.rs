@@ -28,6 +28,21 @@ pub struct Progress {
     pub phase: EpochPhase,
     /// How many epochs with several commits have ended.
     pub long_epochs: i64,
+    /// Whether it has stopped reading, so that the next build can continue exactly there.
+    pub is_halted: bool,
+    /// Whether it has dropped rows while the clock was ahead.
+    pub is_ahead_of_clock: bool,
+    /// Whether it has begun to take over the state of its predecessor, and whether it has finished.
+    pub is_inheriting: bool,
+    pub has_inherited: bool,
+    /// The number of rows that its predecessors have appended.
+    pub inherited_rows: i64,
+    /// Like `misfits`, for the current rows of `latest`.
+    pub latest_misfits: i64,
+    /// The [bits](Progress::bit_of) of the sources that lack rows until they have had a snapshot.
+    pub awaited_snapshots: i64,
+    /// The bits of the sources whose rows are wrong until their current snapshot has ended.
+    pub open_snapshots: i64,
 }
 
 /// Where a commit lies in an epoch.
@@ -47,13 +62,18 @@ pub enum EpochPhase {
 pub enum Staleness {
     #[default]
     None,
-    /// A column needs a wider type, or a captured table was truncated.
+    /// The columns of a source have changed, or the clock was set back.
     Narrow,
     /// One of its topics was replaced, or has lost records that the view has read.
     Diverged,
 }
 
 impl Progress {
+    /// The bit of the source with this index in the definition.
+    pub const fn bit_of(source: usize) -> i64 {
+        1 << (source % i64::BITS as usize)
+    }
+
     /// Finds it in the metadata of an offset.
     pub fn read(metadata: &str) -> Option<Self> {
         let numbers = |name: &str| -> Option<Vec<i64>> {
@@ -66,12 +86,22 @@ impl Progress {
         let [phase, long_epochs, staleness] =
             numbers("e=").and_then(|numbers| numbers.first_chunk().copied()).unwrap_or([0, 0, staleness]);
 
+        let [inherited_rows, latest_misfits, awaited_snapshots, open_snapshots] =
+            numbers("m=").and_then(|numbers| numbers.first_chunk().copied()).unwrap_or_default();
         Some(Self {
             has_started: flags & 1 != 0,
             is_published: flags & 2 != 0,
             has_backlog: flags & 4 != 0,
             has_overlap: flags & 8 != 0,
             has_gap: flags & 16 != 0,
+            is_halted: flags & 32 != 0,
+            is_ahead_of_clock: flags & 64 != 0,
+            is_inheriting: flags & 128 != 0,
+            has_inherited: flags & 256 != 0,
+            inherited_rows,
+            latest_misfits,
+            awaited_snapshots,
+            open_snapshots,
             inputs,
             next_row,
             left_out,
@@ -87,11 +117,18 @@ impl Progress {
 impl fmt::Display for Progress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { inputs, next_row, left_out, misfits, .. } = self;
-        let flags = u8::from(self.has_started)
-            | u8::from(self.is_published) << 1
-            | u8::from(self.has_backlog) << 2
-            | u8::from(self.has_overlap) << 3
-            | u8::from(self.has_gap) << 4;
+        let bits = [
+            self.has_started,
+            self.is_published,
+            self.has_backlog,
+            self.has_overlap,
+            self.has_gap,
+            self.is_halted,
+            self.is_ahead_of_clock,
+            self.is_inheriting,
+            self.has_inherited,
+        ];
+        let flags = bits.into_iter().rfold(0, |flags, bit| flags << 1 | u16::from(bit));
 
         // A release without epochs cannot continue an open one, and must rebuild the view.
         let is_closed = self.phase == EpochPhase::Closed;
@@ -99,6 +136,10 @@ impl fmt::Display for Progress {
         write!(f, ",v={flags}/{}/{inputs}/{next_row}/{left_out}/{misfits}", staleness as u8)?;
         self.times.iter().try_for_each(|time| write!(f, "/{time}"))?;
 
+        let Self { inherited_rows, latest_misfits, awaited_snapshots, open_snapshots, .. } = self;
+        if inherited_rows | latest_misfits | awaited_snapshots | open_snapshots != 0 {
+            write!(f, ",m={inherited_rows}/{latest_misfits}/{awaited_snapshots}/{open_snapshots}")?;
+        }
         if !is_closed || self.long_epochs > 0 {
             write!(f, ",e={}/{}/{}", self.phase as u8, self.long_epochs, self.staleness as u8)?;
         }

@@ -12,7 +12,7 @@ family! { "Services":
     SUBJECTS = Metric::gauge("ottla_registry_subjects", Unit::Number, "Subjects in the schema registry");
     SCHEMAS = Metric::gauge("ottla_registry_schemas", Unit::Number, "Schemas in the schema registry");
     IS_LEADER = Metric::gauge("ottla_registry_leader", Unit::Number, "1 if this node's registry writes the schemas of the cluster");
-    QUERY_STATUS = Metric::gauge("ottla_sql_query_status", Unit::Number, "1 with the state of a persistent query on this node as a label")
+    QUERY_STATUS = Metric::gauge("ottla_sql_query_status", Unit::Number, "1 with the state of a persistent query on this node as a label. A view that differs from its query, or reads one that does, also has the status degraded")
     .by(&["query", "status"])
     .alert(Alert {
         name: "OttlaQueryHasFailed",

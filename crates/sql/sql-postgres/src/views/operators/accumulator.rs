@@ -1,12 +1,15 @@
 //! The aggregate functions of views. Those that cannot take a value back by arithmetic keep their values in a tree.
 
+use std::mem::discriminant;
 use std::sync::Arc;
 
 use datafusion::arrow::compute::SortOptions;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 
+use super::inheritance::Widening;
 use super::{ROW_BYTES_MAX, too_long};
+use crate::cells::Cell;
 use crate::cells::convert;
 use crate::error::{QueryError, Result, code};
 use crate::views::changes::{Change, Changes};
@@ -172,7 +175,18 @@ impl Call {
             self.arguments.iter().for_each(|index| bytes.extend_from_slice(values[*index]));
             changes.push(&[], &bytes[..order_end], &[&bytes[order_end..]], weight);
         }
-        let (changes, tree) = (changes.consolidate(), space.tree(key));
+        self.add_values(state, changes, store, &space.tree(key))
+    }
+
+    /// Changes the values of a call that keeps them.
+    pub(super) fn add_values(
+        &self,
+        state: &mut Accumulated,
+        mut changes: Changes,
+        store: &mut Store<'_>,
+        tree: &Tree,
+    ) -> Result<()> {
+        let changes = changes.consolidate();
         match &self.function {
             _ if changes.is_empty() => {}
             Function::Extreme(direction) => {
@@ -181,7 +195,7 @@ impl Call {
             }
             Function::Other(..) => {
                 tree.add(store, &changes)?;
-                state.result = self.result_of(&tree, store)?;
+                state.result = self.result_of(tree, store)?;
             }
             _ => {
                 let items: Vec<&[u8]> = changes.iter().map(|change| change.item).collect();
@@ -198,6 +212,45 @@ impl Call {
             }
         }
         Ok(())
+    }
+
+    /// Whether it computes the same as a call of narrower values.
+    pub(super) fn continues(&self, old: &Self) -> bool {
+        let is_same = match (&old.function, &self.function) {
+            (Function::Sum, Function::DoubleSum) => true,
+            (Function::Extreme(old), Function::Extreme(new)) => old == new,
+            (Function::Other(old, ..), Function::Other(new, ..)) => old.fun().name() == new.fun().name(),
+            (old, new) => discriminant(old) == discriminant(new),
+        };
+        is_same && (old.is_distinct, old.filter.is_some()) == (self.is_distinct, self.filter.is_some())
+    }
+
+    /// The state of such a call as one of its own. The call must not keep its values.
+    pub(super) fn widened(
+        &self,
+        old: &Self,
+        mut state: Accumulated,
+        values: &Widening,
+    ) -> Result<Accumulated> {
+        let scale = |types: &[DataType]| {
+            if let [DataType::Decimal128(_, scale)] = types { u32::from(scale.unsigned_abs()) } else { 0 }
+        };
+        match (&old.function, &self.function) {
+            (Function::Sum, Function::Sum) => {
+                let sum = state.sum.checked_mul(10_i128.pow(scale(&values.to) - scale(&values.from)));
+                state.sum =
+                    sum.ok_or_else(|| QueryError::new(code::DATA, "a sum is too large for its new type"))?;
+            }
+            (Function::Sum, _) => {
+                let sum = std::mem::take(&mut state.sum);
+                state.doubles[0].add_amount(Cell::Decimal(sum, scale(&values.from) as u8).float(), 1);
+            }
+            (Function::Extreme(_), _) if !state.result.is_empty() => {
+                state.result = values.row(&state.result)?
+            }
+            _ => {}
+        }
+        Ok(state)
     }
 
     fn add(&self, state: &mut Accumulated, value: &[u8], weight: i64) -> Result<()> {

@@ -4,10 +4,13 @@ use super::accumulator::{Accumulated, Arguments};
 pub(in crate::views) use super::accumulator::{Call, Function};
 use super::{Arrangement, Context, Inbox, Operator, Router};
 use crate::error::Result;
-use crate::views::changes::{Change, by_key};
+use crate::views::changes::{Change, Changes, by_key};
 use crate::views::codec::{Reader, write_integer};
 use crate::views::delta::Delta;
 use crate::views::tree::Entries as _;
+
+/// The side of the inbox for the state of a predecessor.
+pub(super) const INHERITED: usize = 1;
 
 #[derive(Debug)]
 pub(in crate::views) struct Aggregate {
@@ -21,7 +24,13 @@ pub(in crate::views) struct Aggregate {
 }
 
 impl Aggregate {
-    fn update(&self, context: &mut Context<'_, '_>, key: &[u8], changes: &[Change<'_>]) -> Result<()> {
+    fn update(
+        &self,
+        context: &mut Context<'_, '_>,
+        key: &[u8],
+        changes: &[Change<'_>],
+        inherited: &[Change<'_>],
+    ) -> Result<()> {
         let entry_key = context.space(0).key(key);
         let old = context.store.bytes(&entry_key)?;
         let (mut rows, mut states) = (0, vec![Accumulated::default(); self.calls.len()]);
@@ -31,6 +40,9 @@ impl Aggregate {
         }
         let is_total = self.totals.iter().any(|total| total == key);
         let before = (old.is_some() && (rows > 0 || is_total)).then(|| self.values(&states));
+        for parts in inherited.chunk_by(|one, next| one.order() == next.order()) {
+            rows += self.add_inherited(context, parts, &mut states)?;
+        }
         rows = changes.iter().fold(rows, |rows, change| rows.wrapping_add(change.weight));
         let arguments = Arguments::new(changes, &self.sets[0].row)?;
         for (index, (call, state)) in self.calls.iter().zip(&mut states).enumerate() {
@@ -58,6 +70,29 @@ impl Aggregate {
         Ok(())
     }
 
+    /// Adds a group's entry or the values of one of its calls, whose number is the order of these parts. Returns the number of rows.
+    fn add_inherited(
+        &self,
+        context: &mut Context<'_, '_>,
+        parts: &[Change<'_>],
+        states: &mut [Accumulated],
+    ) -> Result<i64> {
+        let Some(index) = Reader(parts[0].order()).count()?.checked_sub(1) else {
+            let mut reader = Reader(parts[0].row());
+            let rows = reader.long()?;
+            let mut without_values = self.calls.iter().zip(states).filter(|(call, _)| !call.keeps_values());
+            return without_values.try_for_each(|(call, state)| call.read(&mut reader, state)).map(|()| rows);
+        };
+
+        let mut values = Changes::default();
+        for part in parts {
+            let mut reader = Reader(part.row());
+            values.push(&[], reader.part()?, &[reader.0], part.weight);
+        }
+        let tree = context.space(1 + index).tree(parts[0].key);
+        self.calls[index].add_values(&mut states[index], values, context.store, &tree).map(|()| 0)
+    }
+
     /// The results of the calls, or why one has none.
     fn values(&self, states: &[Accumulated]) -> Result<Vec<u8>, String> {
         let mut values = Vec::with_capacity(16 + 9 * states.len());
@@ -73,16 +108,22 @@ impl Operator for Aggregate {
 
     fn start(&self, context: &mut Context<'_, '_>) -> Result<()> {
         let place = context.place;
-        self.totals.iter().filter(|key| place.owns(key)).try_for_each(|key| self.update(context, key, &[]))
+        self.totals
+            .iter()
+            .filter(|key| place.owns(key))
+            .try_for_each(|key| self.update(context, key, &[], &[]))
     }
 
     fn run(&self, context: &mut Context<'_, '_>, inbox: &mut Inbox) -> Result<()> {
+        by_key(&std::mem::take(&mut inbox.sides[INHERITED]).consolidate())
+            .try_for_each(|parts| self.update(context, parts[0].key, &[], parts))?;
+
         let mut done = 0;
         for changes in by_key(&inbox.sides[0].consolidate()) {
             if context.is_full() {
                 break;
             }
-            self.update(context, changes[0].key, changes)?;
+            self.update(context, changes[0].key, changes, &[])?;
             done += changes.len();
         }
         inbox.sides[0].remove_first(done);

@@ -1,12 +1,16 @@
 //! A condition such as `t > now() - interval '1 hour'`. A row is stored until the bound has passed its value.
 
 use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::datatypes::DataType;
 use datafusion::common::ScalarValue;
+use ottla_sql_state::views::{CLOCK_TOLERANCE, Staleness};
 
 use super::{Arrangement, Context, Inbox, Operator, Router};
 use crate::error::{QueryError, Result, code};
+use crate::times::DAY;
 use crate::views::changes::Changes;
 use crate::views::codec::Columns;
+use crate::views::codec::Reader;
 use crate::views::delta::{Delta, Formula, batch, schema_of};
 use crate::views::tree::{Direction, Entries as _, stored};
 
@@ -28,6 +32,17 @@ pub(in crate::views) struct Clock {
 }
 
 impl Clock {
+    /// For about how many milliseconds a row counts, if its value is a time.
+    pub(super) fn period(&self, now: i64) -> Option<i64> {
+        let unit = match self.bound.data_type {
+            DataType::Timestamp(..) if self.ends_rows => 1,
+            DataType::Date32 if self.ends_rows => DAY,
+            _ => return None,
+        };
+        let bound = Reader(&self.bound_at(now).ok()?).long().ok()?;
+        Some(now.saturating_sub(bound.saturating_mul(unit)) / 1000)
+    }
+
     pub(in crate::views) fn bound_at(&self, now: i64) -> Result<Vec<u8>> {
         let ScalarValue::TimestampMicrosecond(_, zone) = &self.now else {
             return Err(QueryError::unsupported("now()"));
@@ -54,8 +69,16 @@ impl Operator for Clock {
     fn run(&self, context: &mut Context<'_, '_>, inbox: &mut Inbox) -> Result<()> {
         let (tree, bound_key) = (context.space(ROWS).tree(&[]), context.space(BOUND).key(&[]));
         // The clock of another node may be behind, but a row that has gone must stay so.
-        let bound =
-            self.bound_at(context.now)?.max(context.store.bytes(&bound_key)?.unwrap_or_default().to_vec());
+        let stored_bound = context.store.bytes(&bound_key)?.unwrap_or_default();
+        let mut bound = self.bound_at(context.now)?;
+        if *stored_bound > *bound {
+            if *stored_bound > *self.bound_at(context.now + CLOCK_TOLERANCE)? {
+                context.progress.is_ahead_of_clock = true;
+                context.progress.staleness = context.progress.staleness.max(Staleness::Narrow);
+            }
+            bound = stored_bound.to_vec();
+        }
+
         let is_passed = |value: &[u8]| *value < *bound || self.is_inclusive && value == bound;
         let (mut passed, mut has_more) = (Changes::default(), false);
         tree.scan(context.store, None, Direction::Forward, &mut |item, value| {

@@ -23,6 +23,8 @@ pub(in crate::views) struct Join {
     pub(in crate::views) kind: JoinType,
     /// What a pair must meet besides its key, with the columns of both sides.
     pub(in crate::views) condition: Option<(Formula, SchemaRef)>,
+    /// For each side, whether it stores the rows that it shows although their key is null. Only an inheriting build reads them.
+    pub(in crate::views) keeps_null_keys: [bool; 2],
 }
 
 /// How far a group of changes has come among the rows of the other side.
@@ -75,7 +77,7 @@ impl Join {
     }
 
     /// Whether the result has a side's rows alone if they have a match, or if they have none. `None` if neither.
-    const fn shows_matched(&self, side: usize) -> Option<bool> {
+    pub(super) const fn shows_matched(&self, side: usize) -> Option<bool> {
         match (self.kind, side) {
             (JoinType::LeftSemi, 0) | (JoinType::RightSemi, 1) => Some(true),
             (JoinType::Left | JoinType::LeftAnti, 0)
@@ -171,7 +173,7 @@ impl Join {
                 weights.push(own.weight.wrapping_mul(other.weight));
             }
         }
-        let mut delta = Delta { rows: decoded(schema, pairs.iter().map(|pair| pair.item))?, weights };
+        let mut delta = Delta::new(decoded(schema, pairs.iter().map(|pair| pair.item))?, weights);
         delta.test(condition, context.failures)?;
         Ok(delta.weights)
     }
@@ -205,6 +207,9 @@ impl Operator for Join {
                     group
                         .iter()
                         .for_each(|own| self.emit_alone(&mut context.out, side, own.item, own.weight, 0));
+                    if self.keeps_null_keys[side] && self.shows_matched(side) == Some(false) {
+                        context.space(side).tree(NULL_KEY).add(context.store, group)?;
+                    }
                 } else {
                     has_scanned_much = !self.meet(context, side, group, &mut cursor)?;
                 }

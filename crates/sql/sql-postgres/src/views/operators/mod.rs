@@ -6,6 +6,7 @@
 mod accumulator;
 pub(super) mod aggregate;
 pub(super) mod clock;
+pub(super) mod inheritance;
 pub(super) mod join;
 pub(super) mod latest;
 pub(super) mod over;
@@ -13,6 +14,7 @@ pub(super) mod result;
 pub(super) mod top;
 pub(super) mod unnest;
 
+use std::any::Any;
 use std::fmt::Debug;
 
 use datafusion::arrow::compute::SortOptions;
@@ -34,7 +36,7 @@ const OUTPUT_BYTES_MAX: usize = 4 << 20;
 /// The key of a row that joins no other, since its key has a null. No real key begins with this byte.
 const NULL_KEY: &[u8] = &[0];
 
-pub(super) trait Operator: Debug + Send + Sync {
+pub(super) trait Operator: Any + Debug + Send + Sync {
     /// Encodes the rows of an input, and sends each to the task of its key.
     fn arrange(&self, side: usize, delta: Delta, router: &mut Router<'_>) -> Result<()>;
 

@@ -59,7 +59,12 @@ fn row_key(task: i32, name: &str) -> Vec<u8> {
     [ROW_KEY[0], itoa::Buffer::new().format(task), "-", name, ROW_KEY[1]].concat().into_bytes()
 }
 
-fn numbered_key(task: i32, number: i64) -> Vec<u8> {
+/// What follows the task in such a key.
+pub(in crate::views) fn row_name(key: &[u8]) -> Option<&str> {
+    Some(str::from_utf8(key).ok()?.strip_prefix(ROW_KEY[0])?.strip_suffix(ROW_KEY[1])?.split_once('-')?.1)
+}
+
+pub(in crate::views) fn numbered_key(task: i32, number: i64) -> Vec<u8> {
     row_key(task, itoa::Buffer::new().format(number))
 }
 
@@ -71,9 +76,7 @@ impl ViewRows {
         progress: &Progress,
         key: &[u8],
     ) -> Result<StoredRow> {
-        let name =
-            || str::from_utf8(key).ok()?.strip_prefix(ROW_KEY[0])?.strip_suffix(ROW_KEY[1])?.split_once('-');
-        let name = name().map_or("", |(_, name)| name);
+        let name = row_name(key).unwrap_or_default();
         let row = match self.keys {
             Keys::Columns(_) => space.tree(key).first(entries, Direction::Forward)?,
             Keys::Hashes => {
@@ -121,7 +124,7 @@ impl ViewRows {
             let mut reader = Reader(&entry);
             Ok(match self.keys {
                 Keys::Columns(_) => {
-                    let row = space.tree(key).first(entries, Direction::Forward)?;
+                    let row = space.tree(key).first_below(entries, &entry, Direction::Forward)?;
                     row.is_none() || each((key.to_vec(), row))
                 }
                 Keys::Hashes => {
@@ -164,9 +167,10 @@ impl ViewRows {
 
     fn update_key(context: &mut Context<'_, '_>, changes: &[Change<'_>]) -> Result<()> {
         let (key, tree) = (changes[0].key, context.space(0).tree(changes[0].key));
-        let old = tree.first(context.store, Direction::Forward)?;
-        tree.add(context.store, changes)?;
-        let new = tree.first(context.store, Direction::Forward)?;
+        let root = tree.root(context.store)?;
+        let old = tree.first_below(context.store, &root, Direction::Forward)?;
+        let root = tree.add_below(context.store, &root, changes)?;
+        let new = tree.first_below(context.store, &root, Direction::Forward)?;
         let added = changes.iter().fold(0_i64, |sum, change| sum.wrapping_add(change.weight));
         let hidden = added - i64::from(new.is_some()) + i64::from(old.is_some());
         context.failures.add(hidden, &"two rows have the same key, so the view has one of them");
@@ -246,6 +250,12 @@ impl Operator for ViewRows {
                 router.failures.add(weight, &limits);
                 continue;
             }
+            if let (Keys::Numbers, Some(hash)) =
+                (&self.keys, delta.records.get(index).and_then(|record| record.key_hash))
+            {
+                // The first letter keeps a converter from reading it as a number.
+                row.extend([0, b'k', b'a' + hash / 16, b'a' + hash % 16].map(char::from));
+            }
             router.to(keys.as_ref().map(|_| &route[..])).push(key.as_bytes(), &[], &[row.as_bytes()], weight);
         }
         Ok(())
@@ -273,6 +283,8 @@ impl Operator for ViewRows {
             rest.emit(&[change.item], change.weight - weight);
         }
         match self.keys {
+            // The predecessor has published these.
+            Keys::Numbers if context.progress.is_inheriting => {}
             Keys::Numbers => Self::append(context, &taken),
             _ => taken.iter().try_for_each(|change| Self::update_hash(context, change))?,
         }

@@ -86,6 +86,15 @@ impl Top {
             tree.add(context.store, changes)?;
             return self.first_rows(tree, context.store);
         }
+        if old.is_empty()
+            && let [only @ Change { weight: 1, .. }] = changes
+            && self.rank_max > 0
+        {
+            let mut new = Changes::default();
+            new.push(&[], only.order(), &[only.row()], 1);
+            return tree.add_below(context.store, &[], changes).map(|_| new);
+        }
+
         let mut all: Vec<Change<'_>> = old.iter().chain(changes.iter().copied()).collect();
         all.sort_by_key(|row| row.item);
         let (mut new, mut difference, mut ranks) = (Changes::default(), Changes::default(), self.ranks());

@@ -39,9 +39,7 @@ fn note(view: &View, error: &ApiError) -> String {
 pub(super) async fn obstacles(engine: &Engine, all: &[View]) -> Vec<String> {
     let mut notes = Vec::new();
     for view in all.iter().filter(|view| view.next.is_none()) {
-        notes.extend(
-            views::check_rebuild(engine, &view.current, None).await.err().map(|error| note(view, &error)),
-        );
+        notes.extend(views::check_erasure(engine, &view.current).await.err().map(|error| note(view, &error)));
     }
     notes
 }
@@ -90,7 +88,7 @@ pub(super) async fn erase(
         let Some(topic) = describe(engine, name).await? else { continue };
         let ends = Reader::open(engine.admin(), &topic).await?.ends().clone();
         let rebuilt = async {
-            views::rebuild(engine, view, None).await?;
+            views::rebuild_for_erasure(engine, view).await?;
             views::until_swapped(engine, view).await
         };
         match Box::pin(rebuilt).await {

@@ -1,8 +1,8 @@
 //! The materialized views of a service, and the records of the command topic that change them.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 
 use ottla_service::HostNode;
 use ottla_service::{Caller, ServiceClient};
@@ -51,8 +51,8 @@ pub(in crate::server) struct Build {
     pub(in crate::server) id: String,
     pub(in crate::server) group: String,
     pub(in crate::server) origin: Origin,
-    pub(super) job: Arc<ViewJob>,
-    /// The sum of the start offsets of each topic that it reads, when it began. Views among them are left out.
+    pub(in crate::server) job: Arc<ViewJob>,
+    /// The sum of the start offsets of each topic that it reads, when it began. Release 8fb4b272 left out views.
     pub(super) starts: BTreeMap<String, i64>,
     /// Why this server has not built it anew, although it is stale.
     pub(super) obstacle: Mutex<Option<String>>,
@@ -62,6 +62,8 @@ pub(in crate::server) struct Build {
     /// Whether a query has asked this server for rows in the order of the key.
     pub(super) needs_key_index: AtomicBool,
     pub(in crate::server) store_reads: AtomicU64,
+    /// Whether a view that it reads has a problem. Only the server that runs the build sets it.
+    pub(in crate::server) reads_degraded: AtomicBool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -170,6 +172,19 @@ impl Views {
         self.placement.set_builds(Vec::new());
     }
 
+    /// The views that a view reads, directly or through other views.
+    pub(super) fn sources_of(&self, view: &View) -> Vec<View> {
+        let all = self.all.lock();
+        let mut found = BTreeMap::new();
+        let mut open = vec![view];
+        while let Some(reader) = open.pop() {
+            let sources =
+                reader.current.definition().sources.iter().filter_map(|source| all.get(&source.topic));
+            open.extend(sources.filter(|source| found.insert(source.name(), *source).is_none()));
+        }
+        found.into_values().cloned().collect()
+    }
+
     /// The views that read a topic, directly or through other views. Each comes after those that it reads.
     pub(in crate::server) fn readers(&self, is_reached: &dyn Fn(&str) -> bool) -> Vec<View> {
         let (mut others, mut readers) = (self.all(), Vec::<View>::new());
@@ -239,11 +254,19 @@ impl Build {
             state: CachedState::default(),
             needs_key_index: AtomicBool::new(false),
             store_reads: AtomicU64::new(0),
+            reads_degraded: AtomicBool::new(false),
         }
     }
 
     pub(in crate::server) fn definition(&self) -> &Definition {
         &self.job.definition
+    }
+
+    /// Keeps the cause for warnings, unless it may pass.
+    pub(super) fn note_obstacle(&self, error: &ApiError) {
+        if error.status() < 500 {
+            *self.obstacle.lock() = Some(error.message.clone());
+        }
     }
 
     /// `None` if it has ended.
@@ -317,6 +340,8 @@ impl ViewCommand {
                 let (name, old) = (definition.name.clone(), views.get(&definition.name));
                 let build = Arc::new(Build::new(engine, &id, (*definition, tasks), &owner, starts));
                 *build.job.turn.lock() = if old.is_some() { Turn::Later } else { Turn::Now };
+                *build.job.predecessor.lock() =
+                    old.as_ref().map(|old| Arc::downgrade(&old.current.job)).unwrap_or_default();
                 if let Err(error) = build.start(engine).await {
                     tracing::warn!(view = name, error, "a materialized view cannot start");
                 }
@@ -330,6 +355,16 @@ impl ViewCommand {
             Self::Swap { name, id } => match views.get(&name) {
                 Some(View { current, next: Some(next), mut indexes }) if next.id == id => {
                     *next.job.turn.lock() = Turn::After(current.group.clone());
+                    *next.job.predecessor.lock() = Weak::new();
+                    for reader in views.all.lock().values().flat_map(View::builds) {
+                        let is_outdated = super::statements::sources_with(
+                            &reader.definition().sources,
+                            &name,
+                            &next.definition().shape,
+                        )
+                        .is_some();
+                        reader.job.is_outdated.fetch_or(is_outdated, Ordering::Relaxed);
+                    }
                     next.job.wake.notify_one();
                     Arc::make_mut(&mut indexes).retain(|index| index.fits(&next.definition().shape));
                     views.all.lock().insert(name, View { current: next, next: None, indexes });

@@ -103,7 +103,12 @@ impl RowSource for Engine {
         let view = self.views.get(key.view).filter(|view| is_allowed && view.current.id == key.build)?;
         let build = &view.current;
         let (runner, entries) = build.running(self).filter(|job| is_in_charge(job))?.stores.get(key.task)?;
-        let warnings = progress::cached_state(build)?.warnings(self, &rights, &view);
+        let cached =
+            |view: &super::View| Some(progress::cached_state(&view.current)?.warnings(self, &rights, view));
+        let mut warnings = cached(&view)?;
+        for source in self.views.sources_of(&view) {
+            warnings.extend(super::inherited_warnings(&rights, &view, &source, &cached(&source)?));
+        }
 
         let visibility = build.job.commits[runner].try_read().ok()?;
         build.store_reads.fetch_add(1, Ordering::Relaxed);

@@ -6,10 +6,12 @@
 //! - [`statements`] checks what a user asks for, and writes these commands.
 //! - [`progress`] tells from the committed offsets how far a build is, and waits for it.
 //! - [`supervisor`] swaps a build in that has caught up, and starts a new one for a view that has gone stale.
+//! - [`history`] decides how a new build keeps the rows of records that its sources have lost.
 //! - [`lookups`] reads rows from the stores.
 //! - [`indexes`] has the statements about indexes, which the [`index_builder`] carries out.
 
 mod catalogue;
+mod history;
 mod index_builder;
 mod indexes;
 mod lookups;
@@ -22,9 +24,10 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 pub(super) use self::catalogue::{Build, View, ViewCommand, Views};
+pub(super) use self::history::check_erasure;
 use self::progress::until_caught_up;
 pub(super) use self::progress::until_swapped;
-pub(super) use self::supervisor::{check_rebuild, rebuild, supervise};
+pub(super) use self::supervisor::{rebuild_for_erasure, supervise};
 use super::engine::Engine;
 use super::error::ApiError;
 use crate::rights::Rights;
@@ -60,13 +63,18 @@ pub(super) async fn respond(
             let task = tokio::spawn(async move { change(&engine, &rights, &action, &body).await });
             task.await.map_err(|_| ApiError::failed("the statement has met a bug"))?
         }
+        "snapshot" => {
+            let topic = body["topic"].as_str().unwrap_or_default();
+            Ok(
+                json!({ "requested": super::connectors::snapshot(engine, rights.caller(), topic, true).await }),
+            )
+        }
         "health" => Ok(health(engine, rights, body["build"].as_str().unwrap_or_default())),
         "wait" => {
             seen(engine, rights, name)?;
             let view = Box::pin(until_caught_up(engine, rights, name)).await?;
-            Ok(
-                json!({ "warnings": progress::state(engine, &view.current, true).await?.warnings(engine, rights, &view) }),
-            )
+            progress::state(engine, &view.current, true).await?;
+            Ok(json!({ "warnings": warnings(engine, rights, &view).await }))
         }
         "rows" => {
             let view = seen(engine, rights, name)?;
@@ -127,6 +135,7 @@ async fn list(engine: &Engine, rights: &Rights, has_states: bool) -> Value {
                     (item["state"], item["behind"], item["left_out"]) =
                         (state.name(view).into(), state.behind.into(), state.left_out.into());
                     let mut problems = state.warnings(engine, rights, view);
+                    problems.extend(source_warnings(engine, rights, view).await);
                     if let Some(next) = &view.next
                         && let Ok(state) = progress::state(engine, next, true).await
                     {
@@ -147,6 +156,34 @@ async fn list(engine: &Engine, rights: &Rights, has_states: bool) -> Value {
 }
 
 async fn warnings(engine: &Engine, rights: &Rights, view: &View) -> Vec<String> {
+    [own_warnings(engine, rights, view).await, source_warnings(engine, rights, view).await].concat()
+}
+
+/// The warnings of the views that a view reads, directly or not.
+async fn source_warnings(engine: &Engine, rights: &Rights, view: &View) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for source in engine.views.sources_of(view) {
+        warnings.extend(inherited_warnings(
+            rights,
+            view,
+            &source,
+            &own_warnings(engine, rights, &source).await,
+        ));
+    }
+    warnings
+}
+
+fn inherited_warnings(rights: &Rights, view: &View, source: &View, problems: &[String]) -> Vec<String> {
+    let start = format!("the view {} depends on", view.name());
+    match rights.may_describe(source.name()) {
+        true => problems.iter().map(|problem| format!("{start} {}, and {problem}", source.name())).collect(),
+        false => Vec::from_iter(
+            problems.first().map(|_| format!("{start} a view that has a problem; its owner sees which")),
+        ),
+    }
+}
+
+async fn own_warnings(engine: &Engine, rights: &Rights, view: &View) -> Vec<String> {
     match progress::state(engine, &view.current, false).await {
         Ok(state) => state.warnings(engine, rights, view),
         Err(error) => vec![format!("the view {} may be behind: {error}", view.name())],

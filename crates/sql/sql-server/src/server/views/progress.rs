@@ -49,19 +49,22 @@ pub(super) struct State {
     misfits: i64,
     /// The inputs that all its tasks have taken.
     inputs: i64,
-    is_published: bool,
+    pub(super) is_published: bool,
     is_paused: bool,
     has_overlap: bool,
-    has_gap: bool,
+    pub(super) has_gap: bool,
+    pub(super) is_ahead_of_clock: bool,
+    pub(super) awaited_snapshots: i64,
+    open_snapshots: i64,
     /// Whether its topic has only a part of a large change.
     is_split: bool,
     /// Whether it has read records whose changes it has not published yet.
     is_in_long_epoch: bool,
-    staleness: Staleness,
+    pub(super) staleness: Staleness,
     health: Health,
 }
 
-fn unreadable(error: ClientError) -> ApiError {
+pub(super) fn unreadable(error: ClientError) -> ApiError {
     ApiError::of_kafka("read the offsets of the view and its sources", &error)
 }
 
@@ -135,10 +138,13 @@ pub(super) async fn state(engine: &Engine, build: &Build, must_be_new: bool) -> 
     for task in tasks.values() {
         state.has_overlap |= task.has_overlap;
         state.has_gap |= task.has_gap;
+        state.is_ahead_of_clock |= task.is_ahead_of_clock;
+        state.awaited_snapshots |= task.awaited_snapshots;
+        state.open_snapshots |= task.open_snapshots;
         state.is_split |= task.phase == EpochPhase::Split;
         state.is_in_long_epoch |= task.phase != EpochPhase::Closed;
         (state.left_out, state.misfits) =
-            (state.left_out.wrapping_add(task.left_out), state.misfits + task.misfits);
+            (state.left_out.wrapping_add(task.left_out), state.misfits + task.misfits + task.latest_misfits);
         (state.inputs, state.staleness) = (state.inputs + task.inputs, state.staleness.max(task.staleness));
     }
     state.is_paused = engine.catalogue.lock().queries.get(&build.id).is_some_and(|query| query.is_paused);
@@ -153,6 +159,22 @@ pub(super) async fn state(engine: &Engine, build: &Build, must_be_new: bool) -> 
 }
 
 impl State {
+    /// Whether a new build of the same query might have better rows.
+    pub(super) fn needs_rebuild(&self) -> bool {
+        self.staleness != Staleness::None
+            || self.has_gap
+            || self.misfits > 0
+            || self.health.error().is_some_and(|error| error.contains(STUCK))
+    }
+
+    pub(super) fn is_degraded(&self) -> bool {
+        self.needs_rebuild()
+            || self.left_out > 0
+            || self.has_overlap
+            || self.awaited_snapshots != 0
+            || self.health.error().is_some()
+    }
+
     const fn is_catching_up(&self) -> bool {
         !self.is_published || self.is_in_long_epoch || self.behind > BEHIND_MAX
     }
@@ -184,8 +206,12 @@ impl State {
     pub(super) fn warnings(&self, engine: &Engine, rights: &Rights, view: &View) -> Vec<String> {
         let (build, mut warnings) = (&view.current, Vec::new());
         let sees_problems = build.origin.inputs.iter().all(|topic| rights.may_read_rows(topic));
-        let problem = self.health.last_problem.as_ref().filter(|_| sees_problems);
-        let problem = problem.map_or_else(String::new, |problem| format!(" (the last problem: {problem})"));
+        let [failure, problem] = self.health.view_problems.each_ref().map(|problem| {
+            problem
+                .as_ref()
+                .filter(|_| sees_problems)
+                .map_or_else(String::new, |problem| format!(" (the last problem: {problem})"))
+        });
         warnings.extend(self.error(engine, rights, build).map(|error| format!("stands still: {error}")));
         if self.is_catching_up() {
             warnings.push(format!(
@@ -200,7 +226,7 @@ impl State {
             );
         }
         if self.left_out > 0 {
-            warnings.push(format!("leaves out rows for which its query fails: {}{problem}", self.left_out));
+            warnings.push(format!("leaves out rows for which its query fails: {}{failure}", self.left_out));
         }
         if self.misfits > 0 {
             warnings.push(format!(
@@ -214,15 +240,29 @@ impl State {
         if self.has_overlap {
             warnings.push("may count rows twice, since a connector has written a snapshot after earlier records; a view of latest() has each key once".to_owned());
         }
+        for (index, source) in build.definition().sources.iter().enumerate() {
+            let topic = if rights.may_describe(&source.topic) { &source.topic } else { "a source" };
+            if self.awaited_snapshots & Progress::bit_of(index) != 0 {
+                warnings.push(format!("lacks rows of {topic} until its connector has written a new snapshot; see ottla connector status"));
+            } else if self.open_snapshots & Progress::bit_of(index) != 0 {
+                warnings
+                    .push(format!("has missing or outdated rows while a snapshot replaces those of {topic}"));
+            }
+            for (column, name) in source.renamed_columns().filter(|_| sees_problems) {
+                warnings.push(format!("reads the column {name} of {topic} in place of {column}, which was renamed; replace it with a query that has the new name"));
+            }
+        }
+
         let cause = match self.staleness {
             Staleness::None => None,
-            Staleness::Narrow => Some("has met values that need wider types, or a TRUNCATE"),
+            Staleness::Narrow if self.is_ahead_of_clock => Some("has dropped rows while the clock was ahead"),
+            Staleness::Narrow => Some("has met values that need wider types, or other columns"),
             Staleness::Diverged => Some("has rows of records that its topics have lost"),
         };
         let remedy = match (&view.next, &*build.obstacle.lock()) {
-            (Some(_), _) => "it is being built anew".to_owned(),
+            (Some(_), _) => "it is being rebuilt".to_owned(),
             (None, Some(obstacle)) if sees_problems => obstacle.clone(),
-            (None, _) => "CREATE OR REPLACE MATERIALIZED VIEW builds it anew".to_owned(),
+            (None, _) => "CREATE OR REPLACE MATERIALIZED VIEW rebuilds it".to_owned(),
         };
         let cause = cause.or_else(|| {
             supervisor::sources_for_new_shapes(engine, build)
@@ -306,8 +346,11 @@ async fn until_stuck(engine: &Engine, rights: &Rights, build: &Build) -> ApiErro
         let (error, is_final) = match state(engine, build, true).await {
             Ok(state) => {
                 seconds *= usize::from(std::mem::replace(&mut inputs, state.inputs) == state.inputs);
+                let is_waiting = state.awaited_snapshots != 0 && build.definition().rules.needs_snapshots;
+                let waits =
+                    || is_waiting.then(|| "it waits for a snapshot; see ottla connector status".to_owned());
                 (
-                    state.error(engine, rights, build),
+                    state.error(engine, rights, build).or_else(waits),
                     state.is_paused || state.health.error().is_some_and(|error| error.contains(STUCK)),
                 )
             }
@@ -372,11 +415,13 @@ async fn until_settled(engine: &Engine, rights: &Rights, name: &str) -> Result<V
             while view.next.is_some() || Box::pin(until_built(engine, build, true)).await.is_err() {
                 sleep(PAUSE.after(10)).await;
             }
-            let sources = build.job.rebuild.lock().clone();
             let is_stale =
                 state(engine, build, true).await.is_ok_and(|state| state.staleness != Staleness::None);
             if (is_stale || supervisor::sources_for_new_shapes(engine, build).is_some())
-                && supervisor::check_rebuild(engine, build, sources.as_deref()).await.is_ok()
+                && supervisor::next_definition(engine, &view)
+                    .await
+                    .inspect_err(|error| build.note_obstacle(error))
+                    .is_ok()
             {
                 let deadline = Instant::now() + REBUILD_TIMEOUT;
                 while Instant::now() < deadline && build.obstacle.lock().is_none() {

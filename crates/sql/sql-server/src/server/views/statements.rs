@@ -3,15 +3,18 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ottla_client::admin::{OffsetSpec, TopicSelector};
+use ottla_client::admin::{
+    AlterConfigsOptions, AlterOperation, ConfigChange, ConfigResource, ConfigResourceType,
+    DescribeConfigsOptions, OffsetSpec, TopicSelector,
+};
 use ottla_client::{Admin, ClientError};
 use ottla_service::{Caller, ChangeKind, random_text};
 use ottla_sql::topics::{list_offsets, partitions_of};
-use ottla_sql_state::views::{Definition, QUERY_PREFIX, Shape, ViewSource};
+use ottla_sql_state::views::{BuildRules, Circuit, Definition, QUERY_PREFIX, Shape, ViewSource};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::{Build, DEPENDENTS, EXISTS, NO_VIEW, TOO_DIFFERENT, View, ViewCommand, seen};
+use super::{Build, DEPENDENTS, EXISTS, NO_VIEW, TOO_DIFFERENT, View, ViewCommand, history, progress, seen};
 use crate::rights::{Needs, Rights};
 use crate::server::commands::Writer;
 use crate::server::engine::Engine;
@@ -107,7 +110,15 @@ pub(super) async fn create(engine: &Engine, rights: &Rights, body: &Value) -> Re
             false => Err(ApiError::new(EXISTS, format!("{exists}; CREATE OR REPLACE changes it"))),
         };
     }
-    let definition = planned(engine, definition).await?;
+    let circuit = compiled(engine.views.compile, for_new_build(definition)).await.map_err(invalid)?;
+    let mut definition = circuit.definition().clone();
+    let retention = body["retentionMs"].as_i64();
+    if retention.is_some() && circuit.keeps_rows() {
+        return Err(invalid(format!(
+            "{name} can change its rows, so its topic must keep them; a condition with now() removes old rows"
+        )));
+    }
+
     let (tasks, owner) = match &old {
         Some(View { current, .. }) => {
             rights.require_owner(Some(&current.origin), &name)?;
@@ -126,11 +137,22 @@ pub(super) async fn create(engine: &Engine, rights: &Rights, body: &Value) -> Re
             tasks => (tasks?, rights.caller().clone()),
         },
     };
+    if let Some(old) = old.as_ref().filter(|_| body["discardHistory"] != true) {
+        let replacement = history::replacement(engine, &old.current, &*circuit).await;
+        if let Some(warnings) = keeps(engine, old, &*circuit, replacement.as_ref().err()).await? {
+            set_retention(engine, &name, retention, false).await?;
+            return Ok(json!({ "created": true, "warnings": warnings }));
+        }
+        definition = replacement?;
+    }
+
     let has_new_key =
         old.as_ref().is_some_and(|old| old.current.definition().shape.key != definition.shape.key);
     let adopts = old.is_none() && has_topic(engine.admin(), &name).await?;
     let (query, mut warnings) =
         (definition.query.clone(), submit(engine, (definition, tasks), &owner, old.as_ref(), None).await?);
+    let only_appended = old.as_ref().is_some_and(|old| old.current.definition().shape.key.is_none());
+    set_retention(engine, &name, retention, only_appended && circuit.keeps_rows()).await?;
     rights.note_change(
         if old.is_some() { ChangeKind::Update } else { ChangeKind::Create },
         &format!("view/`{name}`/create"),
@@ -142,6 +164,75 @@ pub(super) async fn create(engine: &Engine, rights: &Rights, body: &Value) -> Re
         adopts.then(|| format!("the view takes over the empty topic {name}, and DROP will delete it")),
     );
     Ok(json!({ "created": true, "warnings": warnings }))
+}
+
+/// The definition without what belongs to an earlier build.
+pub(super) fn for_new_build(mut definition: Definition) -> Definition {
+    definition.rules = BuildRules { writes_differences: true, needs_snapshots: false, keeps_null_keys: true };
+    definition.sources.iter_mut().for_each(|source| source.is_inherited = false);
+    definition
+}
+
+/// The warnings, if a statement only repeats the definition of a view, which then stays as it is. A view that has problems or would gain
+/// columns is rebuilt, unless that has an obstacle.
+async fn keeps(
+    engine: &Engine,
+    view: &View,
+    circuit: &dyn Circuit,
+    obstacle: Option<&ApiError>,
+) -> Result<Option<Vec<String>>, ApiError> {
+    let (old, new) = (view.latest().definition(), circuit.definition());
+    let options = |own: &Definition| {
+        json!([own.column_names, own.declared_key, own.is_distributed, own.session["zone"], own.topics()])
+    };
+    if !circuit.has_query(&old.query) || options(old) != options(new) {
+        return Ok(None);
+    }
+
+    // A topic without records has only the column `_value`.
+    let gains_columns = new
+        .shape
+        .columns
+        .iter()
+        .any(|(name, _)| name != "_value" && old.shape.columns.iter().all(|(own, _)| own != name));
+    let state = progress::state(engine, view.latest(), true).await?;
+    Ok(match obstacle {
+        _ if !gains_columns && !state.needs_rebuild() && view.latest().job.circuit().await.is_ok() => {
+            Some(Vec::new())
+        }
+        Some(obstacle) if obstacle.status() < 500 => {
+            Some(vec![format!("the view {} stays as it is, since {obstacle}", view.name())])
+        }
+        _ => None,
+    })
+}
+
+/// Without a retention, the topic stays as it is, unless it `must_keep` its rows.
+async fn set_retention(
+    engine: &Engine,
+    topic: &str,
+    retention_ms: Option<i64>,
+    must_keep: bool,
+) -> Result<(), ApiError> {
+    let set = |name: &str, value: &str| ConfigChange {
+        name: name.into(),
+        operation: AlterOperation::Set,
+        value: Some(value.into()),
+    };
+    let changes = match retention_ms {
+        Some(period) => {
+            vec![set("cleanup.policy", "compact,delete"), set("retention.ms", &period.to_string())]
+        }
+        None if must_keep => vec![set("cleanup.policy", "compact")],
+        None => return Ok(()),
+    };
+
+    let changes = [(ConfigResource::new(ConfigResourceType::Topic, topic), changes)].into();
+    let results = engine.admin().incremental_alter_configs(&changes, AlterConfigsOptions::default()).await;
+    results
+        .into_values()
+        .collect::<Result<(), _>>()
+        .map_err(|error| ApiError::of_kafka(&format!("set the retention of {topic}"), &error))
 }
 
 fn check_name(name: &str) -> Result<(), ApiError> {
@@ -206,8 +297,12 @@ async fn check_new(
 }
 
 /// Whether only compaction removes its records.
-pub(super) async fn is_compacted(admin: &Admin, topic: &str) -> bool {
-    use ottla_client::admin::{ConfigResource, ConfigResourceType, DescribeConfigsOptions};
+async fn is_compacted(admin: &Admin, topic: &str) -> bool {
+    topic_settings(admin, topic).await.get("cleanup.policy").is_some_and(|policy| policy == "compact")
+}
+
+/// Empty if they cannot be read.
+pub(super) async fn topic_settings(admin: &Admin, topic: &str) -> BTreeMap<String, String> {
     let resources = [ConfigResource::new(ConfigResourceType::Topic, topic)];
     let entries = admin
         .describe_configs(&resources, &DescribeConfigsOptions::default())
@@ -215,9 +310,7 @@ pub(super) async fn is_compacted(admin: &Admin, topic: &str) -> bool {
         .into_values()
         .flatten()
         .flatten();
-    entries
-        .into_iter()
-        .any(|entry| &*entry.name == "cleanup.policy" && entry.value.as_deref() == Some("compact"))
+    entries.filter_map(|entry| Some((entry.name.to_string(), entry.value?.to_string()))).collect()
 }
 
 fn too_different(name: &str, why: &str) -> ApiError {
@@ -251,7 +344,11 @@ fn check_cycle(engine: &Engine, view: &Definition) -> Result<(), ApiError> {
 async fn check_replacement(engine: &Engine, old: &Build, new: &Definition) -> Result<(), ApiError> {
     let (name, before) = (&new.name, &old.definition().shape);
     // Equal keys would be in other partitions, where nothing orders the deletion of the old row and the new row.
-    if old.job.tasks > 1 && before.key == new.shape.key && before.key_columns() != new.shape.key_columns() {
+    let encoding = |(_, kind): &(String, Value)| {
+        if kind == "int2" || kind == "int4" { "int8".into() } else { kind.clone() }
+    };
+    let key_types = |shape: &Shape| Vec::from_iter(shape.key_columns().into_iter().flatten().map(encoding));
+    if old.job.tasks > 1 && before.key == new.shape.key && key_types(before) != key_types(&new.shape) {
         return Err(too_different(name, "a column of its key has another type"));
     }
     let readers = engine.views.readers(&|topic| topic == name);
@@ -277,7 +374,7 @@ pub(super) fn new_id(name: &str) -> String {
 /// A caller that tries again gives each attempt the same `id`, so that they share their topics.
 pub(super) async fn submit(
     engine: &Engine,
-    (definition, tasks): (Definition, i32),
+    (mut definition, tasks): (Definition, i32),
     owner: &Caller,
     old: Option<&View>,
     id: Option<&str>,
@@ -287,12 +384,15 @@ pub(super) async fn submit(
         check_replacement(engine, &old.current, &definition).await?;
     }
     let (name, mut starts) = (definition.name.clone(), BTreeMap::new());
-    for source in definition.sources.iter().filter(|source| source.view.is_none()) {
-        starts.insert(
-            source.topic.clone(),
-            offset_sum(engine.admin(), &source.topic, OffsetSpec::Earliest).await?,
-        );
+    for topic in definition.topics() {
+        let start = match old.filter(|_| definition.inherits_topic(topic)) {
+            Some(old) => old.current.starts.get(topic).copied().unwrap_or(0),
+            None => offset_sum(engine.admin(), topic, OffsetSpec::Earliest).await?,
+        };
+        starts.insert(topic.to_owned(), start);
     }
+    history::await_snapshots(engine, owner, &mut definition).await?;
+
     let (is_only_attempt, id) = (id.is_none(), id.map_or_else(|| new_id(&name), str::to_owned));
     let build = Build::new(engine, &id, (definition.clone(), tasks), owner, starts.clone());
     let query = PlannedQuery::of_view(engine.config(), &id, &build.job)

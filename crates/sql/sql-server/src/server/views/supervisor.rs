@@ -5,16 +5,17 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use ottla_client::admin::OffsetSpec;
-use ottla_sql_state::views::{Definition, ViewSource};
+use ottla_sql_state::views::{Circuit, Definition, Progress, ViewSource};
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
-use super::progress::until_built;
-use super::statements::{is_compacted, offset_sum, planned, sources_with, submit, write};
-use super::{Build, View, ViewCommand};
+use super::progress::{state, unreadable, until_built};
+use super::statements::{for_new_build, invalid, sources_with, submit, write};
+use super::{Build, View, ViewCommand, history};
+use crate::server::connectors;
 use crate::server::engine::Engine;
 use crate::server::error::ApiError;
+use crate::tasks::{Turn, compiled};
 
 /// How often it looks at what this process knows. That takes no request.
 const INTERVAL: Duration = Duration::from_millis(50);
@@ -22,13 +23,19 @@ const INTERVAL: Duration = Duration::from_millis(50);
 /// The same while no view is being replaced. Statements and stale tasks wake it earlier.
 const IDLE_INTERVAL: Duration = Duration::from_secs(2);
 
+/// How often the metrics learn of the problems of the views that a view reads.
+const PROBLEM_INTERVAL: Duration = Duration::from_secs(10);
+
 /// The pause after a failure that may pass, and after one that a person must mend.
 const RETRY: Duration = Duration::from_secs(1);
 const RETRY_AFTER_REFUSAL: Duration = Duration::from_secs(60);
 
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Duty {
     Swap,
-    Rebuild(Vec<ViewSource>),
+    Rebuild,
+    /// Looks for rows that a snapshot can supply.
+    Complete,
 }
 
 /// Never ends.
@@ -36,6 +43,7 @@ pub(in crate::server) async fn supervise(engine: Arc<Engine>) {
     tokio::join!(
         supervise_builds(Arc::clone(&engine)),
         super::index_builder::run(&engine),
+        follow_problems(&engine),
         follow_servers(&engine)
     );
 }
@@ -81,13 +89,13 @@ async fn supervise_builds(engine: Arc<Engine>) {
 fn duty(engine: &Engine, view: &View) -> Option<Duty> {
     let build = view.latest();
     let leads = build.running(engine)?.stores.get(0).is_some();
-    let sources =
-        build.job.rebuild.lock().clone().or_else(|| sources_for_new_shapes(engine, build).filter(|_| leads));
-    match sources {
-        Some(sources) if view.next.is_none() || build.obstacle.lock().is_none() => {
-            Some(Duty::Rebuild(sources))
-        }
-        _ => (leads && view.next.is_some()).then_some(Duty::Swap),
+    let is_stale =
+        build.job.rebuild.lock().is_some() || leads && sources_for_new_shapes(engine, build).is_some();
+    match view.next {
+        None if is_stale => Some(Duty::Rebuild),
+        Some(_) if is_stale && !build.job.is_irreplaceable.load(Ordering::Relaxed) => Some(Duty::Rebuild),
+        Some(_) => leads.then_some(Duty::Swap),
+        None => (leads && build.job.is_degraded.load(Ordering::Relaxed)).then_some(Duty::Complete),
     }
 }
 
@@ -95,15 +103,19 @@ async fn carry_out(engine: Arc<Engine>, view: View, duty: Duty) {
     let (name, build) = (view.name(), view.latest());
     let is_latest = || engine.views.get(name).is_some_and(|now| now.latest().id == build.id);
     let is_next = || engine.views.get(name).and_then(|now| now.next).is_some_and(|next| next.id == build.id);
+    let outdated = async {
+        while is_latest() && is_next() == view.next.is_some() && self::duty(&engine, &view) == Some(duty) {
+            sleep(if duty == Duty::Swap { INTERVAL } else { RETRY / 2 }).await;
+        }
+    };
     match duty {
+        Duty::Complete => tokio::select! {
+            _ = Box::pin(complete(&engine, &view)) => sleep(RETRY).await,
+            () = outdated => {}
+        },
         Duty::Swap => {
-            let outdated = async {
-                while is_next() && matches!(self::duty(&engine, &view), Some(Duty::Swap)) {
-                    sleep(INTERVAL).await;
-                }
-            };
             let is_built = tokio::select! {
-                built = Box::pin(until_built(&engine, build, false)) => built.is_ok(),
+                built = Box::pin(until_ready(&engine, build)) => built.is_ok(),
                 () = outdated => return,
             };
             let swap = ViewCommand::Swap { name: name.to_owned(), id: build.id.clone() };
@@ -111,17 +123,94 @@ async fn carry_out(engine: Arc<Engine>, view: View, duty: Duty) {
                 sleep(RETRY).await;
             }
         }
-        Duty::Rebuild(sources) => match Box::pin(rebuild(&engine, &view, Some(sources))).await {
-            Ok(()) => tracing::info!(view = name, "a materialized view is built anew"),
+        Duty::Rebuild => match Box::pin(rebuild(&engine, &view)).await {
+            Ok(()) => tracing::info!(view = name, "a materialized view is rebuilt"),
             Err(error) if error.status() < 500 && is_latest() => {
-                tracing::warn!(view = name, %error, "a materialized view is stale, and cannot be built anew");
-                *build.obstacle.lock() = Some(error.message);
+                tracing::warn!(view = name, %error, "a materialized view is stale, and cannot be rebuilt");
+                build.note_obstacle(&error);
                 build.job.is_irreplaceable.store(true, Ordering::Relaxed);
                 build.job.wake.notify_one();
                 sleep(if is_next() { Duration::ZERO } else { RETRY_AFTER_REFUSAL }).await;
             }
             Err(_) => sleep(RETRY).await,
         },
+    }
+}
+
+/// Requests the snapshots that a build awaits after all its records. Returns whether there are any.
+async fn request_snapshots(engine: &Engine, build: &Build) -> Result<bool, ApiError> {
+    until_built(engine, build, false).await.map_err(unreadable)?;
+    if !build.job.lacks_snapshot.load(Ordering::Relaxed) && !build.definition().rules.needs_snapshots {
+        return Ok(false);
+    }
+
+    let awaited = state(engine, build, true).await?.awaited_snapshots;
+    for (index, source) in build.definition().sources.iter().enumerate() {
+        if awaited & Progress::bit_of(index) != 0 {
+            connectors::snapshot(engine, &build.origin.owner, &source.topic, true).await;
+        }
+    }
+    Ok(awaited != 0)
+}
+
+/// Waits until a new build has all its rows.
+async fn until_ready(engine: &Engine, build: &Build) -> Result<(), ApiError> {
+    // Until then, the topic of a source has the rows with its former columns.
+    for topic in build.definition().topics() {
+        while let Some(source) = engine.views.get(topic)
+            && *source.current.job.turn.lock() != Turn::Now
+            && !state(engine, &source.current, true).await?.is_published
+        {
+            sleep(INTERVAL).await;
+        }
+    }
+
+    while request_snapshots(engine, build).await? && build.definition().rules.needs_snapshots {
+        let began = Instant::now();
+        sleep(INTERVAL).await;
+        while build.job.lacks_snapshot.load(Ordering::Relaxed) && began.elapsed() < RETRY_AFTER_REFUSAL {
+            sleep(INTERVAL).await;
+        }
+    }
+    Ok(())
+}
+
+async fn complete(engine: &Engine, view: &View) -> Result<(), ApiError> {
+    let build = &view.current;
+    if state(engine, build, true).await?.has_gap && history::can_fill_gap(engine, build).await {
+        *build.job.rebuild.lock() = Some(build.definition().sources.clone());
+        return Ok(());
+    }
+
+    request_snapshots(engine, build).await?;
+    sleep(RETRY_AFTER_REFUSAL).await;
+    Ok(())
+}
+
+/// Keeps [`Build::reads_degraded`] up to date. Only a source on another server takes requests.
+async fn follow_problems(engine: &Engine) {
+    loop {
+        sleep(PROBLEM_INTERVAL).await;
+        for view in engine.views.all() {
+            let sources = engine.views.sources_of(&view);
+            if sources.is_empty() || engine.views.placement.remote_server(&view.current.id).is_some() {
+                continue;
+            }
+
+            let mut is_degraded = false;
+            for View { current, .. } in sources {
+                is_degraded |= match engine.views.placement.remote_server(&current.id) {
+                    Some(_) => state(engine, &current, false).await.is_ok_and(|state| state.is_degraded()),
+                    None => {
+                        current.job.is_degraded.load(Ordering::Relaxed)
+                            || current
+                                .running(engine)
+                                .is_some_and(|job| job.status.health().error().is_some())
+                    }
+                };
+            }
+            view.current.reads_degraded.store(is_degraded, Ordering::Relaxed);
+        }
     }
 }
 
@@ -146,48 +235,59 @@ pub(super) fn sources_for_new_shapes(engine: &Engine, build: &Build) -> Option<V
     sources.iter().any(is_outdated).then(|| with_new_shapes(engine, sources.clone()))
 }
 
-/// Refuses if a new build would lose rows: a view keeps those of records that retention has removed since it began.
-/// `sources` are those of the new build, if they differ.
-pub(in crate::server) async fn check_rebuild(
+/// The latest definition for the sources as they are now.
+async fn planned_again(
     engine: &Engine,
     build: &Build,
-    sources: Option<&[ViewSource]>,
-) -> Result<(), ApiError> {
-    let is_truncated = |topic: &str| {
-        let pairs = build.definition().sources.iter().zip(sources.unwrap_or_default());
-        sources.is_some()
-            && pairs
-                .filter(|(old, _)| old.topic == topic)
-                .all(|(old, new)| new.truncations.iter().any(|own| !old.truncations.contains(own)))
-    };
-    for (topic, start) in build.starts.iter().filter(|(topic, _)| !is_truncated(topic)) {
-        if offset_sum(engine.admin(), topic, OffsetSpec::Earliest).await? > *start
-            && !is_compacted(engine.admin(), topic).await
-        {
-            let message = format!(
-                "{topic} no longer has all records that the view has read; CREATE OR REPLACE MATERIALIZED VIEW builds it anew without them"
-            );
-            *build.obstacle.lock() = Some(message.clone());
-            return Err(ApiError::new(40001, message));
-        }
-    }
-    Ok(())
+    sources: Option<Vec<ViewSource>>,
+) -> Result<Arc<dyn Circuit>, ApiError> {
+    let sources = with_new_shapes(engine, sources.unwrap_or_else(|| build.definition().sources.clone()));
+    let definition = for_new_build(Definition { sources, ..build.definition().clone() });
+    compiled(engine.views.compile, definition)
+        .await
+        .map_err(|cause| invalid(format!("its query no longer fits its sources: {cause}")))
 }
 
-/// Begins a new build of the latest definition, with other sources if there are any.
-pub(in crate::server) async fn rebuild(
-    engine: &Engine,
-    view: &View,
-    sources: Option<Vec<ViewSource>>,
-) -> Result<(), ApiError> {
-    let build = view.latest();
-    // A build that has not taken over yet has nothing to lose.
-    if view.next.is_none() {
-        check_rebuild(engine, build, sources.as_deref()).await?;
+/// The definition of the build that replaces a stale one.
+pub(super) async fn next_definition(engine: &Engine, view: &View) -> Result<Definition, ApiError> {
+    let sources = view.latest().job.rebuild.lock().clone();
+    let circuit = planned_again(engine, view.latest(), sources).await?;
+    let latest = view.latest().definition();
+    let mut definition = match view.next {
+        // A build that has not taken over yet has nothing to lose.
+        Some(_) if !latest.inherits() => circuit.definition().clone(),
+        _ => history::successor(engine, &view.current, &*circuit).await?,
+    };
+
+    if view.next.is_some() {
+        definition.rules.writes_differences = latest.rules.writes_differences;
+        definition.rules.needs_snapshots |= latest.rules.needs_snapshots;
     }
-    let sources = with_new_shapes(engine, sources.unwrap_or_else(|| build.definition().sources.clone()));
-    let definition = planned(engine, Definition { sources, ..build.definition().clone() }).await?;
+    Ok(definition)
+}
+
+async fn begin_build(engine: &Engine, view: &View, definition: Definition) -> Result<(), ApiError> {
+    let build = view.latest();
     submit(engine, (definition, build.job.tasks), &build.origin.owner, Some(view), Some(&build.next_id))
         .await
         .map(drop)
+}
+
+async fn rebuild(engine: &Engine, view: &View) -> Result<(), ApiError> {
+    begin_build(engine, view, next_definition(engine, view).await?).await
+}
+
+/// Begins a build that writes all its rows, so that the earlier records of its topic can be erased.
+pub(in crate::server) async fn rebuild_for_erasure(engine: &Engine, view: &View) -> Result<(), ApiError> {
+    if view
+        .next
+        .as_ref()
+        .is_none_or(|next| next.definition().inherits() || next.definition().rules.needs_snapshots)
+    {
+        history::check_erasure(engine, &view.current).await?;
+    }
+
+    let mut definition = planned_again(engine, view.latest(), None).await?.definition().clone();
+    definition.rules.writes_differences = false;
+    begin_build(engine, view, definition).await
 }

@@ -1,5 +1,7 @@
 //! Takes all tasks of a view from one cut to the next, and commits the net change in one transaction.
 
+mod handover;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -11,9 +13,10 @@ use ottla_client::consumer::{
 use ottla_record::Offset;
 use ottla_sql::operators::Problem;
 use ottla_sql_state::state::TaskState;
-use ottla_sql_state::views::{Circuit, EpochPhase, Staleness, TaskOutput, ViewTask};
+use ottla_sql_state::views::{CLOCK_TOLERANCE, Circuit, EpochPhase, Staleness, TaskOutput, ViewTask};
 use tokio::sync::watch;
 
+pub(in crate::tasks) use self::handover::Handover;
 use super::RunnerTasks;
 use super::views::{EXCHANGE, RESULT, stuck, with_fewer_records};
 use crate::tasks::recovery::offsets_of;
@@ -128,11 +131,15 @@ impl<'a> Epochs<'a> {
 
     /// Whether its rows are those of a later `now()` than this, in milliseconds.
     pub(in crate::tasks) fn has_passed(&self, time: i64) -> bool {
-        self.follows_clock() && self.now / 1000 > time
+        self.follows_clock() && self.now / 1000 > time && !self.was_set_back()
+    }
+
+    fn was_set_back(&self) -> bool {
+        self.now > ottla_io::now_ms().saturating_mul(1000) + CLOCK_TOLERANCE
     }
 
     fn set_clock(&mut self, time: i64) {
-        self.now = self.now.max(time.saturating_mul(1000));
+        self.now = time.saturating_mul(1000).max(if self.was_set_back() { 0 } else { self.now });
         self.last_commit = Instant::now();
     }
 
@@ -143,12 +150,21 @@ impl<'a> Epochs<'a> {
         self.has_transactions = self.phase() != EpochPhase::Closed;
         self.appended_before = self.appended();
 
+        Box::pin(self.inherit()).await?;
         // Otherwise it would store all rows of its first epoch.
         if !self.circuit.keeps_rows() && self.appended_before == 0 {
             self.runner.publish(self.view, &self.group).await?;
         }
         self.read_exchange().await?;
         self.commit_within().await
+    }
+
+    pub(in crate::tasks) fn seek(
+        &self,
+        consumer: &mut Consumer,
+        partitions: &[TopicPartition],
+    ) -> Result<(), RunError> {
+        self.runner.seek(consumer, partitions)
     }
 
     /// Takes over the changes that runners without epochs have left in the repartition topic.
@@ -304,6 +320,7 @@ impl<'a> Epochs<'a> {
                 return Ok(count);
             };
             self.settle(inputs).await.map_err(|error| with_fewer_records(self.view, largest, error))?;
+            self.halt_if_replaced().await?;
         }
     }
 
@@ -312,6 +329,10 @@ impl<'a> Epochs<'a> {
         loop {
             let outputs = self.step_all(&inputs).await?;
             for Input { partition, records, .. } in std::mem::take(&mut inputs).into_values() {
+                if self.runner.views.get(&partition.partition).is_some_and(|task| task.progress.is_halted) {
+                    self.runner.has_changes = true;
+                    continue;
+                }
                 self.runner
                     .offsets
                     .extend(records.last().map(|last| (partition.clone(), last.offset().0 + 1)));
@@ -345,10 +366,9 @@ impl<'a> Epochs<'a> {
             || views.values().map(ViewTask::mail_bytes).sum::<usize>() >= PARALLEL_BYTES
             || views.values().any(|task| task.progress.has_backlog);
 
-        let count_max = self.view.records_at_once.load(Ordering::Relaxed);
         let mut steps = Vec::new();
         for ((number, view), task) in views.iter_mut().zip(tasks.values_mut()) {
-            steps.push(step(view, &mut task.state, inputs.get(number).copied(), self.now, count_max));
+            steps.push(step(view, &mut task.state, inputs.get(number).copied(), self.now, self.view));
         }
         if is_large {
             return self
@@ -433,31 +453,9 @@ impl<'a> Epochs<'a> {
         Ok(())
     }
 
-    /// Whether it has rows of a replaced topic or a truncated table, which a new build will remove.
-    fn awaits_rebuild(&self) -> bool {
-        let is_truncated = |task: &ViewTask| {
-            task.circuit
-                .next_sources()
-                .iter()
-                .zip(&self.view.definition.sources)
-                .any(|(next, own)| next.truncations != own.truncations)
-        };
-        let has_false_rows = |task: &ViewTask| match task.progress.staleness {
-            Staleness::None => false,
-            Staleness::Narrow => is_truncated(task),
-            Staleness::Diverged => true,
-        };
-        !self.view.is_irreplaceable.load(Ordering::Relaxed)
-            && self.is_published()
-            && self.runner.views.values().any(has_false_rows)
-    }
-
     /// Ends the epoch. Returns the number of published rows, unless there was nothing to commit.
     pub(in crate::tasks) async fn finish(&mut self) -> Result<Option<usize>, RunError> {
-        while self.awaits_rebuild() {
-            Box::pin(self.store_and_commit()).await?;
-            self.view.wake.notified().await;
-        }
+        self.halt_if_replaced().await?;
 
         if self.runner.has_changes {
             Box::pin(self.runner.renew_stable()).await;
@@ -494,14 +492,18 @@ async fn step(
     state: &mut TaskState,
     input: Option<Input<'_>>,
     now: i64,
-    count_max: usize,
+    view: &ViewJob,
 ) -> Result<TaskOutput, RunError> {
     if let Some(input) = input {
         // The registry may answer the next time.
         task.circuit.read(input.topic, input.records).await.map_err(|failure| RunError::Query(failure.0))?;
+        if !view.is_irreplaceable.load(Ordering::Relaxed) && task.circuit.refuse_outgrown() {
+            task.progress.is_halted = true;
+            task.progress.staleness = task.progress.staleness.max(Staleness::Narrow);
+        }
     }
 
-    let output = task.step(state, now, count_max);
+    let output = task.step(state, now, view.records_at_once.load(Ordering::Relaxed));
     state.take_failure().map_or(Ok(()), Err)?;
     output.map_err(stuck)
 }

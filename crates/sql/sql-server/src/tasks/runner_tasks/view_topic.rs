@@ -1,6 +1,5 @@
 //! Makes the topic of a materialized view equal to the state of its tasks: after it has replaced another view, and after a recovery.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -9,6 +8,7 @@ use ottla_client::consumer::ConsumerGroupMetadata;
 use ottla_record::Offset;
 use ottla_sql_state::views::{Circuit, StoredRow, published_row};
 
+use super::differences::{TopicRows, Unmatched, content};
 use super::views::{RESULT, stuck};
 use super::{OUTPUTS_AT_ONCE, RunnerTasks};
 use crate::tasks::recovery::offsets_of;
@@ -16,6 +16,9 @@ use crate::tasks::runner::{RunError, has_members};
 use crate::tasks::view_job::{Turn, ViewJob};
 
 const POLL: Duration = Duration::from_millis(20);
+
+/// If the keys of a partition need more memory, a replacement writes all its rows.
+const COMPARED_BYTES_MAX: usize = 256 << 20;
 
 impl RunnerTasks {
     /// Writes the rows of the tasks that have only stored them so far, if it is the query's turn.
@@ -35,9 +38,12 @@ impl RunnerTasks {
         }
         let circuit = view.circuit().await.map_err(RunError::Query)?;
         self.commit(group.clone()).await?;
+        let mut next_rows = Vec::new();
         for &number in numbers.iter().filter(|number| **number < view.tasks) {
-            self.delete_other_rows(&**circuit, number, group).await?;
-            self.write_rows(Arc::clone(circuit), number, group).await?;
+            next_rows.push((number, Box::pin(self.replace_rows(circuit, number, group)).await?));
+        }
+        for (number, next_row) in next_rows {
+            self.views.entry(number).and_modify(|task| task.progress.next_row = next_row);
         }
         for number in numbers {
             if let Some((task, view)) = self.tasks.get_mut(&number).zip(self.views.get_mut(&number)) {
@@ -48,13 +54,66 @@ impl RunnerTasks {
         self.commit(group.clone()).await
     }
 
-    /// Writes a tombstone for each row in a partition that its task does not have.
+    /// Makes a partition have the rows of its task. Returns the number of the next appended row.
+    async fn replace_rows(
+        &mut self,
+        circuit: &Arc<dyn Circuit>,
+        number: i32,
+        group: &ConsumerGroupMetadata,
+    ) -> Result<i64, RunError> {
+        let appends = !circuit.keeps_rows();
+        let mut next_row = self.views[&number].progress.inherited_rows;
+        let mut rows = TopicRows::default();
+        if !(appends && circuit.definition().inherits()) {
+            rows = self.topic_rows(&**circuit, number, group).await?;
+        }
+
+        if appends {
+            next_row = rows
+                .keys()
+                .filter_map(|key| circuit.number_of(key))
+                .fold(next_row, |next, known| next.max(known + 1));
+        } else {
+            // These come first, since a sink may take an old key and a new one for the same.
+            self.delete_other_rows(&**circuit, number, &rows, group).await?;
+        }
+        let mut unmatched = rows.by_content();
+        self.write_rows(circuit, number, (&mut unmatched, &mut next_row), group).await?;
+
+        for key in if appends { unmatched.keys() } else { Vec::new() } {
+            self.send_to(RESULT, number, Some(key), None).await?;
+            self.commit_if_due(group).await?;
+        }
+        Ok(next_row)
+    }
+
+    /// Writes a tombstone for each of these rows that the task does not have.
     async fn delete_other_rows(
         &mut self,
         circuit: &dyn Circuit,
         number: i32,
+        rows: &TopicRows,
         group: &ConsumerGroupMetadata,
     ) -> Result<(), RunError> {
+        let entries = self.tasks[&number].committed();
+        for key in Vec::from_iter(rows.keys()) {
+            if circuit.row(&entries, &self.views[&number].progress, key).map_err(stuck)? == StoredRow::Missing
+            {
+                self.send_to(RESULT, number, Some(key), None).await?;
+            }
+            self.commit_if_due(group).await?;
+        }
+        Ok(())
+    }
+
+    /// The rows of a partition. If the build must write all its own, this only deletes the others, and returns none.
+    async fn topic_rows(
+        &mut self,
+        circuit: &dyn Circuit,
+        number: i32,
+        group: &ConsumerGroupMetadata,
+    ) -> Result<TopicRows, RunError> {
+        let mut rows = TopicRows::default();
         let partition = TopicPartition::new(self.job.outputs[RESULT].as_str(), number);
         let offsets = offsets_of(&self.topics.admin, vec![partition.clone()])
             .await?
@@ -62,7 +121,7 @@ impl RunnerTasks {
             .next()
             .unwrap_or(0..0);
         if offsets.is_empty() {
-            return Ok(());
+            return Ok(rows);
         }
         let settings = [
             ("isolation.level", "read_committed"),
@@ -73,29 +132,22 @@ impl RunnerTasks {
         let mut consumer = Box::new(self.job.service_login.consumer(&settings)?);
         consumer.assign([partition.clone()]).await?;
         consumer.seek(&partition, Offset(offsets.start))?;
-        let (entries, mut keys, mut bytes) = (self.tasks[&number].committed(), HashSet::new(), 0);
+
+        let mut compares = circuit.definition().rules.writes_differences;
         loop {
             for record in consumer.poll(POLL).await?.iter().filter(|record| record.offset().0 < offsets.end) {
                 let Some(key) = record.key() else { continue };
-                match record.value() {
-                    Some(_) => bytes += usize::from(keys.insert(key.to_vec())) * (key.len() + 64),
-                    None => drop(keys.remove(key)),
-                }
+                let counts_key = circuit.keeps_rows() || circuit.number_of(key).is_none();
+                rows.add(key, record.value().map(|row| content(counts_key.then_some(key), row)));
             }
             let is_done = consumer.position(&partition).await?.0 >= offsets.end;
-            if is_done || bytes > self.share.bytes() {
-                for key in std::mem::take(&mut keys) {
-                    if circuit.row(&entries, &self.views[&number].progress, &key).map_err(stuck)?
-                        == StoredRow::Missing
-                    {
-                        self.send_to(RESULT, number, Some(&key), None).await?;
-                    }
-                    self.commit_if_due(group).await?;
-                }
-                bytes = 0;
+            compares &= rows.bytes <= COMPARED_BYTES_MAX;
+            if !compares && (is_done || rows.bytes > self.share.bytes()) {
+                self.delete_other_rows(circuit, number, &std::mem::take(&mut rows), group).await?;
             }
             if is_done {
-                return Ok(consumer.close(POLL).await?);
+                consumer.close(POLL).await?;
+                return Ok(rows);
             }
             self.commit_if_due(group).await?;
         }
@@ -103,17 +155,26 @@ impl RunnerTasks {
 
     async fn write_rows(
         &mut self,
-        circuit: Arc<dyn Circuit>,
+        circuit: &Arc<dyn Circuit>,
         number: i32,
+        (unmatched, next_row): (&mut Unmatched, &mut i64),
         group: &ConsumerGroupMetadata,
     ) -> Result<(), RunError> {
         let (entries, (sender, mut rows)) =
             (self.tasks[&number].committed(), tokio::sync::mpsc::channel(OUTPUTS_AT_ONCE));
+        let scanned = Arc::clone(circuit);
         let scan = tokio::task::spawn_blocking(move || {
-            circuit.each_row(&entries, number, &mut |row| sender.blocking_send(row).is_ok())
+            scanned.each_row(&entries, number, &mut |row| sender.blocking_send(row).is_ok())
         });
-        while let Some((key, value)) = rows.recv().await {
-            self.send_to(RESULT, number, Some(&key), value.as_deref()).await?;
+        while let Some((mut key, value)) = rows.recv().await {
+            let row = value.as_deref().unwrap_or_default();
+            if unmatched.is_empty() || !unmatched.take(content(circuit.keeps_rows().then_some(&key), row)) {
+                if !circuit.keeps_rows() {
+                    key = circuit.numbered_key(number, *next_row);
+                    *next_row += 1;
+                }
+                self.send_to(RESULT, number, Some(&key), Some(row)).await?;
+            }
             self.commit_if_due(group).await?;
         }
         scan.await.map_err(|error| RunError::Query(error.to_string()))?.map_err(stuck)

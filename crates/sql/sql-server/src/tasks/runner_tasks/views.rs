@@ -9,8 +9,11 @@ use std::time::{Duration, Instant};
 use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerGroupMetadata, ConsumerRecord, ConsumerRecords};
 use ottla_client::producer::ProducerRecord;
+use ottla_record::Header;
 use ottla_sql::operators::{Failure, Problem};
-use ottla_sql_state::views::{EpochPhase, Progress, Staleness, Step, Stepped, ViewTask};
+use ottla_sql_state::views::{
+    EpochPhase, Progress, Staleness, Step, Stepped, ViewSource, ViewTask, split_order,
+};
 
 use super::processor::{Done, LocalDone, Processor, Tuning};
 use super::{LastChanges, RunnerTasks, YIELD_INTERVAL};
@@ -143,6 +146,8 @@ impl RunnerTasks {
             // Only a runner with epochs can continue an open one.
             let is_cut_off =
                 self.job.host.is_none() && std::mem::take(&mut progress.phase) != EpochPhase::Closed;
+            progress.has_gap |=
+                self.job.host.is_none() && view.definition.inherits() && !progress.has_inherited;
             if has_diverged || is_cut_off {
                 progress.staleness = Staleness::Diverged;
             }
@@ -192,18 +197,40 @@ impl RunnerTasks {
         Ok(())
     }
 
-    /// Asks for a new build if a task is stale.
+    /// Tells the server about the problems of the tasks, and asks it for a new build if one is stale.
     pub(super) fn note_staleness(&self, view: &ViewJob) {
-        for task in self.views.values().filter(|task| task.progress.staleness != Staleness::None) {
-            let mut rebuild = view.rebuild.lock();
-            let sources = rebuild.get_or_insert_with(|| {
-                self.job.view_changes.notify_one();
-                task.circuit.next_sources()
-            });
-            if task.progress.staleness == Staleness::Diverged {
-                // Their offsets may be those of a topic that is gone.
-                sources.iter_mut().for_each(|source| source.truncations.clear());
+        let tasks = || self.views.values().map(|task| &task.progress);
+        let staleness = tasks().map(|task| task.staleness).max().unwrap_or_default();
+        let lacks_snapshot = tasks().any(|task| task.awaited_snapshots != 0);
+        let has_bad_rows = tasks().map(|task| task.left_out).sum::<i64>() > 0
+            || tasks().any(|task| task.has_gap || task.has_overlap || task.misfits + task.latest_misfits > 0);
+        view.lacks_snapshot.store(lacks_snapshot, Ordering::Relaxed);
+        view.is_degraded
+            .store(has_bad_rows || lacks_snapshot || staleness != Staleness::None, Ordering::Relaxed);
+        if staleness == Staleness::None {
+            return;
+        }
+
+        let mut sources = view.definition.sources.clone();
+        for task in self.views.values() {
+            for ((next, found), own) in
+                sources.iter_mut().zip(task.circuit.next_sources()).zip(&view.definition.sources)
+            {
+                // The task that has met a snapshot knows best.
+                if found != *own && next.truncations == own.truncations {
+                    *next = found;
+                }
             }
+        }
+        if staleness == Staleness::Diverged {
+            sources.iter_mut().for_each(ViewSource::forget_offsets);
+        }
+
+        // A restarted task has not read the records again that call for other columns.
+        let mut rebuild = view.rebuild.lock();
+        if rebuild.is_none() || sources != view.definition.sources {
+            *rebuild = Some(sources);
+            self.job.view_changes.notify_one();
         }
     }
 
@@ -302,7 +329,12 @@ impl RunnerTasks {
     ) -> Result<(), RunError> {
         self.begin()?;
         self.uncommitted_outputs += 1;
+        let (value, order) =
+            value.map(|value| if output == RESULT { split_order(value) } else { (value, None) }).unzip();
+        let order =
+            order.flatten().map(|order| Header { key: ottla_sql_state::ORDER_HEADER, value: Some(order) });
         let record = ProducerRecord {
+            headers: order.as_slice(),
             topic: &self.job.outputs[output],
             partition: Some(partition),
             key,

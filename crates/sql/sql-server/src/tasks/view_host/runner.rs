@@ -149,7 +149,6 @@ async fn start_and_run(
 
         partitions.retain(|partition| job.input_of(&partition.topic) < Some(job.plan.inputs.len()));
         reader.assign(partitions.clone()).await?;
-        tasks.seek(&mut reader, &partitions)?;
 
         let epochs = Epochs::new(tasks, (host, view, &**circuit), group, orders);
         let timer = CommitTimer::new(job.commit_interval, Instant::now());
@@ -222,9 +221,12 @@ impl Runner<'_> {
     async fn run(&mut self) -> Result<Infallible, RunError> {
         self.job.status.clear_error(0);
         Box::pin(self.epochs.start()).await?;
+        self.epochs.seek(&mut self.reader, &self.partitions)?;
+
         let mut cause = Cause::Records;
         loop {
             self.epochs.until_resumed().await?;
+            self.epochs.halt_if_replaced().await?;
             let is_done = Box::pin(self.run_epoch(cause)).await?;
             self.share.set_active(false);
             cause = self.wait(is_done).await?;
@@ -357,6 +359,7 @@ impl Runner<'_> {
         };
 
         while self.view.requests.is_empty()
+            && self.view.heir.lock().is_none()
             && (!is_done || self.epochs.is_published() || *self.view.turn.lock() == Turn::Later)
         {
             let progress = async {

@@ -112,8 +112,7 @@ pub(super) mod tests {
             topic,
             is_latest: true,
             layout: Value::Null,
-            view: None,
-            truncations: Vec::new(),
+            ..ViewSource::default()
         };
         let definition =
             Definition { name: id.clone(), sources: words.map(source).collect(), ..Definition::default() };

@@ -1,0 +1,456 @@
+//! Carries the state of a view into a build of the same query with wider types, if its sources have lost their first records.
+//!
+//! Only the first operator behind a source needs its state. That is converted and sent as input to the new build, whose later operators
+//! then compute theirs. They can therefore take back each row, even if an expression gives another result in the new types.
+
+use std::any::Any;
+use std::collections::BTreeSet;
+
+use datafusion::arrow::array::ArrayRef;
+use datafusion::arrow::datatypes::DataType;
+use ottla_sql_state::state::Committed;
+
+use super::accumulator::Accumulated;
+use super::aggregate::{Aggregate, INHERITED};
+use super::clock::Clock;
+use super::join::Join;
+use super::latest::{Latest, MARKERS, ROWS};
+use super::result::{Keys, ViewRows};
+use super::unnest::Unnest;
+use super::{Operator, Place, Route, Router};
+use crate::cells::convert;
+use crate::error::{QueryError, Result, code};
+use crate::views::changes::Changes;
+use crate::views::circuit::{ViewCircuit, Work};
+use crate::views::codec::{Columns, Reader, decode, write_integer, write_part};
+use crate::views::delta::{Delta, Failures, Formula, batch, schema_of, types_of};
+use crate::views::json::read_objects;
+use crate::views::task::Chunks;
+use crate::views::tree::{Direction, Space, stored, weight_of};
+
+/// This much is converted and sent at once.
+const PART_BYTES: usize = 1 << 20;
+
+/// An input of an operator that gets rows straight from topics.
+struct Entrance<'a> {
+    node: usize,
+    side: usize,
+    operator: &'a dyn Operator,
+    types: Vec<DataType>,
+    topics: BTreeSet<&'a str>,
+    /// Whether it also gets the rows of another operator, which its state does not tell apart.
+    is_mixed: bool,
+}
+
+/// Converts encoded values.
+pub(super) struct Widening {
+    pub(super) from: Vec<DataType>,
+    pub(super) to: Vec<DataType>,
+}
+
+/// Gets changes with their task, and returns whether to go on.
+type Receive<'a> = dyn FnMut(i32, Vec<u8>) -> bool + 'a;
+
+/// Collects the changes for one input in all tasks.
+struct Sender<'a> {
+    node: usize,
+    side: usize,
+    router: Router<'a>,
+    bytes: usize,
+    receive: &'a mut Receive<'a>,
+}
+
+fn obstacle(cause: &str) -> QueryError {
+    QueryError::new(code::UNSUPPORTED, format!("its state cannot be converted, since {cause}"))
+}
+
+fn other_plan() -> QueryError {
+    obstacle("its query needs other steps with the new columns")
+}
+
+fn widens(from: &DataType, to: &DataType) -> bool {
+    match (from, to) {
+        (DataType::Decimal128(_, from), DataType::Decimal128(_, to)) => from <= to,
+        (DataType::List(from), DataType::List(to)) => widens(from.data_type(), to.data_type()),
+        // A column that has had only nulls is text.
+        (DataType::Utf8, _) | (DataType::Date32, DataType::Timestamp(_, None)) => true,
+        (_, DataType::Float64) => from.is_numeric(),
+        _ => from == to || from.is_integer() && to.is_numeric(),
+    }
+}
+
+fn types_at(formulas: &[Formula], indexes: impl IntoIterator<Item = usize>) -> Vec<DataType> {
+    indexes.into_iter().map(|index| formulas[index].data_type.clone()).collect()
+}
+
+impl Widening {
+    fn new([from, to]: [Vec<DataType>; 2]) -> Result<Self> {
+        if from.len() != to.len() {
+            return Err(other_plan());
+        }
+        let is_wider = from.iter().zip(&to).all(|(from, to)| widens(from, to));
+        is_wider
+            .then_some(Self { from, to })
+            .ok_or_else(|| obstacle("a new type cannot hold all values of the old one"))
+    }
+
+    fn of(formulas: [&[Formula]; 2]) -> Result<Self> {
+        Self::new(formulas.map(|formulas| types_at(formulas, 0..formulas.len())))
+    }
+
+    fn columns(&self, columns: &[ArrayRef]) -> Result<Vec<ArrayRef>> {
+        columns.iter().zip(&self.to).map(|(column, to)| Ok(convert(column, to)?)).collect()
+    }
+
+    pub(super) fn row(&self, row: &[u8]) -> Result<Vec<u8>> {
+        if self.from == self.to {
+            return Ok(row.to_vec());
+        }
+
+        let mut bytes = Vec::new();
+        Columns::new(&self.columns(&decode(&self.from, [row].into_iter())?)?)?.write_row(&mut bytes, 0);
+        Ok(bytes)
+    }
+
+    /// Two keys must not become one.
+    fn key(&self, key: Option<&[u8]>) -> Result<Vec<u8>> {
+        let key = key.ok_or_else(|| obstacle("a key exceeds 16 KiB"))?;
+        let new = self.row(key)?;
+        let is_exact =
+            self.from == self.to || Self { from: self.to.clone(), to: self.from.clone() }.row(&new)? == key;
+        is_exact.then_some(new).ok_or_else(|| obstacle("the new type of a key would round it"))
+    }
+}
+
+impl Sender<'_> {
+    fn push(
+        &mut self,
+        route: Option<&[u8]>,
+        key: &[u8],
+        (order, row): (&[u8], &[u8]),
+        weight: i64,
+    ) -> Result<()> {
+        self.router.to(route).push(key, order, &[row], weight);
+        self.bytes += 64 + key.len() + row.len();
+        if self.bytes > PART_BYTES { self.flush() } else { Ok(()) }
+    }
+
+    fn flush(&mut self) -> Result<()> {
+        self.bytes = 0;
+        let own = (self.router.place.number, std::mem::take(self.router.own));
+        for (task, changes) in (0..).zip(std::mem::take(&mut self.router.others)).chain([own]) {
+            let mut chunks = Chunks::default();
+            chunks.add_changes(self.node, self.side, &changes);
+            if !chunks.0.into_iter().all(|chunk| (self.receive)(task, chunk)) {
+                return Err(obstacle("the new build has stopped"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// How the state of an entrance is converted.
+enum Conversion<'a> {
+    /// The operator stores the rows of its input.
+    Rows(Widening),
+    Latest {
+        key: Widening,
+        row: Widening,
+        route: Route,
+    },
+    Groups {
+        operators: [&'a Aggregate; 2],
+        key: Widening,
+        calls: Vec<Widening>,
+    },
+}
+
+impl<'a> Entrance<'a> {
+    fn operator<T: Operator>(&self) -> Option<&'a T> {
+        (self.operator as &dyn Any).downcast_ref()
+    }
+
+    fn conversion(&self, new: &Self) -> Result<Conversion<'a>> {
+        if self.is_mixed {
+            return Err(obstacle("a UNION mixes records with other rows"));
+        }
+        if let Some((old, new)) = self.operator::<Latest>().zip(new.operator::<Latest>()) {
+            let key = Widening::of([&old.input.key, &new.input.key])?;
+            return Ok(Conversion::Latest {
+                key,
+                row: Widening::of([&old.input.row, &new.input.row])?,
+                route: new.input.route,
+            });
+        }
+        if let Some((old, new)) = self.operator::<Aggregate>().zip(new.operator::<Aggregate>()) {
+            let operators = [old, new];
+            let of_call = |index: usize| {
+                let [old_order, new_order] = operators
+                    .map(|own| types_at(&own.sets[0].row, own.calls[index].order.iter().map(|key| key.0)));
+                if !new.calls[index].continues(&old.calls[index]) || old_order != new_order {
+                    return Err(other_plan());
+                }
+                Widening::new(
+                    operators
+                        .map(|own| types_at(&own.sets[0].row, own.calls[index].arguments.iter().copied())),
+                )
+            };
+            let count =
+                (old.calls.len() == new.calls.len()).then_some(old.calls.len()).ok_or_else(other_plan)?;
+            let calls = (0..count).map(of_call).collect::<Result<_>>()?;
+            return Ok(Conversion::Groups {
+                operators,
+                key: Widening::of([&old.sets[0].key, &new.sets[0].key])?,
+                calls,
+            });
+        }
+
+        if self.operator::<Clock>().is_some_and(|clock| !clock.ends_rows) {
+            return Err(obstacle("a condition with now() does not store the rows whose time has come"));
+        }
+        if self.operator::<Join>().is_some_and(|join| {
+            join.shows_matched(self.side) == Some(false) && !join.keeps_null_keys[self.side]
+        }) {
+            return Err(obstacle("an earlier release has not stored all rows of its outer join"));
+        }
+        Widening::new([self.types.clone(), new.types.clone()]).map(Conversion::Rows)
+    }
+
+    fn send_rows(
+        &self,
+        new: &Self,
+        widening: &Widening,
+        entries: &Committed,
+        sender: &mut Sender<'_>,
+    ) -> Result<()> {
+        let mut send = |rows: Changes| {
+            let columns = match self.operator::<ViewRows>() {
+                Some(result) => {
+                    let fields = Vec::from_iter(result.names.iter().cloned().zip(self.types.iter().cloned()));
+                    read_objects(rows.iter().map(|row| str::from_utf8(row.item).ok()), &fields)?.0
+                }
+                None => decode(&self.types, rows.iter().map(|row| row.item))?,
+            };
+            let weights: Vec<_> = rows.iter().map(|row| row.weight).collect();
+            let rows = batch(&schema_of(&new.types), widening.columns(&columns)?, weights.len())?;
+            new.operator.arrange(new.side, Delta::new(rows, weights), &mut sender.router)?;
+            sender.flush()
+        };
+
+        let has_order = self.operator::<Join>().is_none();
+        let mut rows = Changes::default();
+        Space(self.node, self.side).each_item(entries, |item, value| {
+            rows.emit(&[if has_order { stored(item, value)?.row() } else { item }], weight_of(value)?);
+            if rows.bytes() > PART_BYTES { send(std::mem::take(&mut rows)) } else { Ok(()) }
+        })?;
+        if rows.is_empty() { Ok(()) } else { send(rows) }
+    }
+
+    fn send_group(
+        &self,
+        ([old, new], calls): ([&Aggregate; 2], &[Widening]),
+        [old_key, key, entry]: [&[u8]; 3],
+        entries: &Committed,
+        sender: &mut Sender<'_>,
+    ) -> Result<()> {
+        let mut send = |part: usize, bytes: &[u8], weight| {
+            let mut order = Vec::new();
+            write_integer(&mut order, part as u64);
+            sender.push(Some(key), key, (&order, bytes), weight)
+        };
+
+        let mut reader = Reader(entry);
+        let mut converted = Vec::new();
+        write_integer(&mut converted, reader.long()?);
+        for (index, ((old, new), values)) in old.calls.iter().zip(&new.calls).zip(calls).enumerate() {
+            let mut state = Accumulated::default();
+            old.read(&mut reader, &mut state)?;
+            if !new.keeps_values() {
+                new.write(&mut converted, &new.widened(old, state, values)?);
+                continue;
+            }
+
+            Space(self.node, 1 + index).tree(old_key).scan(
+                entries,
+                None,
+                Direction::Forward,
+                &mut |item, value| {
+                    let (order, row) = item.split_at(if old.order.is_empty() {
+                        0
+                    } else {
+                        stored(item, value)?.order_length
+                    });
+                    let mut bytes = Vec::new();
+                    write_part(&mut bytes, order);
+                    bytes.extend(values.row(row)?);
+                    send(1 + index, &bytes, weight_of(value)?).map(|()| true)
+                },
+            )?;
+        }
+        send(0, &converted, 1)
+    }
+
+    fn send(&self, new: &Self, entries: &Committed, sender: &mut Sender<'_>) -> Result<()> {
+        match self.conversion(new)? {
+            Conversion::Rows(widening) => self.send_rows(new, &widening, entries, sender)?,
+            Conversion::Latest { key, row, route } => {
+                sender.side = MARKERS;
+                Space(self.node, MARKERS)
+                    .each_entry(entries, |_, markers| sender.push(None, &[], (&[], markers), 1))?;
+                sender.flush()?;
+
+                sender.side = ROWS;
+                Space(self.node, ROWS).each_entry(entries, |old_key, entry| {
+                    let key = key.key(old_key)?;
+                    let mut reader = Reader(entry);
+                    sender.push(
+                        (route != Route::Local).then_some(&key),
+                        &key,
+                        (reader.part()?, &row.row(reader.0)?),
+                        1,
+                    )
+                })?;
+            }
+            Conversion::Groups { operators, key, calls } => {
+                sender.side = INHERITED;
+                Space(self.node, 0).each_entry(entries, |old_key, entry| {
+                    self.send_group(
+                        (operators, &calls),
+                        [old_key.unwrap_or_default(), &key.key(old_key)?, entry],
+                        entries,
+                        sender,
+                    )
+                })?;
+            }
+        }
+        sender.flush()
+    }
+}
+
+impl ViewCircuit {
+    fn entrances(&self) -> Vec<Entrance<'_>> {
+        let mut entrances = Vec::new();
+        // By node: the topics whose records reach its result without state, and whether other rows do.
+        let mut feeds: Vec<(BTreeSet<&str>, bool)> = Vec::new();
+        for (index, node) in self.nodes.iter().enumerate() {
+            let feed = match &node.work {
+                Work::Read(source) => {
+                    ([&*self.definition.sources[self.sources[*source].index].topic].into(), false)
+                }
+                Work::Unit => (BTreeSet::new(), true),
+                Work::Run(operator) if !(&**operator as &dyn Any).is::<Unnest>() => {
+                    for (side, &input) in
+                        node.inputs.iter().enumerate().filter(|(_, input)| !feeds[**input].0.is_empty())
+                    {
+                        let (topics, is_mixed) = feeds[input].clone();
+                        let types = types_of(&self.nodes[input].schema);
+                        entrances.push(Entrance {
+                            node: index,
+                            side,
+                            operator: &**operator,
+                            types,
+                            topics,
+                            is_mixed,
+                        });
+                    }
+                    (BTreeSet::new(), true)
+                }
+                _ => {
+                    let inputs = || node.inputs.iter().map(|input| &feeds[*input]);
+                    (inputs().flat_map(|feed| feed.0.clone()).collect(), inputs().any(|feed| feed.1))
+                }
+            };
+            feeds.push(feed);
+        }
+        entrances
+    }
+
+    /// The entrances with state that these topics reach, in an older build and in this one.
+    fn pairs<'a>(
+        &'a self,
+        old: &'a Self,
+        is_wanted: &dyn Fn(&str) -> bool,
+    ) -> Result<Vec<(Entrance<'a>, Entrance<'a>)>> {
+        let [old, new] = [old, self].map(|circuit| {
+            let mut entrances = circuit.entrances();
+            entrances.retain(|entrance| {
+                entrance.topics.iter().any(|topic| is_wanted(topic))
+                    && entrance.operator::<ViewRows>().is_none_or(|rows| rows.keys != Keys::Numbers)
+            });
+            entrances
+        });
+
+        let outline = |entrance: &Entrance<'a>| {
+            (
+                (entrance.operator as &dyn Any).type_id(),
+                entrance.side,
+                entrance.topics.clone(),
+                entrance.is_mixed,
+            )
+        };
+        let is_same = old.iter().map(outline).eq(new.iter().map(outline));
+        is_same.then(|| old.into_iter().zip(new).collect()).ok_or_else(other_plan)
+    }
+
+    pub(in crate::views) fn period(&self, topic: &str, now: i64) -> Option<i64> {
+        let mut entrances = self.entrances().into_iter().filter(|entrance| entrance.topics.contains(topic));
+        entrances
+            .try_fold(0, |longest, entrance| Some(entrance.operator::<Clock>()?.period(now)?.max(longest)))
+    }
+
+    pub(in crate::views) fn check_inheritance(
+        &self,
+        old: &Self,
+        topics: &mut BTreeSet<String>,
+        after_clock_step: bool,
+    ) -> Result<()> {
+        if self.rows.keys == Keys::Numbers || old.rows.keys == Keys::Numbers {
+            let follows_clock = self
+                .nodes
+                .iter()
+                .any(|node| matches!(&node.work, Work::Run(operator) if operator.follows_clock()));
+            if self.rows.keys != old.rows.keys || follows_clock {
+                return Err(other_plan());
+            }
+            // The published rows stay, so they must fit the new types, and no record may be read again.
+            Widening::new(
+                [old, self].map(|circuit| types_of(&circuit.nodes[circuit.nodes.len() - 1].schema)),
+            )?;
+            topics.extend(self.definition.topics().into_iter().map(str::to_owned));
+        }
+
+        let mut count = 0;
+        while std::mem::replace(&mut count, topics.len()) != topics.len() {
+            let pairs = self.pairs(old, &|topic| topics.contains(topic))?;
+            for (old, new) in pairs {
+                if after_clock_step && old.operator::<Clock>().is_some() {
+                    return Err(obstacle("it has dropped rows while the clock was ahead"));
+                }
+                old.conversion(&new)?;
+                topics.extend(old.topics.into_iter().map(str::to_owned));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the number of rows for which the query fails.
+    pub(in crate::views) fn convert_state(
+        &self,
+        old: &Self,
+        entries: &Committed,
+        place: Place,
+        receive: &mut Receive<'_>,
+    ) -> Result<i64> {
+        let mut failures = Failures::default();
+        for (old, new) in self.pairs(old, &|topic| self.definition.inherits_topic(topic))? {
+            let router =
+                Router { place, own: &mut Changes::default(), others: Vec::new(), failures: &mut failures };
+            old.send(
+                &new,
+                entries,
+                &mut Sender { node: new.node, side: new.side, router, bytes: 0, receive },
+            )?;
+        }
+        Ok(failures.weight)
+    }
+}

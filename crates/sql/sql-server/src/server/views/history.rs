@@ -1,0 +1,250 @@
+//! Decides how a new build of a view keeps the rows of records that its sources have lost: it inherits them, or gets them from a snapshot.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ottla_client::admin::OffsetSpec;
+use ottla_service::Caller;
+use ottla_sql::topics::{list_offsets, partitions_of};
+use ottla_sql_state::views::{Circuit, Definition, Staleness, ViewSource};
+
+use super::statements::{invalid, topic_settings};
+use super::{Build, progress};
+use crate::server::connectors;
+use crate::server::engine::Engine;
+use crate::server::error::ApiError;
+
+const REMEDY: &str =
+    "CREATE OR REPLACE MATERIALIZED VIEW … WITH (discard_history = true) rebuilds it without them";
+
+/// What a topic has kept.
+#[derive(Debug, Default)]
+struct Retained {
+    /// The start offset of each partition; none if only compaction removes records.
+    starts: Vec<i64>,
+    /// `None` if there is no limit.
+    retention_ms: Option<i64>,
+    has_size_limit: bool,
+}
+
+/// How a new build gets the rows of a topic that has lost records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Supply {
+    /// A condition with `now()` has ended the rows of these records.
+    Expired,
+    Snapshot,
+    Missing,
+}
+
+/// By topic: how many records it has lost since a build began.
+type Losses = BTreeMap<String, (i64, Supply)>;
+
+impl Retained {
+    async fn of(engine: &Engine, topic: &str) -> Result<Self, ApiError> {
+        let failed = |error| ApiError::of_kafka(&format!("read the offsets of {topic}"), &error);
+        let partitions = partitions_of(engine.admin(), topic).await.map_err(failed)?;
+        let starts = list_offsets(engine.admin(), &partitions, OffsetSpec::Earliest).await.map_err(failed)?;
+        if starts.values().all(|start| start.0 == 0) {
+            return Ok(Self::default());
+        }
+
+        let settings = topic_settings(engine.admin(), topic).await;
+        let policy = settings
+            .get("cleanup.policy")
+            .ok_or_else(|| ApiError::failed(format!("cannot read the settings of {topic}")))?;
+        let limit = |name: &str| settings.get(name)?.parse().ok().filter(|limit: &i64| *limit >= 0);
+        Ok(Self {
+            starts: starts.values().map(|start| start.0).filter(|_| policy != "compact").collect(),
+            retention_ms: limit("retention.ms"),
+            has_size_limit: limit("retention.bytes").is_some(),
+        })
+    }
+
+    /// The time from which on a snapshot is whole if its start is left. Other partitions may lose their part earlier.
+    fn oldest_snapshot(&self, now: i64) -> i64 {
+        self.retention_ms.filter(|_| self.starts.len() > 1).map_or(0, |kept| now - kept)
+    }
+
+    /// Whether it has the snapshot or the `TRUNCATE` at which a source begins.
+    fn has_start_of(&self, source: &ViewSource, now: i64) -> bool {
+        source.is_latest
+            && source.truncations.iter().any(|start| {
+                self.starts.get(start.partition as usize).is_some_and(|first| *first <= start.offset)
+                    && start.time_ms >= self.oldest_snapshot(now)
+            })
+    }
+
+    fn keeps_for(&self, period: i64) -> bool {
+        !self.has_size_limit && self.retention_ms.is_none_or(|kept| period <= kept)
+    }
+}
+
+/// A request would start Connect, so only a topic that looks like that of a table is asked for.
+async fn has_connector(engine: &Engine, owner: &Caller, source: &ViewSource) -> bool {
+    source.is_latest
+        && (source.is_captured() || source.layout["typeHeaders"] == true)
+        && connectors::snapshot(engine, owner, &source.topic, false).await
+}
+
+async fn losses(engine: &Engine, old: &Build, new: &dyn Circuit) -> Result<Losses, ApiError> {
+    let now = ottla_io::now_ms();
+    let mut losses = Losses::new();
+    for topic in
+        new.definition().topics().into_iter().filter(|topic| old.definition().topics().contains(topic))
+    {
+        let retained = Retained::of(engine, topic).await?;
+        let count = retained.starts.iter().sum::<i64>() - old.starts.get(topic).unwrap_or(&0);
+        let sources: Vec<_> =
+            new.definition().sources.iter().filter(|source| source.topic == topic).collect();
+        let supply = match &sources[..] {
+            _ if count <= 0 || sources.iter().all(|source| retained.has_start_of(source, now)) => continue,
+            _ if new.period_of(topic, now * 1000).is_some_and(|period| retained.keeps_for(period)) => {
+                Supply::Expired
+            }
+            [source] if has_connector(engine, &old.origin.owner, source).await => Supply::Snapshot,
+            _ => Supply::Missing,
+        };
+        losses.insert(topic.to_owned(), (count, supply));
+    }
+    Ok(losses)
+}
+
+/// Says which records only the view still counts, if there are any.
+fn missing(losses: &Losses) -> Option<String> {
+    let lost = losses.iter().filter(|(_, (_, supply))| *supply == Supply::Missing);
+    let parts: Vec<_> =
+        lost.map(|(topic, (count, _))| format!("{topic} no longer has up to {count} records")).collect();
+    (!parts.is_empty()).then(|| format!("{} that the view has read", parts.join(", and ")))
+}
+
+/// The definition for a replacement that reads its sources from their start. It is refused if that would lose rows.
+pub(super) async fn replacement(
+    engine: &Engine,
+    old: &Build,
+    new: &dyn Circuit,
+) -> Result<Definition, ApiError> {
+    let losses = losses(engine, old, new).await?;
+    if let Some(missing) = missing(&losses) {
+        return Err(invalid(format!("{missing}; {REMEDY}")));
+    }
+
+    let mut definition = new.definition().clone();
+    definition.rules.needs_snapshots = losses.values().any(|(_, supply)| *supply == Supply::Snapshot);
+    Ok(definition)
+}
+
+/// An erasure must neither inherit a person's rows nor read them from a database again.
+pub(in crate::server) async fn check_erasure(engine: &Engine, build: &Build) -> Result<(), ApiError> {
+    let mut losses = losses(engine, build, &**build.job.circuit().await.map_err(invalid)?).await?;
+    losses
+        .values_mut()
+        .filter(|(_, supply)| *supply == Supply::Snapshot)
+        .for_each(|(_, supply)| *supply = Supply::Missing);
+    missing(&losses).map_or(Ok(()), |missing| Err(invalid(format!("{missing}; {REMEDY}"))))
+}
+
+/// The definition for a build of the same query, which inherits the state for the topics that have lost records.
+pub(super) async fn successor(
+    engine: &Engine,
+    old: &Build,
+    new: &dyn Circuit,
+) -> Result<Definition, ApiError> {
+    let losses = losses(engine, old, new).await?;
+    let state = progress::state(engine, old, true).await?;
+    let circuit = old.job.circuit().await.map_err(invalid)?;
+
+    let mut inherited = BTreeSet::new();
+    let mut definition = new.definition().clone();
+    definition.rules.needs_snapshots = definition
+        .sources
+        .iter()
+        .zip(&old.definition().sources)
+        .any(|(new, old)| new.truncations != old.truncations);
+    for (topic, (_, supply)) in &losses {
+        let mut topics = inherited.iter().chain([topic]).cloned().collect();
+        let planned = match old.running(engine) {
+            _ if state.staleness == Staleness::Diverged => Err("its state is not intact".to_owned()),
+            _ if *supply == Supply::Snapshot && (state.has_gap || definition.rules.needs_snapshots) => {
+                Err(String::new())
+            }
+            Some(job) if job.host.is_some() => new
+                .plan_inheritance(&**circuit, &mut topics, state.is_ahead_of_clock)
+                .map_err(|failure| failure.0),
+            _ => Err("a distributed view cannot convert its state".to_owned()),
+        };
+        match (planned, supply) {
+            (Ok(()), _) => inherited = topics,
+            (Err(_), Supply::Expired) => {}
+            (Err(_), Supply::Snapshot) => definition.rules.needs_snapshots = true,
+            (Err(cause), Supply::Missing) => {
+                return Err(invalid(format!(
+                    "{}, and {cause}; {REMEDY}",
+                    missing(&losses).unwrap_or_default()
+                )));
+            }
+        }
+    }
+
+    definition.sources.iter_mut().for_each(|source| source.is_inherited = inherited.contains(&source.topic));
+    Ok(definition)
+}
+
+/// Whether snapshots can replace all records that a build has missed.
+pub(super) async fn can_fill_gap(engine: &Engine, build: &Build) -> bool {
+    let Ok(circuit) = build.job.circuit().await else { return false };
+    losses(engine, build, &**circuit).await.is_ok_and(|losses| {
+        !losses.is_empty() && losses.values().all(|(_, supply)| *supply == Supply::Snapshot)
+    })
+}
+
+/// Notes which captured tables of a new build are complete only after a snapshot.
+pub(super) async fn await_snapshots(
+    engine: &Engine,
+    owner: &Caller,
+    definition: &mut Definition,
+) -> Result<(), ApiError> {
+    for source in definition.sources.iter_mut().filter(|source| source.is_latest && source.view.is_none()) {
+        source.awaits_snapshot.take_if(|_| source.is_inherited || source.truncations.is_empty());
+        let retained = Retained::of(engine, &source.topic).await?;
+        if !retained.starts.is_empty()
+            && !source.is_inherited
+            && (source.is_captured() || has_connector(engine, owner, source).await)
+        {
+            source.awaits_snapshot = Some(retained.oldest_snapshot(ottla_io::now_ms()));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_sql_state::views::Truncation;
+
+    use super::*;
+
+    #[test]
+    fn old_snapshot_counts_only_in_a_single_partition() {
+        let source = ViewSource {
+            is_latest: true,
+            truncations: vec![Truncation { partition: 0, offset: 10, time_ms: 50 }],
+            ..ViewSource::default()
+        };
+        let has = |starts: &[i64], now| {
+            Retained { starts: starts.to_vec(), retention_ms: Some(100), has_size_limit: false }
+                .has_start_of(&source, now)
+        };
+        assert_eq!(
+            [has(&[10], 200), has(&[11], 100), has(&[10, 7], 100), has(&[10, 7], 200)],
+            [true, false, true, false]
+        );
+    }
+
+    #[test]
+    fn message_counts_only_records_without_a_substitute() {
+        let mut losses =
+            Losses::from([("a".to_owned(), (5, Supply::Snapshot)), ("b".to_owned(), (6, Supply::Expired))]);
+        assert_eq!(missing(&losses), None);
+
+        losses.insert("c".to_owned(), (7, Supply::Missing));
+        assert_eq!(missing(&losses).unwrap(), "c no longer has up to 7 records that the view has read");
+    }
+}
