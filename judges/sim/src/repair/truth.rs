@@ -89,8 +89,15 @@ impl Truth {
         });
         assert!(
             stored.iter().all(|batches| *batches == stored[0]),
-            "the replicas differ: {:?}",
-            stored.each_ref().map(BTreeMap::keys)
+            "the replicas differ in these offsets and epochs: {:?}",
+            stored.each_ref().map(|own| {
+                let differing = own
+                    .iter()
+                    .filter(|(offset, bytes)| stored.iter().any(|other| other.get(offset) != Some(bytes)));
+                Vec::from_iter(
+                    differing.map(|(offset, bytes)| (*offset, parse(bytes).partition_leader_epoch)),
+                )
+            })
         );
         reported.extend(
             cluster.controller.image().losses().map(|loss| loss.from.unwrap_or(Offset(0))..=Offset(i64::MAX)),

@@ -352,12 +352,24 @@ pub(super) fn find_next_batch(
             {
                 continue;
             }
-            if BatchScanner::verifying_some(log, position, 0).next()?.is_some() {
+            if BatchScanner::verifying_some(log, position, 0).next()?.is_some()
+                && !has_torn_offset(log, position, offsets.end)?
+            {
                 return Ok(Some(position));
             }
         }
     }
     Ok(None)
+}
+
+/// Whether lost sectors have left zeros in the first bytes of a batch. Its checksum does not cover the offset there.
+fn has_torn_offset(log: &LogFile, position: u32, end: Offset) -> Result<bool, DiskError> {
+    let Some(header) = header_at(log, position)? else { return Ok(false) };
+    let next = header_at(log, position + header.size_in_bytes() as u32)?.map_or(end, |next| next.base_offset);
+    let expected = next.0.saturating_sub(header.next_offset() - header.base_offset);
+
+    let found = header.base_offset.0;
+    Ok(expected != found && (0..8).any(|kept| expected & ((1 << (8 * kept)) - 1) == found))
 }
 
 /// The checksum of a batch whose length is in doubt.
@@ -422,6 +434,20 @@ mod tests {
                 ),
             };
             assert_eq!((findings.flaws, findings.epochs), expected, "bit {bit}");
+        }
+    }
+
+    #[test]
+    fn batch_whose_offset_a_lost_sector_has_cut_is_not_trusted() {
+        let len = batch(0).len();
+        for (zeros, first) in [(6, 300), (7, 302), (8, 302)] {
+            let mut bytes = [298, 300, 302].map(batch).concat();
+            bytes[..len + zeros].fill(0);
+            assert_eq!(
+                Vec::from_iter(survey(&bytes, 304).flaws.into_iter().map(|flaw| flaw.offsets)),
+                [Offset(0)..Offset(first)],
+                "{zeros}"
+            );
         }
     }
 
