@@ -136,6 +136,11 @@ struct Ring {
 impl Ring {
     fn put(&mut self, resolution: Resolution, now_ms: i64, value: f64) {
         let step = now_ms / resolution.step_ms;
+        if step < self.last {
+            // The clock was set back, so the later values would hide the new ones.
+            self.values.truncate(self.values.len().saturating_sub((self.last - step) as usize));
+            self.last = step;
+        }
         if self.values.is_empty() || step - self.last >= resolution.places as i64 {
             self.values.clear();
             self.last = step - 1;
@@ -144,7 +149,6 @@ impl Ring {
             self.values.push_back(f64::NAN);
             self.last += 1;
         }
-        // After the clock was set back, this replaces the last value.
         if let Some(place) = self.values.back_mut() {
             *place = value;
         }
@@ -274,6 +278,16 @@ mod tests {
 
     fn bits(points: &Points) -> Vec<Option<i64>> {
         points.values.iter().map(|value| (!value.is_nan()).then_some(*value as i64)).collect()
+    }
+
+    #[test]
+    fn clock_that_goes_back_continues_the_series() {
+        let [resolution, _] = Number::Node("n").resolutions();
+        let mut ring = Ring::default();
+        for (step, value) in [(0, 1.0), (50, 2.0), (1, 3.0), (2, 4.0)] {
+            ring.put(resolution, START + step * resolution.step_ms, value);
+        }
+        assert_eq!(Vec::from_iter(ring.values.iter().map(|value| *value as i64)), [1, 3, 4]);
     }
 
     #[test]
