@@ -178,6 +178,16 @@ impl Cells {
         }
     }
 
+    /// The value if it is a `bigint` or a time, and not null. This saves building and dropping a cell.
+    #[inline]
+    pub(crate) fn number(&self, row: usize) -> Option<i64> {
+        let (Values::Integers(values) | Values::Timestamps(values) | Values::Instants(values)) = &self.values
+        else {
+            return None;
+        };
+        self.nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row)).then(|| values[row])
+    }
+
     fn other(&self, row: usize) -> Cell<'_> {
         let array = &*self.array;
         match array.data_type() {

@@ -112,6 +112,11 @@ impl<'t> Builder<'t> {
         Ok(())
     }
 
+    /// The builder of integers, dates and times, for a caller that has no cells.
+    pub(crate) const fn numbers(&mut self) -> Option<&mut Int64Builder> {
+        if let Values::Whole(values) = &mut self.values { Some(values) } else { None }
+    }
+
     pub(crate) fn finish(self) -> Result<ArrayRef> {
         let data_type = self.data_type;
         let array: ArrayRef = match self.values {

@@ -50,6 +50,10 @@ pub(super) fn supports(data_type: &DataType) -> bool {
 
 pub(super) fn write_integer(out: &mut Vec<u8>, number: impl Into<i128>) {
     let number: i128 = number.into();
+    if let Ok(number) = number.try_into() {
+        return write_long(out, number);
+    }
+
     let length = (i128::BITS - (number ^ number >> 127).leading_zeros()).div_ceil(8) as u8;
     let end = out.len() + 1 + usize::from(length);
 
@@ -57,6 +61,17 @@ pub(super) fn write_integer(out: &mut Vec<u8>, number: impl Into<i128>) {
     let mut bytes = [if number < 0 { ZERO - 1 - length } else { ZERO + length }; 17];
     bytes[1..].copy_from_slice(&number.wrapping_shl(i128::BITS - 8 * u32::from(length)).to_be_bytes());
     out.extend_from_slice(&bytes);
+    out.truncate(end);
+}
+
+/// The same without arithmetic on 128 bits.
+#[inline]
+fn write_long(out: &mut Vec<u8>, number: i64) {
+    let length = (i64::BITS - (number ^ number >> 63).leading_zeros()).div_ceil(8) as u8;
+    let end = out.len() + 1 + usize::from(length);
+
+    out.push(if number < 0 { ZERO - 1 - length } else { ZERO + length });
+    out.extend_from_slice(&number.wrapping_shl(i64::BITS - 8 * u32::from(length)).to_be_bytes());
     out.truncate(end);
 }
 
@@ -131,25 +146,39 @@ impl Columns {
         arrays.iter().map(column).collect::<Result<_>>().map(Self)
     }
 
+    /// Returns whether the value is null.
+    #[inline]
+    fn write_value(
+        out: &mut Vec<u8>,
+        (cells, data_type): &(Cells, DataType),
+        row: usize,
+        is_key: bool,
+    ) -> bool {
+        if let Some(number) = cells.number(row) {
+            write_long(out, number);
+            return false;
+        }
+
+        let cell = cells.get(row);
+        write(out, &cell, data_type, is_key);
+        cell.is_null()
+    }
+
     pub(super) fn write_row(&self, out: &mut Vec<u8>, row: usize) {
-        self.0.iter().for_each(|(cells, data_type)| write(out, &cells.get(row), data_type, false));
+        for column in &self.0 {
+            Self::write_value(out, column, row, false);
+        }
     }
 
     /// Returns whether a value is null.
     pub(super) fn write_key(&self, out: &mut Vec<u8>, row: usize) -> bool {
-        let mut has_null = false;
-        for (cells, data_type) in &self.0 {
-            let cell = cells.get(row);
-            has_null |= cell.is_null();
-            write(out, &cell, data_type, true);
-        }
-        has_null
+        self.0.iter().fold(false, |has_null, column| has_null | Self::write_value(out, column, row, true))
     }
 
     pub(super) fn write_order(&self, out: &mut Vec<u8>, row: usize, orders: &[SortOptions]) {
-        for ((cells, data_type), order) in self.0.iter().zip(orders) {
+        for (column, order) in self.0.iter().zip(orders) {
             let start = out.len();
-            write(out, &cells.get(row), data_type, true);
+            Self::write_value(out, column, row, true);
             reorder(out, start, *order);
         }
     }
@@ -162,7 +191,10 @@ pub(super) fn decode<'a>(types: &[DataType], rows: impl Iterator<Item = &'a [u8]
     for row in rows {
         let mut reader = Reader(row);
         for (column, data_type) in columns.iter_mut().zip(types) {
-            column.push(&reader.cell(data_type)?)?;
+            match column.numbers() {
+                Some(numbers) if reader.0.first() != Some(&NULL) => numbers.append_value(reader.long()?),
+                _ => column.push(&reader.cell(data_type)?)?,
+            }
         }
         count += 1;
     }
@@ -204,6 +236,7 @@ impl<'a> Reader<'a> {
         self.long().map(|number| number as usize)
     }
 
+    #[inline]
     pub(super) fn part(&mut self) -> Result<&'a [u8]> {
         let length = self.count()?;
         self.take(length)
@@ -225,10 +258,15 @@ impl<'a> Reader<'a> {
     }
 
     fn bytes(&mut self) -> Result<Cow<'a, [u8]>> {
-        let escaped = self.escaped()?;
-        if memchr::memchr(1, escaped).is_none() {
-            return Ok(escaped.into());
+        if let [_, rest @ ..] = self.0
+            && let Some(end) = memchr::memchr2(END, 1, rest)
+            && rest[end] == END
+        {
+            self.0 = &rest[end + 1..];
+            return Ok(rest[..end].into());
         }
+
+        let escaped = self.escaped()?;
         let mut rest = escaped.iter().copied();
         let next =
             || rest.next().and_then(|byte| if byte == 1 { rest.next()?.checked_sub(1) } else { Some(byte) });
@@ -248,6 +286,7 @@ impl<'a> Reader<'a> {
         match data_type {
             _ if self.skips(NULL) => {}
             DataType::Utf8 | DataType::LargeUtf8 | DataType::Binary => drop(self.escaped()?),
+            DataType::Int64 | DataType::Timestamp(..) => drop(self.long()?),
             _ => drop(self.cell(data_type)?),
         }
         Ok(&all[..all.len() - self.0.len()])
