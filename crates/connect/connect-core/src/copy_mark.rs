@@ -7,6 +7,9 @@ use std::fmt;
 /// The header of each event from the start of a copy to its end. A [`CopyMark`] is its text.
 pub const COPY_HEADER: &str = "__ottla.snapshot";
 
+/// The header of each change after a snapshot that has removed rows, with its id. Compaction may delete all marks of that snapshot.
+pub const SINCE_HEADER: &str = "__ottla.since";
+
 /// The header of a change that a copy must not apply: the last snapshot has it already, or a later event replaces its row.
 pub const SKIP_HEADER: &str = "__ottla.skip";
 

@@ -57,8 +57,8 @@ pub use connector::{
 };
 pub use connectors::{Change, ConnectorEntry, Connectors};
 pub use copy_mark::{
-    COPY_HEADER, CopyMark, OVERLAP_HEADER, OVERLAP_START, REPEAT_HEADER, REQUESTED_REPEAT, SKIP_HEADER,
-    rounded_rows,
+    COPY_HEADER, CopyMark, OVERLAP_HEADER, OVERLAP_START, REPEAT_HEADER, REQUESTED_REPEAT, SINCE_HEADER,
+    SKIP_HEADER, rounded_rows,
 };
 pub use dead_letters::{DeadLetter, Stage};
 pub use deliveries::{Deliveries, DeliveryNews, RefusedDelivery};

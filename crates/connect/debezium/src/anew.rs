@@ -248,6 +248,8 @@ pub(crate) struct Copies {
     pub(crate) ahead: BTreeMap<String, String>,
     /// The tables whose first read was stopped or has failed.
     pub(crate) incomplete: BTreeSet<String>,
+    /// By table, the id of the last copy that has removed rows.
+    pub(crate) since: BTreeMap<String, i64>,
     /// With [`SINKS_ONLY`]: the needed tables that a sink stores. This is not part of the offset.
     pub(crate) with_sinks: BTreeSet<String>,
 }
@@ -327,7 +329,7 @@ impl Copies {
                 json!([table, need.json(), id, *stage as u8, has_first, rows])
             });
         (*self != Self::default()).then(|| {
-            json!({"needed": needed, "running": running, "used": self.used, "seen": self.seen, "ahead": self.ahead, "incomplete": self.incomplete})
+            json!({"needed": needed, "running": running, "used": self.used, "seen": self.seen, "ahead": self.ahead, "incomplete": self.incomplete, "since": self.since})
         })
     }
 
@@ -352,6 +354,7 @@ impl Copies {
             seen: serde_json::from_value(json["seen"].clone()).unwrap_or_default(),
             ahead: serde_json::from_value(json["ahead"].clone()).unwrap_or_default(),
             incomplete: serde_json::from_value(json["incomplete"].clone()).unwrap_or_default(),
+            since: serde_json::from_value(json["since"].clone()).unwrap_or_default(),
             with_sinks: BTreeSet::new(),
         }
     }

@@ -9,7 +9,7 @@ use crate::plan::{Plan, Source, Step};
 
 /// A sink replaces its table by the records with these headers. The results of those records need not be the whole result of a query:
 /// it may filter or multiply them, and other queries may write to the same topic.
-const MARKS: [&[u8]; 2] = [b"__ottla.snapshot", b"__ottla.skip"];
+const MARKS: [&[u8]; 3] = [b"__ottla.snapshot", b"__ottla.since", b"__ottla.skip"];
 
 /// What a query does with the repeated rows of its streams.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -722,6 +722,7 @@ impl Stream {
 
         let mut event = self.event(table, change, time, now);
         add_mark(&mut event, mark);
+        self.progress.position.requests.add_since(&mut event, || table.full_name());
         if may_repeat {
             add_overlap(&mut event);
         }

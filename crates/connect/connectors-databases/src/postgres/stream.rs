@@ -537,6 +537,7 @@ impl Stream {
 
         let mut event = self.event(table, change, now);
         add_mark(&mut event, mark);
+        self.position.requests.add_since(&mut event, || table_id(table));
         if may_repeat {
             add_overlap(&mut event);
         }

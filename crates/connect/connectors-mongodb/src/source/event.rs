@@ -194,6 +194,7 @@ impl Events {
         let offset = Arc::new(position.write_with(requests));
         let mut record = self.record(&collection, collection.key(key).map_err(failed)?, value, offset);
         add_mark(&mut record, mark);
+        requests.add_since(&mut record, || format!("{database}.{name}"));
         if may_repeat {
             add_overlap(&mut record);
         }

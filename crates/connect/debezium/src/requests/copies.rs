@@ -1,9 +1,11 @@
 //! How the copies that tables need become requests, and mark the events.
 
-use ottla_connect_core::{CopyMark, Warnings, rounded_rows};
+use ottla_connect_core::{CopyMark, SINCE_HEADER, Warnings, rounded_rows};
+use ottla_connect_data::SourceRecord;
 
 use super::{RequestedTable, Requests};
 use crate::anew::{AnewSettings, Need, NeedKind, Running, Stage};
+use crate::event::add_header;
 use crate::{EventSettings, Timestamp};
 
 impl Requests {
@@ -153,11 +155,21 @@ impl Requests {
             ..running.mark(has_row)?
         };
         if mark.is_last {
+            self.copies.since.extend(mark.has_surplus.then_some((table, mark.id)));
             self.end_table();
         } else if mark.is_first {
             self.render();
         }
         Some(mark)
+    }
+
+    /// Adds [`SINCE_HEADER`] to a change of this table, if it needs that.
+    pub fn add_since(&self, event: &mut SourceRecord, table: impl FnOnce() -> String) {
+        if !self.copies.since.is_empty()
+            && let Some(id) = self.copies.since.get(&table())
+        {
+            add_header(event, SINCE_HEADER, format!("id={id}"));
+        }
     }
 
     /// Ends the copy of a table that has no rows, and returns the mark for its truncate. `key` has places in a row.
