@@ -115,6 +115,38 @@ pub(crate) fn java_connector(
     install::by_maven(ottla.env("XDG_DATA_HOME", data_home).args(["connect", "install"]).arg(connector))
 }
 
+/// Unpacks packages of Debian without installing them.
+fn unpack(packages: &[&str], root: &Path) -> anyhow::Result<()> {
+    let _lock = install::lock("apt")?;
+    eprintln!("fetching {}", packages[0]);
+    renew(root)?;
+    run(Command::new("apt-get")
+        .args(["-qq", "download"])
+        .args(packages)
+        .current_dir(root)
+        .stderr(Stdio::null()))?;
+    for entry in fs::read_dir(root)?.collect::<Vec<_>>() {
+        run(Command::new("dpkg").arg("-x").arg(entry?.path()).arg(root))?;
+    }
+    Ok(())
+}
+
+/// A launcher that shifts the clock of a program by the seconds in a file.
+pub(crate) fn faketime(work: &Path, file: &Path) -> anyhow::Result<Vec<String>> {
+    let root = work.join("faketime");
+    let library =
+        root.join(format!("usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH));
+    if !library.exists() {
+        unpack(&["libfaketime"], &root)?;
+    }
+
+    fs::write(file, "+0")?;
+    let fixed = "env FAKETIME_CACHE_DURATION=1 FAKETIME_DONT_FAKE_MONOTONIC=1 FAKETIME_FORCE_MONOTONIC_FIX=0 NO_FAKE_STAT=1";
+    let paths =
+        [format!("LD_PRELOAD={}", library.display()), format!("FAKETIME_TIMESTAMP_FILE={}", file.display())];
+    Ok(fixed.split(' ').map(str::to_owned).chain(paths).collect())
+}
+
 /// librdkafka's command line tool, unpacked but not installed.
 #[derive(Debug)]
 pub(crate) struct Kcat {
@@ -131,17 +163,7 @@ impl Kcat {
             return Ok(());
         }
         let root = &self.root;
-        let _lock = install::lock("apt")?;
-        eprintln!("fetching kcat");
-        renew(root)?;
-        run(Command::new("apt-get")
-            .args(["-qq", "download"])
-            .args(KCAT)
-            .current_dir(root)
-            .stderr(Stdio::null()))?;
-        for entry in fs::read_dir(root)? {
-            run(Command::new("dpkg").arg("-x").arg(entry?.path()).arg(root))?;
-        }
+        unpack(KCAT, root)?;
         ensure!(self.works(), "kcat does not start, see {}", root.display());
         Ok(())
     }

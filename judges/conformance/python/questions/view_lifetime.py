@@ -1,5 +1,5 @@
 """Generated views over captured tables and a JSON topic stay equal to PostgreSQL while records expire, tables are migrated, fields get wider
-types and definitions are deployed again. So do the tables of a sink."""
+types, the clock steps and definitions are deployed again. So do the tables of a sink."""
 
 import json
 import os
@@ -13,8 +13,9 @@ from typing import Any
 
 import psycopg
 from confluent_kafka import OFFSET_END, TopicPartition
+from confluent_kafka.schema_registry import SchemaRegistryClient
 
-from bed import OTTLA, QUICK, SEED, Node, Postgres, check, execute, output
+from bed import OTTLA, QUICK, SEED, WORK, Node, Postgres, check, execute, output, until
 
 SEEDS = int(os.environ.get("LIFETIME_SEEDS", 2 if QUICK else 25))
 STEPS = 8
@@ -45,6 +46,7 @@ INPUTS = [
     "select c.region as g, e.price as v from {events} e left join {customers} c on c.id = e.customer",
     "select e.kind as g, e.price + o.amount as v from {events} e join {orders} o on o.customer = e.customer",
 ]
+RECENT = "select kind as g, price as v from {events} where _time > now() - interval '1 hour'"
 RESULTS = [
     "select g, sum(v) as v from ({}) i where v >= {} group by g",
     "select g, avg(v) as v from ({}) i where v >= {} group by g",
@@ -87,6 +89,7 @@ class Life:
         self.warnings: list[str] = []
         self.migrations = self.random.sample(MIGRATIONS, len(MIGRATIONS))
         self.views: dict[str, tuple[str, str, int]] = {}
+        self.options = self.random.choice(["", "", "", "with (value_format = 'avro')", "with (value_format = 'protobuf')"])
         self.has_fractions = False
         self.has_lost_events = False
         self.amount = "amount"
@@ -105,7 +108,7 @@ class Life:
         output(OTTLA, "connector", *arguments, "--worker", os.environ["CONNECT"])
 
     def start(self) -> None:
-        self.database.execute(SCHEMA + "create temporary table events (kind text, customer bigint, price float8)")
+        self.database.execute(SCHEMA + "create temporary table events (kind text, customer bigint, price float8, _time timestamptz default now())")
         login = ["database.hostname=127.0.0.1", f"database.port={self.source.port}", "database.user=postgres", "database.password=x"]
         self.connector("create", self.name, "debezium-postgres", *login, f"database.dbname={self.name}", *self.random.choice([[], [], ["--with-schemas"]]))
         self.node.create_topic(self.events, self.random.randint(1, 3))
@@ -130,7 +133,7 @@ class Life:
         connection.execute(statement.encode())
 
     def deploy(self, view: str) -> None:
-        self.run(self.ours, f"create or replace materialized view {view} as {self.query(view, True)}")
+        self.run(self.ours, f"create or replace materialized view {view} {self.options} as {self.query(view, True)}")
 
     def create_view(self) -> None:
         sources = [source for source in INPUTS if "events" not in source or not self.has_lost_events]
@@ -148,9 +151,6 @@ class Life:
         view = self.random.choice(list(self.views))
         result, source, _ = self.views[view]
         self.replace(view, (result, source, self.random.randrange(40)))
-        # A sink appends the rows of a filter, and keeps those that the new query lacks.
-        if result == RESULTS[4] and view in self.sunk and "events" in source and "join" not in source:
-            self.sunk.remove(view)
 
     def replace(self, view: str, definition: tuple[str, str, int]) -> None:
         former, self.views[view] = self.views[view], definition
@@ -193,6 +193,17 @@ class Life:
             deleted.result()
         self.has_lost_events = True
 
+    def step_clock(self) -> None:
+        """The node's clock is two hours ahead for a moment, in which the tables change."""
+        self.views[f"{self.name}_recent"] = (self.random.choice(RESULTS), RECENT, 0)
+        self.deploy(f"{self.name}_recent")
+        for shift in [7200, 0]:
+            (WORK / "next-clock").write_text(f"+{shift}")
+            (WORK / "next-clock").rename(WORK / "clock")
+            until(lambda: all(abs(float(now) - time.time() - shift) < 60 for (now,) in self.ours.execute("select extract(epoch from now())")), "the step of the clock")
+            self.write()
+            self.records(f"{self.name}_recent")
+
     def widen(self) -> None:
         self.has_fractions = True
 
@@ -231,11 +242,11 @@ class Life:
                 return False
         return True
 
-    def live(self) -> bool:
+    def live(self, steps_clock: bool) -> bool:
         """Returns whether no operator was needed."""
         self.start()
         steps = [self.expire, self.expire, self.migrate, self.migrate, self.migrate, self.widen, self.redeploy, self.create_view, self.change_view]
-        for step in self.random.sample(steps, STEPS):
+        for step in [self.step_clock] * steps_clock + self.random.sample(steps, STEPS):
             self.log.append(f"-- {step.__name__}")
             step()
             self.write()
@@ -258,25 +269,30 @@ class Life:
             connection.close()
 
 
-def outcome(node: Node, seed: int) -> bool | str:
+def outcome(node: Node, seed: int, steps_clock: bool) -> bool | str:
     life = Life(node, seed)
     try:
-        return life.live()
+        return life.live(steps_clock)
     except (AssertionError, psycopg.Error) as error:
         return "\n".join([str(error), *life.log])
     finally:
         life.end()
 
 
-def run() -> None:
+def clock() -> None:
+    run(range(SEED + SEEDS, SEED + SEEDS + 1 + SEEDS // 10), True)
+
+
+def run(seeds: range = range(SEED, SEED + SEEDS), steps_clock: bool = False) -> None:
     node = Node()
-    seeds = range(SEED, SEED + SEEDS)
+    # The registry would refuse some of the wider types.
+    SchemaRegistryClient({"url": os.environ["REGISTRY"]}).set_compatibility(level="NONE")
     warned = []
-    with ThreadPoolExecutor(4) as pool:
-        for seed, result in zip(seeds, pool.map(lambda seed: outcome(node, seed), seeds)):
+    with ThreadPoolExecutor(1 if steps_clock else 4) as pool:
+        for seed, result in zip(seeds, pool.map(lambda seed: outcome(node, seed, steps_clock), seeds)):
             with check(f"with seed {seed}, no view or sink is silently wrong"):
                 assert not isinstance(result, str), result
             warned += [seed] * (result is False)
 
     with check("98 % of the seeds need no operator"):
-        assert len(warned) <= SEEDS // 50, f"{warned} have only warned; see program.log"
+        assert len(warned) <= len(seeds) // 50, f"{warned} have only warned; see program.log"

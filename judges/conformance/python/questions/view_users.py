@@ -211,10 +211,10 @@ def erasure_reaches_views(node, ours):
     assert (rows(ours, "names"), rows(ours, "highest")) == ([("ann", 15), ("bob", 20)], [("bob", 35)])
     found = lambda: subprocess.run(["grep", "-rls", "--exclude=*index", "secretname", WORK], capture_output=True, text=True).stdout
     until(lambda: not found(), "the end of all files with the name")
-    # A new build would now lose rows, so the receipt names the view.
+    # A rebuild would now lose rows, so the view inherits those of other people.
     next(iter(node.admin.delete_records([TopicPartition("people", 1, OFFSET_END)]).values())).result()
     said = subprocess.run([word.replace("secretname", "ann") for word in map(str, forget)], capture_output=True, text=True)
-    assert "the view names" in said.stdout + said.stderr, said
+    assert rows(ours, "names") == [("bob", 20)], said
     ours.execute("drop materialized view names cascade")
 
 

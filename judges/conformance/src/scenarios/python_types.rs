@@ -20,10 +20,11 @@ pub(super) const SCENARIO: Scenario = Scenario {
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/python");
 
 /// A new program is added here.
-const PROGRAMS: [&str; 6] = [
+const PROGRAMS: [&str; 7] = [
     "growth",
     "growth_story.py",
     "questions/view_epochs.py",
+    "questions/view_history.py",
     "questions/view_lifetime.py",
     "releases.py",
     "rolling_upgrade.py",

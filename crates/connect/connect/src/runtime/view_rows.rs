@@ -7,6 +7,7 @@ use ottla_connect_core::VIEW_KEY;
 use ottla_connect_data::topics::Settings;
 use ottla_connect_data::{Field, Kind, Schema, SchemaAndValue, Value, logical};
 use ottla_json::members;
+use ottla_view_formats::{RowCodec, RowSchema};
 use serde_json::{Value as Json, json};
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -36,6 +37,7 @@ pub(super) enum ViewKeys {
 #[derive(Debug)]
 pub(super) struct ViewRows {
     columns: Vec<Field>,
+    codec: RowCodec,
     keys: ViewKeys,
     /// When the server was asked, in milliseconds. A later record may have other columns.
     pub(super) described_at: i64,
@@ -105,9 +107,13 @@ impl ViewRows {
     pub(super) fn of(description: &Json, target: Target, keys: ViewKeys, described_at: i64) -> Option<Self> {
         let field = |column: &Json| Some(Field::new(column[0].as_str()?, schema_of(&column[1], target)?));
         let columns = description["shape"]["columns"].as_array()?.iter().map(field).collect::<Option<_>>()?;
-        // Such rows are events, which a sink appends as it does those of a topic.
-        let keys = if description["onlyAppends"] == true { ViewKeys::Chosen } else { keys };
-        Some(Self { columns, keys, described_at })
+
+        Some(Self {
+            columns,
+            codec: RowCodec::new(&RowSchema::of_shape(&description["shape"])?),
+            keys,
+            described_at,
+        })
     }
 
     /// The members of an object with their types. `None` if one does not fit, as before or after a change of the view.
@@ -132,8 +138,8 @@ impl ViewRows {
         found.is_empty().then_some(columns)
     }
 
-    pub(super) fn value(&self, object: &[u8]) -> Option<SchemaAndValue> {
-        Some(row(None, self.typed(object, true)?))
+    pub(super) fn value(&self, value: &[u8]) -> Option<SchemaAndValue> {
+        Some(row(None, self.typed(self.codec.decode(value)?.as_bytes(), true)?))
     }
 
     /// The key, and the column that the value must get for it.

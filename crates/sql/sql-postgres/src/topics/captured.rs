@@ -57,6 +57,9 @@ impl Moment {
                 "a snapshot is replacing the rows of {name}, so some may be missing or outdated"
             ));
         }
+        if markers.lacks_start() && view == View::Latest {
+            self.notices.add(format!("{name} has lost the start of its last snapshot, and may have deleted rows until ottla connector snapshot writes another"));
+        }
         if markers.0.is_empty() {
             return Ok((topic, state));
         }
@@ -113,18 +116,19 @@ impl Moment {
         Ok(topic.into())
     }
 
-    /// Whether the topic has a record for each row of the table.
+    /// Whether the topic has a record for each row of the table, and can tell them from deleted ones.
     async fn is_whole(&self, topic: &Topic, markers: &Markers) -> Result<bool> {
-        if topic.offsets.values().all(|range| range.start == 0) {
-            return Ok(true);
+        if markers.lacks_start() || topic.offsets.values().all(|range| range.start == 0) {
+            return Ok(!markers.lacks_start());
         }
 
         // Retention may have removed a part of an old snapshot from another partition than that of its start.
         let cleanup = self.cluster.cleanup(&topic.name).await?;
-        let oldest =
-            cleanup.retention_ms.filter(|_| topic.offsets.len() > 1).map(|kept| ottla_io::now_ms() - kept);
-        Ok(cleanup.only_compacts
-            || markers.whole().any(|start| topic.has(start) && Some(start.time_ms) > oldest))
+        let oldest = cleanup
+            .retention_ms
+            .filter(|_| topic.offsets.len() > 1 && !cleanup.only_compacts)
+            .map(|kept| ottla_io::now_ms() - kept);
+        Ok(markers.whole().any(|start| topic.has(start) && Some(start.time_ms) > oldest))
     }
 
     async fn with_snapshot(
@@ -166,7 +170,7 @@ impl Moment {
         }
         let mut reader = Box::pin(RangeReader::open(&self.cluster, topic, offsets, 10_000)).await?;
         while let Some(records) = reader.next().await? {
-            markers.0.extend(reader.within(&records).filter_map(|record| Marker::of(&record)));
+            markers.extend(reader.within(&records).filter_map(|record| Marker::of(&record)));
         }
 
         let mut cache = self.shared.samples.markers.lock();

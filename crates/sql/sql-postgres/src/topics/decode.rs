@@ -57,6 +57,8 @@ pub(super) struct Decoder {
     overlaps: Tally,
     /// The markers of the records so far.
     pub(super) markers: Markers,
+    /// The snapshot whose end it has last reported. Each later record may repeat that.
+    last_end: Option<i64>,
     /// The kinds in which records have the `members`, and those of all their fields.
     typings: Typings<(Vec<Option<Kind>>, Arc<Kinds>)>,
     /// The kinds that the last record has stated, and a member in use that they lack.
@@ -138,6 +140,7 @@ impl Decoder {
             typings: Typings::default(),
             overlaps: Tally::default(),
             markers: Markers::default(),
+            last_end: None,
             stated: Arc::default(),
             lost_member: None,
             expects_all: false,
@@ -173,7 +176,8 @@ impl Decoder {
     fn value<'a>(&self, record: &ConsumerRecord<'a>) -> Option<Cow<'a, str>> {
         let bytes = record.value()?;
         let decoded = self.layout.has_value_schemas.then(|| self.schemas.json(record, Part::Value)).flatten();
-        Some(hidden::value(&self.mask, decoded.map_or_else(|| text(bytes), Cow::Owned)))
+        let decoded = decoded.map(Cow::Owned).or_else(|| self.layout.view_codec.as_ref()?.decode(bytes));
+        Some(hidden::value(&self.mask, decoded.unwrap_or_else(|| text(bytes))))
     }
 
     pub(super) fn add(&mut self, record: &ConsumerRecord<'_>) {
@@ -292,7 +296,11 @@ impl Decoder {
             Ordering::Equal if record.key().is_some() && mark_of(record).is_none() => {
                 self.unordered.add(place)
             }
-            _ => self.markers.0.extend(Marker::of(record)),
+            _ => {
+                let is_new =
+                    |marker: &Marker| marker.is_first || self.last_end.replace(marker.id) != Some(marker.id);
+                self.markers.extend(Marker::of(record).filter(is_new));
+            }
         }
 
         if record.key().is_some() {

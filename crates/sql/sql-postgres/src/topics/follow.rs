@@ -10,6 +10,7 @@ use ottla_client::consumer::{Consumer, ConsumerError, ConsumerRecords, ReaderKin
 use ottla_client::{Admin, TopicPartition};
 use ottla_http::server::holding;
 use ottla_record::Offset;
+use ottla_sql_state::views::RowCodec;
 
 use super::cluster::{Cluster, Topic};
 use super::read::{SETTINGS, explained};
@@ -28,6 +29,7 @@ pub(crate) struct Follower {
     consumer: Box<Consumer>,
     topic: Arc<Topic>,
     zone: Zone,
+    codec: RowCodec,
     /// How far a subscriber may be behind before compaction can remove tombstones that it has not read.
     delay_ms_max: i64,
     polled_at_ms: i64,
@@ -44,7 +46,12 @@ struct Cut {
 }
 
 impl Follower {
-    pub(super) async fn open(cluster: &Cluster, topic: Arc<Topic>, zone: Zone) -> Result<Self> {
+    pub(super) async fn open(
+        cluster: &Cluster,
+        topic: Arc<Topic>,
+        zone: Zone,
+        codec: RowCodec,
+    ) -> Result<Self> {
         let consumer = cluster.source.login.reader(ReaderKind::Client, &SETTINGS);
         let mut consumer =
             Box::new(consumer.map_err(|error| QueryError::new(code::CONNECTION, error.to_string()))?);
@@ -62,7 +69,7 @@ impl Follower {
             .await
             .unwrap_or(TOMBSTONE_RETENTION_MS)
             .max(DELAY_MS_MIN);
-        Ok(Self { consumer, topic, zone, delay_ms_max, polled_at_ms: ottla_io::now_ms(), cut: None })
+        Ok(Self { consumer, topic, zone, codec, delay_ms_max, polled_at_ms: ottla_io::now_ms(), cut: None })
     }
 
     /// Makes [`next`](Self::next) return `None` whenever the records so far split no transaction, beginning with those before the first.
@@ -116,8 +123,17 @@ impl Follower {
         }
         let keys: StringArray =
             records.iter().map(|record| record.key().map(String::from_utf8_lossy)).collect();
-        let values: StringArray =
-            records.iter().map(|record| record.value().map(String::from_utf8_lossy)).collect();
+        let changed = || {
+            QueryError::new(
+                code::REMOVED,
+                format!("the values of {} have got another schema; subscribe again", self.topic.name),
+            )
+        };
+        let row = |value| self.codec.decode(value).ok_or_else(changed);
+        let values = records
+            .iter()
+            .map(|record| record.value().map(row).transpose())
+            .collect::<Result<StringArray>>()?;
         let times = TimestampMicrosecondArray::from_iter_values(
             records.iter().map(|record| record.timestamp().0.saturating_mul(1000)),
         );

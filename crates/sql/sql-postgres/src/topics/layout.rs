@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use ottla_columns::{FIELDS_MAX, Shape};
 use ottla_schema::Schema;
-use ottla_sql_state::views::Truncation;
+use ottla_sql_state::views::{RowCodec, Truncation};
 
 use super::declared::{DeclaredColumns, Window, of_any_case};
 use super::guess::Guess;
@@ -84,6 +84,8 @@ pub(super) struct Layout {
     pub(super) key_format: KeyFormat,
     pub(super) window: Option<Window>,
     pub(super) has_value_schemas: bool,
+    /// Reads the values of a view in Avro or Protobuf.
+    pub(super) view_codec: Option<RowCodec>,
     pub(super) is_enveloped: bool,
     pub(super) has_type_headers: bool,
     pub(super) type_rules: TypeRules,
@@ -141,6 +143,7 @@ impl Layout {
             key_format: if sample.has_key_schemas { KeyFormat::Registered } else { KeyFormat::Plain },
             window: None,
             has_value_schemas: sample.has_value_schemas,
+            view_codec: None,
             is_enveloped: sample.is_enveloped,
             unwraps_changes: changed.is_some(),
             primary_key: changed.and_then(|_| sample.primary_key.clone()).unwrap_or_default(),

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use ottla_client::consumer::ConsumerRecord;
-use ottla_connect_core::{COPY_HEADER, CopyMark, SKIP_HEADER};
+use ottla_connect_core::{COPY_HEADER, CopyMark, SINCE_HEADER, SKIP_HEADER};
 use ottla_sql_state::views::Truncation;
 use serde_json::{Value, json};
 
@@ -37,7 +37,13 @@ pub(super) fn is_skipped(record: &ConsumerRecord<'_>) -> bool {
 
 impl Marker {
     pub(super) fn of(record: &ConsumerRecord<'_>) -> Option<Self> {
-        let CopyMark { id, is_first, is_last, has_surplus, .. } = mark_of(record)?;
+        // A later change tells of the end of a snapshot, too.
+        let since = || {
+            let mark =
+                CopyMark::read(record.headers().find(|(name, _)| *name == SINCE_HEADER.as_bytes())?.1?)?;
+            Some(CopyMark { is_last: true, has_surplus: true, ..mark })
+        };
+        let CopyMark { id, is_first, is_last, has_surplus, .. } = mark_of(record).or_else(since)?;
         (is_first || is_last).then(|| Self {
             place: place_of(record),
             id,
@@ -53,7 +59,31 @@ impl Marker {
     }
 }
 
+impl Extend<Marker> for Markers {
+    /// Keeps one end of each snapshot.
+    fn extend<T: IntoIterator<Item = Marker>>(&mut self, markers: T) {
+        for marker in markers {
+            if marker.is_first || !self.0.iter().rev().any(|known| known.is_last && known.id == marker.id) {
+                self.0.push(marker);
+            }
+        }
+    }
+}
+
 impl Markers {
+    /// Whether compaction or an erasure has deleted the start of a snapshot, so that the rows before it cannot be removed.
+    pub(crate) fn lacks_start(&self) -> bool {
+        // The id of a snapshot is the time at which it began.
+        let known = self
+            .firsts()
+            .filter(|first| self.has_ended(first))
+            .map(|first| if first.id == 0 { first.place.time_ms } else { first.id })
+            .max();
+        self.0
+            .iter()
+            .any(|last| last.is_last && (last.has_surplus || last.is_keyless) && Some(last.id) > known)
+    }
+
     fn has_ended(&self, first: &Marker) -> bool {
         first.is_last || self.0.iter().any(|other| other.is_last && other.id == first.id)
     }
@@ -142,6 +172,23 @@ mod tests {
         markers.prune();
         assert_eq!((starts(&markers), markers.is_replacing()), (vec![20], false));
         assert_eq!(Markers::from_bytes(&markers.to_bytes()), Some(markers));
+    }
+
+    #[test]
+    fn lost_start_is_known_until_the_next_snapshot() {
+        let mut markers = Markers::default();
+        markers.extend([
+            marker(1, 10, true),
+            marker(1, 11, false),
+            marker(2, 30, false),
+            marker(2, 31, false),
+        ]);
+        assert_eq!((markers.0.len(), markers.lacks_start()), (3, true));
+
+        markers.extend([marker(3, 40, true), marker(3, 41, false)]);
+        markers.prune();
+        markers.extend([marker(2, 50, false)]);
+        assert!(!markers.lacks_start());
     }
 
     #[test]

@@ -394,6 +394,7 @@ impl StoredLayout {
             }
         }
         let layout = Arc::new(Layout {
+            view_codec: None,
             fields: Vec::new(),
             key_format: self.key_format,
             window: self.window,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use datafusion::catalog::TableProvider;
-use ottla_sql_state::views::{QUERY_PREFIX, ViewSource};
+use ottla_sql_state::views::{QUERY_PREFIX, RowCodec, ViewSource};
 use serde_json::Value;
 
 use super::cluster::Topic;
@@ -81,7 +81,7 @@ impl Moment {
     ) -> Result<Arc<dyn TableProvider>> {
         let described = if view == View::History { None } else { Box::pin(self.view(name)).await? };
         let Some(described) = described else { return self.table(name, view, extras).await };
-        let (_, records) = self.view_records(&described.name, view).await?;
+        let (_, records) = self.view_records(&described, view).await?;
         let at_end = !matches!(view, View::LatestAt(_));
         Ok(Arc::new(ViewTable::new(
             Arc::clone(&self.cluster),
@@ -93,14 +93,32 @@ impl Moment {
     }
 
     /// The latest records of a view now, and a reader of all later ones.
-    pub(crate) async fn follow_view(&self, name: &str) -> Result<(Arc<dyn TableProvider>, Follower)> {
-        let (topic, records) = self.view_records(name, View::Latest).await?;
-        Ok((records, Box::pin(Follower::open(&self.cluster, topic, self.zone.clone())).await?))
+    pub(crate) async fn follow_view(
+        &self,
+        view: &ViewDescription,
+    ) -> Result<(Arc<dyn TableProvider>, Follower)> {
+        let (topic, records) = self.view_records(view, View::Latest).await?;
+        Ok((
+            records,
+            Box::pin(Follower::open(
+                &self.cluster,
+                topic,
+                self.zone.clone(),
+                RowCodec::new(&view.shape.schemas),
+            ))
+            .await?,
+        ))
     }
 
     /// The table has the columns `_key`, `_time` and `_value`.
-    async fn view_records(&self, name: &str, view: View) -> Result<(Arc<Topic>, Arc<dyn TableProvider>)> {
-        let layout = Arc::new(Layout::new(&Sample::default(), None, true));
+    async fn view_records(
+        &self,
+        described: &ViewDescription,
+        view: View,
+    ) -> Result<(Arc<Topic>, Arc<dyn TableProvider>)> {
+        let ViewDescription { name, shape, .. } = described;
+        let view_codec = (!shape.schemas.is_empty()).then(|| RowCodec::new(&shape.schemas));
+        let layout = Arc::new(Layout { view_codec, ..Layout::new(&Sample::default(), None, true) });
         let topic = Arc::new(self.cluster.topic(name, &self.notices).await?);
         let sampled = (topic, Arc::clone(&layout), Arc::clone(&layout));
         let topic = Arc::clone(&self.topics.lock().entry(format!("{name}\0view")).or_insert(sampled).0);

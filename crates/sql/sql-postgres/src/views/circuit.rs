@@ -9,7 +9,9 @@ use datafusion::arrow::datatypes::SchemaRef;
 use ottla_service::ServiceClient;
 use ottla_sql_state::Failure;
 use ottla_sql_state::state::{Committed, SortKeys};
-use ottla_sql_state::views::{Circuit, CircuitTask, Definition, Progress, Scan, StoredRow, ViewRecord};
+use ottla_sql_state::views::{
+    Circuit, CircuitTask, Definition, Person, Progress, Scan, StoredRow, ViewRecord,
+};
 
 use super::delta::Formula;
 use super::index::{self, RowIndex};
@@ -148,9 +150,18 @@ impl Circuit for ViewCircuit {
         old: &dyn Circuit,
         entries: &Committed,
         (number, count): (i32, i32),
+        without: Option<&dyn Person>,
         each: &mut dyn FnMut(i32, Vec<u8>) -> bool,
     ) -> Result<i64, Failure> {
-        Ok(self.convert_state(Self::of(old)?, entries, Place { number, count }, each)?)
+        Ok(self.convert_state(Self::of(old)?, entries, Place { number, count }, without, each)?)
+    }
+
+    fn traces(&self, person: &dyn Person) -> bool {
+        self.is_traced(person)
+    }
+
+    fn rows_of<'a>(&'a self, person: &'a dyn Person) -> Box<dyn Fn(&str) -> bool + Send + Sync + 'a> {
+        Box::new(self.row_test(person))
     }
 
     fn inherits_source(&self, source: usize) -> bool {

@@ -132,8 +132,8 @@ impl Planner {
         let is_same = (view.replaces || view.if_not_exists)
             && !view.discards_history
             && is_same_query(&stored.query, &view.query)
-            && (&stored.column_names, &stored.declared_key, stored.is_distributed)
-                == (&view.columns, &view.key, view.is_distributed);
+            && (&stored.column_names, &stored.declared_key, stored.is_distributed, stored.value_format)
+                == (&view.columns, &view.key, view.is_distributed, view.value_format);
         is_same.then_some(stored)
     }
 
@@ -147,6 +147,7 @@ impl Planner {
             column_names: view.columns.clone(),
             declared_key: view.key.clone(),
             is_distributed: view.is_distributed,
+            value_format: view.value_format,
             session: session_json(&self.context),
             ..Definition::default()
         };
@@ -256,7 +257,7 @@ impl Planner {
             )
         });
 
-        let (records, mut follower) = self.moment.follow_view(&view.name).await?;
+        let (records, mut follower) = self.moment.follow_view(&view).await?;
         if has_progress {
             follower.report_progress();
         }

@@ -554,8 +554,16 @@ impl Compiler<'_> {
             if keys == Keys::Numbers { "its rows, only in its topic" } else { "its rows" },
             rows.growth,
         );
-        let shape = Shape { columns: names.iter().cloned().zip(types.iter().map(type_json)).collect(), key };
+        let mut shape = Shape {
+            columns: names.iter().cloned().zip(types.iter().map(type_json)).collect(),
+            key,
+            schemas: Vec::new(),
+        };
         let _ = write!(self.outline, "{} {keys:?} {}", self.nodes.len(), shape.to_json());
+        // An earlier release must not write JSON to its topic.
+        self.outline.extend(definition.value_format.map(ottla_sql_state::views::Format::name));
+        shape.schemas.clone_from(&definition.shape.schemas);
+
         let (hops, fingerprint) = (rows.hops + 1, format!("{:016x}", xxh3_64(self.outline.as_bytes())));
         let result = Arc::new(ViewRows { names, keys });
         self.add(Work::Run(Arc::clone(&result) as _), vec![rows.node], rows)?;

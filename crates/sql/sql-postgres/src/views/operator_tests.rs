@@ -10,7 +10,7 @@ use futures_util::FutureExt;
 use ottla_client::TopicPartition;
 use ottla_client::consumer::PartitionRecords;
 use ottla_record::{Offset, Timestamp};
-use ottla_sql_state::views::{BuildRules, Definition, ViewSource};
+use ottla_sql_state::views::{BuildRules, Definition, Identifier, Person, ViewSource};
 use serde_json::{Value, json};
 use sqllogictest::{DB, DBOutput, DefaultColumnType, Runner};
 
@@ -197,7 +197,7 @@ fn inherited_state_equals_a_build_from_all_records() {
 
         let mut old = database.views.insert("heir".to_owned(), widening_view(query, &kind, seed)).unwrap();
         old.rows().unwrap();
-        database.views.get_mut("heir").unwrap().inherit(&old).expect(query);
+        database.views.get_mut("heir").unwrap().inherit(&old, None).expect(query);
         database.execute("insert into a values (6, 'x', 3), (7, 'y', 4.5)").unwrap();
         database.execute("insert into b values (1, 'y', 4.5)").unwrap();
 
@@ -217,8 +217,57 @@ fn state_that_lacks_rows_is_not_inherited() {
         ("select sum(v) from a where _time < now()", "whose time has come"),
     ] {
         let error = widening_view(query, &json!("double"), 0)
-            .inherit(&widening_view(query, &json!("long"), 0))
+            .inherit(&widening_view(query, &json!("long"), 0), None)
             .unwrap_err();
         assert!(error.contains(cause), "{error}");
+    }
+}
+
+/// The person `x` in the column `k`.
+#[derive(Debug)]
+struct Erased;
+
+impl Person for Erased {
+    fn identifier(&self, _: &ViewSource) -> Option<Identifier<'_>> {
+        Some(Identifier::Field("k"))
+    }
+
+    fn is(&self, text: &str) -> bool {
+        text == "x"
+    }
+
+    fn is_named_in(&self, text: &str) -> bool {
+        text.contains(['x', 'X'])
+    }
+}
+
+#[test]
+fn erasure_keeps_the_rows_of_other_people() {
+    for query in [
+        "select k as who, sum(v) from a group by k",
+        "select upper(k), sum(v) from a group by 1",
+        "select count(distinct k), string_agg(k, ',' order by id) from a",
+        "select k, count(*) from b group by k",
+        "select sum(a.v) from a join b on a.k = b.k",
+        "select k, v from a order by v limit 1",
+    ] {
+        let mut database = Database::default();
+        let view = || widening_view(query, &json!("long"), 1);
+        for (name, rows) in [("old", "(1, 'x', 3), (2, 'x', 4)"), ("others", "(3, 'y', 7), (4, null, 10)")] {
+            database.views.insert(name.to_owned(), view());
+            for table in ["a", "b"] {
+                database.execute(&format!("insert into {table} values {rows}")).unwrap();
+            }
+        }
+
+        let mut heir = view();
+        database.views.get_mut("old").unwrap().rows().unwrap();
+        heir.inherit(&database.views["old"], Some(&Erased)).expect(query);
+        let [found, expected] = [&mut heir, database.views.get_mut("others").unwrap()].map(|view| {
+            let mut rows = view.rows().unwrap();
+            rows.sort_unstable();
+            rows.join("\n")
+        });
+        assert_eq!(found, expected, "{query}");
     }
 }

@@ -99,7 +99,11 @@ impl SimulatedView {
 
     /// Takes over the state of another view, whose changes must all have arrived.
     #[cfg(test)]
-    pub(super) fn inherit(&mut self, old: &Self) -> Result<(), String> {
+    pub(super) fn inherit(
+        &mut self,
+        old: &Self,
+        without: Option<&dyn ottla_sql_state::views::Person>,
+    ) -> Result<(), String> {
         let mut topics = self.definition().topics().into_iter().map(str::to_owned).collect();
         self.circuit.plan_inheritance(&*old.circuit, &mut topics, false).map_err(|failure| failure.0)?;
         for (number, task) in (0..old.count).zip(&old.tasks) {
@@ -108,7 +112,7 @@ impl SimulatedView {
                 true
             };
             self.circuit
-                .inherit(&*old.circuit, &task.state.committed(), (number, old.count), send)
+                .inherit(&*old.circuit, &task.state.committed(), (number, old.count), without, send)
                 .map_err(|failure| failure.0)?;
         }
         self.rows().map(drop)

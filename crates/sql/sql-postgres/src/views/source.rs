@@ -11,7 +11,7 @@ use datafusion::logical_expr::{Expr, TableType};
 use datafusion::physical_plan::ExecutionPlan;
 use ottla_client::consumer::ConsumerRecord;
 use ottla_service::ServiceClient;
-use ottla_sql_state::views::{Truncation, ViewSource};
+use ottla_sql_state::views::{RowCodec, Truncation, ViewSource};
 use serde_json::{Value, json};
 
 use super::delta::{RecordId, batch, schema_of};
@@ -45,7 +45,7 @@ pub(crate) struct SourceTable {
 #[derive(Debug, Clone)]
 enum Format {
     Topic(StoredLayout),
-    View(Fields),
+    View(Fields, Arc<RowCodec>),
 }
 
 /// How the records of a source become rows.
@@ -60,6 +60,7 @@ pub(super) struct SourcePlan {
     truncations: Vec<Truncation>,
     /// The columns of the table that are in use.
     pub(super) used: Vec<usize>,
+    pub(super) names: Vec<String>,
     pub(super) schema: SchemaRef,
     format: Format,
 }
@@ -73,7 +74,7 @@ pub(super) struct SourceReader {
 
 enum Decoder {
     Topic(Box<StoredDecoder>),
-    View(Fields),
+    View(Fields, Arc<RowCodec>),
 }
 
 /// The rows of some records.
@@ -113,7 +114,7 @@ impl SourceTable {
             let key = shape.key.as_ref().and_then(|key| key.iter().map(place).collect());
             (
                 fields.iter().map(|(name, data_type)| Field::new(name, data_type.clone(), true)).collect(),
-                Format::View(fields),
+                Format::View(fields, RowCodec::new(&shape.schemas).into()),
                 key.into_iter().collect(),
             )
         } else {
@@ -139,7 +140,7 @@ impl SourceTable {
             types.extend([DataType::Boolean, DataType::Int64, DataType::Int64]);
             match &self.format {
                 Format::Topic(layout) => types.extend(layout.key_types()),
-                Format::View(_) => types.push(DataType::Binary),
+                Format::View(..) => types.push(DataType::Binary),
             }
             types.extend([const { DataType::Int64 }; DETAILS]);
         }
@@ -150,6 +151,7 @@ impl SourceTable {
             is_latest,
             skips_repeated: !is_latest && source.written[0] != "history",
             truncations: source.truncations.clone(),
+            names: used.iter().map(|index| self.schema.field(*index).name().clone()).collect(),
             used: used.into_iter().collect(),
             schema: schema_of(&types),
             format,
@@ -184,7 +186,7 @@ pub(super) fn not_constant() -> QueryError {
 
 impl SourcePlan {
     pub(super) const fn is_view(&self) -> bool {
-        matches!(self.format, Format::View(_))
+        matches!(self.format, Format::View(..))
     }
 
     pub(super) fn reader(&self, registry: Option<ServiceClient>) -> SourceReader {
@@ -194,9 +196,10 @@ impl SourcePlan {
                     .decoder(&self.used, (self.is_latest, &self.truncations), &self.schema, registry)
                     .into(),
             ),
-            Format::View(fields) => {
-                Decoder::View(self.used.iter().map(|index| fields[*index].clone()).collect())
-            }
+            Format::View(fields, codec) => Decoder::View(
+                self.used.iter().map(|index| fields[*index].clone()).collect(),
+                Arc::clone(codec),
+            ),
         };
         SourceReader {
             schema: Arc::clone(&self.schema),
@@ -221,7 +224,7 @@ impl SourcePlan {
 
 impl SourceReader {
     pub(super) async fn read(&mut self, records: &[ConsumerRecord<'_>]) -> Result<Decoded> {
-        let fields = match &mut self.decoder {
+        let (fields, codec) = match &mut self.decoder {
             Decoder::Topic(decoder) => {
                 let is_wanted = |record: &ConsumerRecord<'_>| !(self.skips_repeated && is_repeated(record));
                 let decoded = decoder.read(records, is_wanted).await?;
@@ -236,11 +239,12 @@ impl SourceReader {
                     ..decoded
                 });
             }
-            Decoder::View(fields) => fields,
+            Decoder::View(fields, codec) => (fields, codec),
         };
-        let values = records
-            .iter()
-            .map(|record| record.value().map(|value| str::from_utf8(value).unwrap_or_default()));
+        let rows = Vec::from_iter(
+            records.iter().map(|record| record.value().map(|value| codec.decode(value).unwrap_or_default())),
+        );
+        let values = rows.iter().map(Option::as_deref);
         let (mut columns, misfits) = read_objects(values.clone(), fields)?;
         let of_row = |value| {
             if misfits == 0 {

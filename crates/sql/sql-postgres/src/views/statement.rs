@@ -2,6 +2,7 @@
 
 use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
 use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
+use ottla_sql_state::views::Format;
 
 use super::index_statement::IndexStatement;
 use crate::cells::Cell;
@@ -9,7 +10,7 @@ use crate::error::{QueryError, Result, code};
 use crate::functions::intervals;
 use crate::times::DAY;
 
-const CREATE: &str = "CREATE [OR REPLACE] MATERIALIZED VIEW [IF NOT EXISTS] name [(columns)] [WITH (key = 'columns', partitions = n, distributed = true, retention = '7 days', discard_history = true)] AS query";
+const CREATE: &str = "CREATE [OR REPLACE] MATERIALIZED VIEW [IF NOT EXISTS] name [(columns)] [WITH (key = 'columns', partitions = n, value_format = 'json' | 'avro' | 'protobuf', distributed = true, retention = '7 days', discard_history = true)] AS query";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ViewStatement {
@@ -45,6 +46,7 @@ pub(crate) struct CreateView {
     pub(crate) key: Vec<String>,
     pub(crate) partitions: Option<i32>,
     pub(crate) is_distributed: bool,
+    pub(crate) value_format: Option<Format>,
     /// How long its topic keeps a row.
     pub(crate) retention_ms: Option<i64>,
     /// Whether a replacement is built even if it is unchanged, or loses the rows of expired records.
@@ -240,6 +242,11 @@ impl CreateView {
                 ["partitions", "=", count] if let Ok(count @ 1..) = count.parse() => {
                     view.partitions = Some(count)
                 }
+                ["value_format", "=", name]
+                    if name.eq_ignore_ascii_case("json") || Format::named(name).is_some() =>
+                {
+                    view.value_format = Format::named(name)
+                }
                 ["distributed", "=", value] if let Ok(value) = value.parse() => view.is_distributed = value,
                 ["discard_history", "=", value] if let Ok(value) = value.parse() => {
                     view.discards_history = value
@@ -278,7 +285,9 @@ impl CreateView {
         let distributed = self.is_distributed.then(|| "distributed = true".to_owned());
         let retention = self.retention_ms.map(|period| format!("retention = '{period} milliseconds'"));
         let discards = self.discards_history.then(|| "discard_history = true".to_owned());
-        let options = [key, partitions, distributed, retention, discards].into_iter().flatten().collect();
+        let format = self.value_format.map(|format| format!("value_format = '{}'", format.name()));
+        let options =
+            [key, partitions, format, distributed, retention, discards].into_iter().flatten().collect();
         format!(
             "CREATE {}MATERIALIZED VIEW {}{}{}{} AS {}{}",
             word(self.replaces, "OR REPLACE "),

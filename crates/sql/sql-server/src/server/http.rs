@@ -96,13 +96,17 @@ async fn respond(engine: &Arc<Engine>, request: axum::extract::Request) -> Resul
         ("POST", "/close-query") => {
             service::close_query(engine, rights, &read_json(body).await?).map(|()| reply(&json!({})))
         }
-        ("POST", "/erasures" | "/erasures/topics" | "/erasures/preview" | "/erasures/status") => {
+        (
+            "POST",
+            "/erasures" | "/erasures/topics" | "/erasures/preview" | "/erasures/status" | "/erasures/view",
+        ) => {
             let body = read_json(body).await?;
             wait_until_ready(engine).await?;
             let answer = match path.as_str() {
                 "/erasures/topics" => erasure::topics(engine, rights, &body).await,
                 "/erasures/preview" => Box::pin(erasure::preview(engine, rights, &body)).await,
                 "/erasures/status" => Box::pin(erasure::status(engine, rights, &body)).await,
+                "/erasures/view" => Box::pin(erasure::respond_for_view(engine, rights, &body)).await,
                 _ => erasure::erase(engine, rights, &body).await,
             };
             answer.map(|answer| reply(&answer))

@@ -1,10 +1,12 @@
 //! What the runners of a materialized view share with their server.
 
+use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use ottla_service::ServiceClient;
-use ottla_sql_state::views::{Circuit, Compile, Definition, ViewSource};
+use ottla_sql_state::views::{Circuit, Compile, Definition, Person, RowCodec, ViewSource};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OnceCell, RwLock, oneshot};
 
@@ -24,6 +26,7 @@ pub(crate) struct ViewJob {
     pub(crate) tasks: i32,
     /// Has the rights of the owner.
     pub(super) registry: Option<ServiceClient>,
+    codec: OnceLock<RowCodec>,
     compile: Option<Compile>,
     circuit: OnceCell<Result<Arc<dyn Circuit>, String>>,
     /// The records of one step. A step that fails lowers it, since the cause may be the size of its rows.
@@ -40,6 +43,13 @@ pub(crate) struct ViewJob {
     pub(crate) lacks_snapshot: AtomicBool,
     /// The build whose state it inherits, while that runs.
     pub(crate) predecessor: Mutex<Weak<Self>>,
+    /// The person whom a build that inherits its state must leave out, and whether this build has done so.
+    pub(crate) erased: Mutex<Option<Arc<dyn Person>>>,
+    pub(crate) has_erased: AtomicBool,
+    /// By partition, the end of the view's topic before the build wrote its rows in this process.
+    pub(crate) published_from: Mutex<BTreeMap<i32, i64>>,
+    /// Why a conversion of state has failed, to this build or from it.
+    pub(crate) conversion_error: Mutex<Option<String>>,
     /// The request of a build that inherits its state.
     pub(super) heir: Mutex<Option<oneshot::Sender<Handover>>>,
     /// A runner holds its lock from before a commit until its stores have the changes.
@@ -103,9 +113,26 @@ impl ViewJob {
             lacks_snapshot: AtomicBool::new(false),
             predecessor: Mutex::default(),
             heir: Mutex::default(),
+            erased: Mutex::default(),
+            published_from: Mutex::default(),
+            conversion_error: Mutex::default(),
+            has_erased: AtomicBool::new(false),
+            codec: OnceLock::new(),
             commits,
             requests: Requests::default(),
             wake: Notify::new(),
+        }
+    }
+
+    pub(crate) fn codec(&self) -> &RowCodec {
+        self.codec.get_or_init(|| RowCodec::new(&self.definition.shape.schemas))
+    }
+
+    /// A row as the view's topic has it.
+    pub(super) fn encoded<'a>(&self, row: &'a [u8]) -> Result<Cow<'a, [u8]>, String> {
+        match self.definition.value_format {
+            Some(_) => self.codec().encode(row).map(Cow::Owned).map_err(|cause| format!("{STUCK}{cause}")),
+            None => Ok(Cow::Borrowed(row)),
         }
     }
 

@@ -1,5 +1,6 @@
 //! A view as the command topic stores it: its query, and all that the query meant when the view was created.
 
+use ottla_view_formats::{Format, RowSchema};
 use serde_json::{Value, json};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -13,6 +14,8 @@ pub struct Definition {
     pub declared_key: Vec<String>,
     /// `WITH (distributed = true)`: its tasks spread over all nodes, and commit independently.
     pub is_distributed: bool,
+    /// `None` for JSON.
+    pub value_format: Option<Format>,
     /// The user, the time zone and the like.
     pub session: Value,
     pub sources: Vec<ViewSource>,
@@ -70,6 +73,8 @@ pub struct Shape {
     pub columns: Vec<(String, Value)>,
     /// The columns in the keys of its records; `None` if its rows are numbered.
     pub key: Option<Vec<String>>,
+    /// The schemas that the values in its topic may have. The last one is current, unless it writes JSON.
+    pub schemas: Vec<RowSchema>,
 }
 
 impl Definition {
@@ -118,6 +123,7 @@ impl Definition {
             "columnNames": self.column_names,
             "declaredKey": self.declared_key,
             "distributed": self.is_distributed,
+            "valueFormat": self.value_format.map(Format::name),
             "session": self.session,
             "sources": self.sources.iter().map(source).collect::<Value>(),
             "shape": self.shape.to_json(),
@@ -158,6 +164,7 @@ impl Definition {
             column_names: texts(&json["columnNames"])?,
             declared_key: texts(&json["declaredKey"])?,
             is_distributed: json["distributed"] == true,
+            value_format: json["valueFormat"].as_str().and_then(Format::named),
             session: json["session"].clone(),
             rules: BuildRules {
                 writes_differences: json["writesDifferences"] == true,
@@ -196,17 +203,28 @@ impl ViewSource {
 
 impl Shape {
     pub fn to_json(&self) -> Value {
-        json!({ "columns": self.columns, "key": self.key })
+        let mut json = json!({ "columns": self.columns, "key": self.key });
+        // The text without them is part of a fingerprint.
+        if !self.schemas.is_empty() {
+            json["schemas"] = self.schemas.iter().map(RowSchema::to_json).collect();
+        }
+        json
     }
 
     pub fn from_json(json: &Value) -> Option<Self> {
         let columns = serde_json::from_value(json["columns"].clone()).ok()?;
-        Some(Self { columns, key: serde_json::from_value(json["key"].clone()).ok()? })
+        Some(Self {
+            columns,
+            key: serde_json::from_value(json["key"].clone()).ok()?,
+            schemas: RowSchema::of_shape(json)?,
+        })
     }
 
     /// Whether a reader of the older shape reads this one rightly.
     pub fn extends(&self, older: &Self) -> bool {
-        self.key == older.key && older.columns.iter().all(|column| self.columns.contains(column))
+        self.key == older.key
+            && self.schemas == older.schemas
+            && older.columns.iter().all(|column| self.columns.contains(column))
     }
 
     /// The names and types of the key columns.

@@ -7,6 +7,7 @@ mod definition;
 mod epoch;
 mod local;
 mod outbox;
+mod person;
 mod progress;
 mod queue;
 mod scan;
@@ -19,11 +20,13 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use ottla_client::consumer::ConsumerRecord;
 use ottla_service::ServiceClient;
+pub use ottla_view_formats::{Format, RowCodec, RowSchema};
 
 pub use self::definition::{BuildRules, Definition, Shape, Truncation, ViewSource};
 pub use self::epoch::{TaskOutput, ViewTask};
 pub use self::local::{FoundRow, LocalViews, RowKey, RowSource};
 pub use self::outbox::published_row;
+pub use self::person::{Identifier, Person};
 pub use self::progress::{EpochPhase, Progress, Staleness};
 pub use self::scan::Scan;
 use crate::Failure;
@@ -95,8 +98,15 @@ pub trait Circuit: Any + Debug + Send + Sync {
         old: &dyn Circuit,
         entries: &Committed,
         task: (i32, i32),
+        without: Option<&dyn Person>,
         each: &mut dyn FnMut(i32, Vec<u8>) -> bool,
     ) -> Result<i64, Failure>;
+
+    /// Whether the searched field tells all that it inherits of a person from the rest.
+    fn traces(&self, person: &dyn Person) -> bool;
+
+    /// A test whether a row in the view's topic is a person's.
+    fn rows_of<'a>(&'a self, person: &'a dyn Person) -> Box<dyn Fn(&str) -> bool + Send + Sync + 'a>;
 
     /// Whether it inherits the source with this index in [`Progress::times`].
     fn inherits_source(&self, source: usize) -> bool;

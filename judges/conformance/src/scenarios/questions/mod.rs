@@ -71,10 +71,23 @@ pub(super) const VIEW_LIFETIME: Scenario = Scenario {
     name: "views-lifetime",
     about: "materialized views and their sinks stay equal to PostgreSQL through retention, migrations and redeployment",
     is_of_our_tools: true,
-    run: |bed, report| {
-        run(bed, report, &[&[Part { name: "lifetime", program: "view_lifetime", node: NodeKind::WithViews }]])
-    },
+    run: |bed, report| run(bed, report, LIFETIME_PARTS),
 };
+
+const LIFETIME_PARTS: &[&[Part]] = &[
+    &[
+        Part { name: "generated", program: "view_lifetime", node: NodeKind::WithViews },
+        Part { name: "clock", program: "view_lifetime.clock", node: NodeKind::WithClock },
+    ],
+    &[
+        Part { name: "history", program: "view_history", node: NodeKind::WithViews },
+        Part {
+            name: "cluster",
+            program: "view_history",
+            node: NodeKind::Three("log.segment.delete.delay.ms=0\n"),
+        },
+    ],
+];
 
 /// The last one builds an earlier release, so the quick form leaves it out.
 const EPOCH_PARTS: [Part; 3] = [
@@ -110,6 +123,8 @@ enum NodeKind {
     Secured,
     /// With streaming SQL, which keeps the views.
     WithViews,
+    /// The same, with a clock that is ahead by the seconds in the file `clock`.
+    WithClock,
     /// With these further settings. The program has them killed and started.
     Three(&'static str),
     /// Three that run this release until they are killed.
@@ -242,7 +257,9 @@ impl Shared<'_> {
         let (mut program, sql) = (Command::new(&self.python), format!("127.0.0.1:{sql_port}"));
         let further = match part.node {
             NodeKind::Plain(further) => further,
-            NodeKind::WithViews => &[("ottla.sql.listener", &*sql), ("log.segment.delete.delay.ms", "0")],
+            NodeKind::WithViews | NodeKind::WithClock => {
+                &[("ottla.sql.listener", &*sql), ("log.segment.delete.delay.ms", "0")]
+            }
             NodeKind::Three(_) | NodeKind::Upgraded(_) => return self.run_on_three(part, &name, report),
             NodeKind::Secured => {
                 let node = SecuredNode::start(self.bed, &name, query_port)?;
@@ -263,6 +280,11 @@ impl Shared<'_> {
         ];
         settings.extend(further);
         let mut node = self.bed.fresh_with(&name, &settings)?;
+        if matches!(part.node, NodeKind::WithClock) {
+            node.stop()?;
+            node.set_launcher(&clients::faketime(self.bed.work(), &node.dir().join("clock"))?, None);
+            node.start()?;
+        }
         until_listening(registry_port)?;
         program
             .env("REGISTRY", format!("http://{registry}"))
@@ -300,6 +322,7 @@ impl Shared<'_> {
         let (mut program, dir) = (Command::new(&self.python), cluster.nodes()[0].dir().to_owned());
         program.env("QUERY_PORTS", format!("{},{},{}", ports[0], ports[3], ports[6]));
         program.env("CONNECT", format!("http://127.0.0.1:{}", ports[2]));
+        program.env("SQL_SERVER", format!("http://127.0.0.1:{}", ports[1]));
         let place = Place { dir: &dir, bootstrap: cluster.bootstrap(), query_port: ports[0] };
         self.follow(part, program, &place, report, &mut |order| match (
             order["kill"].as_u64(),

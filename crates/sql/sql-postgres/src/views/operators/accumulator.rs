@@ -59,7 +59,7 @@ pub(super) struct Accumulated {
     /// The values, and their squares.
     doubles: [ExactSum; 2],
     /// Empty if there are no values.
-    result: Vec<u8>,
+    pub(super) result: Vec<u8>,
 }
 
 /// The changes of a group, value by value.

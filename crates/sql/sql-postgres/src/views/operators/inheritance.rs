@@ -1,4 +1,4 @@
-//! Carries the state of a view into a build of the same query with wider types, if its sources have lost their first records.
+//! Carries the state of a view into a build of the same query, with wider types or without a person, if its sources have lost their first records.
 //!
 //! Only the first operator behind a source needs its state. That is converted and sent as input to the new build, whose later operators
 //! then compute theirs. They can therefore take back each row, even if an expression gives another result in the new types.
@@ -9,10 +9,12 @@ use std::collections::BTreeSet;
 use datafusion::arrow::array::ArrayRef;
 use datafusion::arrow::datatypes::DataType;
 use ottla_sql_state::state::Committed;
+use ottla_sql_state::views::Person;
 
-use super::accumulator::Accumulated;
+use super::accumulator::{Accumulated, Call};
 use super::aggregate::{Aggregate, INHERITED};
 use super::clock::Clock;
+use super::erasure::{Role, Trace};
 use super::join::Join;
 use super::latest::{Latest, MARKERS, ROWS};
 use super::result::{Keys, ViewRows};
@@ -58,6 +60,8 @@ struct Sender<'a> {
     router: Router<'a>,
     bytes: usize,
     receive: &'a mut Receive<'a>,
+    /// The rows of the old input that are left out.
+    erased: Trace<'a>,
 }
 
 fn obstacle(cause: &str) -> QueryError {
@@ -157,6 +161,7 @@ enum Conversion<'a> {
         key: Widening,
         row: Widening,
         route: Route,
+        old: &'a Latest,
     },
     Groups {
         operators: [&'a Aggregate; 2],
@@ -180,6 +185,7 @@ impl<'a> Entrance<'a> {
                 key,
                 row: Widening::of([&old.input.row, &new.input.row])?,
                 route: new.input.route,
+                old,
             });
         }
         if let Some((old, new)) = self.operator::<Aggregate>().zip(new.operator::<Aggregate>()) {
@@ -231,7 +237,8 @@ impl<'a> Entrance<'a> {
                 }
                 None => decode(&self.types, rows.iter().map(|row| row.item))?,
             };
-            let weights: Vec<_> = rows.iter().map(|row| row.weight).collect();
+            let mut weights: Vec<_> = rows.iter().map(|row| row.weight).collect();
+            sender.erased.clear_weights(&columns, &mut weights)?;
             let rows = batch(&schema_of(&new.types), widening.columns(&columns)?, weights.len())?;
             new.operator.arrange(new.side, Delta::new(rows, weights), &mut sender.router)?;
             sender.flush()
@@ -253,6 +260,9 @@ impl<'a> Entrance<'a> {
         entries: &Committed,
         sender: &mut Sender<'_>,
     ) -> Result<()> {
+        let of_call =
+            |call: &Call| sender.erased.of(call.arguments.iter().map(|index| &old.sets[0].row[*index]));
+        let erased = Vec::from_iter(old.calls.iter().map(of_call));
         let mut send = |part: usize, bytes: &[u8], weight| {
             let mut order = Vec::new();
             write_integer(&mut order, part as u64);
@@ -266,6 +276,9 @@ impl<'a> Entrance<'a> {
             let mut state = Accumulated::default();
             old.read(&mut reader, &mut state)?;
             if !new.keeps_values() {
+                if !state.result.is_empty() && erased[index].matches(&values.from, &state.result)? {
+                    state.result.clear();
+                }
                 new.write(&mut converted, &new.widened(old, state, values)?);
                 continue;
             }
@@ -280,6 +293,10 @@ impl<'a> Entrance<'a> {
                     } else {
                         stored(item, value)?.order_length
                     });
+                    if erased[index].matches(&values.from, row)? {
+                        return Ok(true);
+                    }
+
                     let mut bytes = Vec::new();
                     write_part(&mut bytes, order);
                     bytes.extend(values.row(row)?);
@@ -293,30 +310,41 @@ impl<'a> Entrance<'a> {
     fn send(&self, new: &Self, entries: &Committed, sender: &mut Sender<'_>) -> Result<()> {
         match self.conversion(new)? {
             Conversion::Rows(widening) => self.send_rows(new, &widening, entries, sender)?,
-            Conversion::Latest { key, row, route } => {
+            Conversion::Latest { key, row, route, old } => {
                 sender.side = MARKERS;
                 Space(self.node, MARKERS)
                     .each_entry(entries, |_, markers| sender.push(None, &[], (&[], markers), 1))?;
                 sender.flush()?;
 
                 sender.side = ROWS;
+                let [erased_key, erased_row] =
+                    [&old.input.key, &old.input.row].map(|formulas| sender.erased.of(formulas));
                 Space(self.node, ROWS).each_entry(entries, |old_key, entry| {
-                    let key = key.key(old_key)?;
+                    let new_key = key.key(old_key)?;
                     let mut reader = Reader(entry);
+                    let order = reader.part()?;
+                    if erased_key.matches(&key.to, &new_key)? || erased_row.matches(&row.from, reader.0)? {
+                        return Ok(());
+                    }
                     sender.push(
-                        (route != Route::Local).then_some(&key),
-                        &key,
-                        (reader.part()?, &row.row(reader.0)?),
+                        (route != Route::Local).then_some(&new_key),
+                        &new_key,
+                        (order, &row.row(reader.0)?),
                         1,
                     )
                 })?;
             }
             Conversion::Groups { operators, key, calls } => {
                 sender.side = INHERITED;
+                let erased = sender.erased.of_groups(operators[0]);
                 Space(self.node, 0).each_entry(entries, |old_key, entry| {
+                    let new_key = key.key(old_key)?;
+                    if erased.matches(&key.to, &new_key)? {
+                        return Ok(());
+                    }
                     self.send_group(
                         (operators, &calls),
-                        [old_key.unwrap_or_default(), &key.key(old_key)?, entry],
+                        [old_key.unwrap_or_default(), &new_key, entry],
                         entries,
                         sender,
                     )
@@ -394,8 +422,16 @@ impl ViewCircuit {
 
     pub(in crate::views) fn period(&self, topic: &str, now: i64) -> Option<i64> {
         let mut entrances = self.entrances().into_iter().filter(|entrance| entrance.topics.contains(topic));
-        entrances
-            .try_fold(0, |longest, entrance| Some(entrance.operator::<Clock>()?.period(now)?.max(longest)))
+        entrances.try_fold(0, |longest, entrance| {
+            // Another column, such as the end of a contract, says nothing about the age of its record.
+            let input = self.nodes[entrance.node].inputs[entrance.side];
+            let times = self.trace_columns(input, &|_, column, _| {
+                if column == "_time" { Role::Copy } else { Role::Unrelated }
+            });
+            let clock =
+                entrance.operator::<Clock>().filter(|clock| times.of(&clock.input.order).is_exact())?;
+            Some(clock.period(now)?.max(longest))
+        })
     }
 
     pub(in crate::views) fn check_inheritance(
@@ -433,22 +469,45 @@ impl ViewCircuit {
         Ok(())
     }
 
+    fn trace_of<'a>(&self, entrance: &Entrance<'_>, person: Option<&'a dyn Person>) -> Trace<'a> {
+        self.trace(self.nodes[entrance.node].inputs[entrance.side], person)
+    }
+
+    pub(in crate::views) fn is_traced(&self, person: &dyn Person) -> bool {
+        let is_searched = |topic: &&str| {
+            self.definition.sources.iter().any(|source| {
+                source.is_inherited && source.topic == *topic && person.identifier(source).is_some()
+            })
+        };
+        let is_exact = |entrance: &Entrance<'_>| {
+            let trace = self.trace_of(entrance, Some(person));
+            match entrance.operator::<Aggregate>() {
+                Some(aggregate) => aggregate.sets.iter().all(|set| trace.of(&set.key).is_exact()),
+                None => trace.is_exact(),
+            }
+        };
+        self.entrances().iter().filter(|entrance| entrance.topics.iter().any(is_searched)).all(is_exact)
+            && (self.rows.keys != Keys::Numbers || self.result_trace(person).is_exact())
+    }
+
     /// Returns the number of rows for which the query fails.
     pub(in crate::views) fn convert_state(
         &self,
         old: &Self,
         entries: &Committed,
         place: Place,
+        without: Option<&dyn Person>,
         receive: &mut Receive<'_>,
     ) -> Result<i64> {
         let mut failures = Failures::default();
-        for (old, new) in self.pairs(old, &|topic| self.definition.inherits_topic(topic))? {
+        for (entrance, new) in self.pairs(old, &|topic| self.definition.inherits_topic(topic))? {
+            let erased = old.trace_of(&entrance, without);
             let router =
                 Router { place, own: &mut Changes::default(), others: Vec::new(), failures: &mut failures };
-            old.send(
+            entrance.send(
                 &new,
                 entries,
-                &mut Sender { node: new.node, side: new.side, router, bytes: 0, receive },
+                &mut Sender { node: new.node, side: new.side, router, bytes: 0, receive, erased },
             )?;
         }
         Ok(failures.weight)

@@ -112,7 +112,7 @@ impl Latest {
 
         let before = markers.truncations();
         for change in std::mem::take(&mut inbox.sides[MARKERS]).iter() {
-            markers.0.extend(read(change.item)?.0);
+            markers.extend(read(change.item)?.0);
         }
         markers.prune();
         context.store.put(key, &markers.to_bytes());
@@ -123,7 +123,9 @@ impl Latest {
         let bit = Progress::bit_of(self.source);
         context.progress.open_snapshots =
             context.progress.open_snapshots & !bit | if markers.is_replacing() { bit } else { 0 };
-        if markers.whole().any(|start| Some(start.time_ms) >= self.awaits_snapshot) {
+        if markers.lacks_start() {
+            context.progress.awaited_snapshots |= bit;
+        } else if markers.whole().any(|start| Some(start.time_ms) >= self.awaits_snapshot) {
             context.progress.awaited_snapshots &= !bit;
         }
         Ok(markers)

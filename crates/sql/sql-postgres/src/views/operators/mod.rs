@@ -6,6 +6,7 @@
 mod accumulator;
 pub(super) mod aggregate;
 pub(super) mod clock;
+mod erasure;
 pub(super) mod inheritance;
 pub(super) mod join;
 pub(super) mod latest;

@@ -30,6 +30,9 @@ const RETRY: Duration = Duration::from_secs(10);
 /// How often a record is written before that fails. A statement on another server fences the writer.
 const WRITE_ATTEMPTS: usize = 5;
 
+/// Stands for the end of the hold in a record that only purges state.
+const PURGE: i64 = -1;
+
 /// The latest record about an erasure.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::server) struct Erasure {
@@ -54,6 +57,21 @@ pub(super) struct Report {
 }
 
 impl Erasure {
+    /// A second record of an erasure, which holds nothing and has the state of ended queries deleted.
+    pub(super) fn purge(order: Uuid, principal: String, queries: Vec<String>) -> Self {
+        Self {
+            id: ottla_forget_client::derived_order_id(order),
+            principal,
+            queries,
+            until: PURGE,
+            report: Some(Report::default()),
+        }
+    }
+
+    pub(super) const fn is_purge(&self) -> bool {
+        self.until == PURGE
+    }
+
     pub(super) fn is_held(&self, now: i64) -> bool {
         self.report.is_none() && now < self.until
     }
@@ -153,7 +171,12 @@ impl Holds {
 
     /// Whether the last erasure has failed, or has left out a view. Its state may then have records that no topic has any more.
     pub(super) fn has_unfinished(&self) -> bool {
-        let outcome = self.erasures.lock().last().and_then(|erasure| erasure.outcome(now_ms()));
+        let outcome = self
+            .erasures
+            .lock()
+            .iter()
+            .rfind(|erasure| !erasure.is_purge())
+            .and_then(|erasure| erasure.outcome(now_ms()));
         outcome.is_some_and(|report| {
             report.error.is_some() || report.notes.iter().any(|note| note.ends_with(super::views::AGAIN))
         })
@@ -201,6 +224,16 @@ impl Holds {
             start(engine, &id, threads);
         }
         end
+    }
+
+    /// Whether this server has deleted the state of an erasure's queries.
+    pub(super) fn has_applied(&self, id: Uuid) -> bool {
+        let applied = self.applied.lock().clone();
+        self.erasures
+            .lock()
+            .iter()
+            .skip_while(|erasure| erasure.id != id)
+            .any(|erasure| Some(erasure.id.to_string()) == applied)
     }
 
     /// Whether a query is held, and has no state in this process.

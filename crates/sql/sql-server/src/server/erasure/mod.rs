@@ -6,12 +6,13 @@
 //! 2. It [holds](holds) them: each server stops them, deletes their local state, and leaves their groups.
 //! 3. [`scan`] searches their topics. A row that sums up other people, too, is written again without the searched value.
 //! 4. An order erases the found records, and the server waits for the live replicas.
-//! 5. It builds the materialized [`views`] anew.
+//! 5. It rebuilds the materialized [`views`], if necessary by [`inheritance`].
 //! 6. It ends the hold, and the queries read their changelogs anew.
 //!
 //! The searched value stays in the memory of that server.
 
 mod holds;
+mod inheritance;
 mod lineage;
 mod scan;
 mod views;
@@ -31,6 +32,8 @@ use tokio::time::{Instant, sleep};
 
 pub(super) use self::holds::{Erasure, Holds};
 use self::holds::{HOLD, Report};
+use self::inheritance::Subject;
+pub(super) use self::inheritance::respond as respond_for_view;
 use self::lineage::Lineage;
 use self::scan::{Findings, SourceOffsets};
 use super::engine::{Engine, shown_address};
@@ -113,11 +116,12 @@ pub(super) async fn preview(engine: &Engine, rights: &Rights, body: &Value) -> R
         findings.topics.iter().any(|found| !found.offsets.is_empty()) || engine.holds.has_unfinished();
     let topics = findings.topics.iter().filter(|found| found.records() > 0 && is_shown(&found.topic.name));
     let topics = topics.map(|found| json!({ "topic": &*found.topic.name, "records": found.records(), "keptRows": found.copies.len() }));
-    let of_views = views::obstacles(engine, &lineage.views).await;
-    let notes: Vec<&String> = lineage.notes.iter().chain(&findings.notes).chain(&of_views).collect();
+    let views = Box::pin(views::Plan::of(engine, &lineage, Subject::new(&request, rights))).await;
+    let notes: Vec<&String> =
+        lineage.notes.iter().chain(&findings.notes).chain(&views.obstacles).chain(&views.notes).collect();
     Ok(json!({
         "topics": topics.collect::<Vec<_>>(), "queries": lineage.ids(), "notes": notes,
-        "hasRemains": has_remains,
+        "hasRemains": has_remains || views.has_heirs(),
     }))
 }
 
@@ -142,9 +146,11 @@ pub(super) async fn erase(engine: &Arc<Engine>, rights: &Rights, body: &Value) -
     }
     let (engine, lineage) = (Arc::clone(engine), Lineage::of(engine, rights, &request));
     let principal = rights.caller().principal.to_string();
-    let erasure = Erasure { id, principal, queries: lineage.ids(), until: 0, report: None };
+    let views = Box::pin(views::Plan::of(&engine, &lineage, Subject::new(&request, rights))).await;
+    let queries = lineage.ids().into_iter().filter(|id| !views.is_inherited(id)).collect();
+    let erasure = Erasure { id, principal, queries, until: 0, report: None };
     // A connection that closes must not end it half way.
-    let task = tokio::spawn(async move { Box::pin(run(&engine, erasure, &lineage, &request)).await });
+    let task = tokio::spawn(async move { Box::pin(run(&engine, erasure, &lineage, &request, &views)).await });
     task.await.map_err(|_| ApiError::failed("the erasure has failed"))?.map(|()| json!({}))
 }
 
@@ -153,19 +159,25 @@ async fn run(
     mut erasure: Erasure,
     lineage: &Lineage,
     request: &Request,
+    views: &views::Plan,
 ) -> Result<(), ApiError> {
     let groups: Vec<KafkaString> = lineage.queries.iter().map(|query| query.group.as_str().into()).collect();
     let servers = servers_in(engine, &groups).await?;
     let mut report = Report { notes: lineage.notes.clone(), ..Report::default() };
-    let builds = lineage.views.iter().flat_map(|view| view.builds()).map(|build| build.group.as_str().into());
+    let builds = lineage
+        .views
+        .iter()
+        .flat_map(|view| view.builds())
+        .filter(|build| !views.is_inherited(&build.id))
+        .map(|build| build.group.as_str().into());
     let held: Vec<KafkaString> = groups.iter().cloned().chain(builds).collect();
-    if !held.is_empty() {
+    if !held.is_empty() || views.has_heirs() {
         erasure.hold(engine).await?;
         let mut until = erasure.until;
         let result = tokio::select! {
             result = async {
-                erase_held(engine, erasure.id, lineage, request, &held, &mut report).await?;
-                Box::pin(views::erase(engine, erasure.id, (&lineage.views, &request.search), &mut report)).await
+                erase_held(engine, erasure.id, lineage, request, (&held, views), &mut report).await?;
+                Box::pin(views::erase(engine, erasure.id, (&lineage.views, views), &mut report)).await
             } => result,
             error = renew(engine, erasure.clone(), &mut until) => Err(error),
         };
@@ -211,7 +223,7 @@ async fn erase_held(
     id: Uuid,
     lineage: &Lineage,
     request: &Request,
-    groups: &[KafkaString],
+    (groups, views): (&[KafkaString], &views::Plan),
     report: &mut Report,
 ) -> Result<(), ApiError> {
     // Two erasures at once would each write a row again that still has the other's person.
@@ -223,7 +235,7 @@ async fn erase_held(
         sleep(POLL).await;
     }
     until_stopped(engine, groups).await?;
-    Box::pin(views::until_emptied(engine, &lineage.views)).await?;
+    Box::pin(views::until_emptied(engine, &lineage.views, views)).await?;
     // Otherwise a query that lags would read the records again.
     until_erased(engine, id).await?;
     scan::until_stable(engine, lineage).await?;
@@ -303,7 +315,8 @@ async fn until_erased(engine: &Engine, id: Uuid) -> Result<(), ApiError> {
 pub(super) async fn status(engine: &Engine, rights: &Rights, body: &Value) -> Result<Value, ApiError> {
     engine.refresh().await;
     let ids = texts(&body["orders"]).into_iter().filter_map(|id| id.parse().ok());
-    let erasures: Vec<Erasure> = ids.filter_map(|id| engine.holds.erasure(id)).collect();
+    let erasures: Vec<Erasure> =
+        ids.filter_map(|id| engine.holds.erasure(id)).filter(|erasure| !erasure.is_purge()).collect();
     let overviews = match &erasures[..] {
         [] => Vec::new(),
         [one] => Survey::take(engine.admin(), Some(derived_order_id(one.id))).await?.overviews(),

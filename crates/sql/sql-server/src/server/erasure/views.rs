@@ -1,13 +1,14 @@
-//! Erases a person from materialized views. Their state has no columns that could be searched, so each is built anew from its sources,
-//! which have lost the person's records. An order then erases all that its topic had before.
+//! Erases a person from materialized views. Each is rebuilt from its sources, which have lost the person's records, or
+//! [inherits](super::inheritance) its state without the person. An order then erases all that its topic had before.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::admin::{GroupFilter, TopicDescription};
 use ottla_client::{ClientError, TopicPartition};
 use ottla_forget::{Offsets, Order, PartitionId, Run};
-use ottla_forget_client::{ReadBatch, ReadRecord, Reader, Search, store_order};
+use ottla_forget_client::{ReadBatch, ReadRecord, Reader, store_order};
 use ottla_record::{Offset, Timestamp};
 use ottla_sql::plan::QueryNames;
 use ottla_wire::Uuid;
@@ -15,6 +16,8 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::holds::Report;
+use super::inheritance::{self, Subject};
+use super::lineage::Lineage;
 use super::scan::describe;
 use super::{POLL, until_erased};
 use crate::server::engine::Engine;
@@ -28,26 +31,75 @@ const TOMBSTONES_KEPT: Duration = Duration::from_secs(2);
 /// How long it waits for a group with members to read them. A sink commits every five seconds.
 const GROUPS_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// How the note ends about a view that cannot be built anew.
+/// How the note ends about a view that cannot be rebuilt.
 pub(super) const AGAIN: &str = "then run the command again)";
 
 fn note(view: &View, error: &ApiError) -> String {
     format!("the view {} ({error}; {AGAIN}", view.name())
 }
 
-/// A note for each view that cannot be built anew.
-pub(super) async fn obstacles(engine: &Engine, all: &[View]) -> Vec<String> {
-    let mut notes = Vec::new();
-    for view in all.iter().filter(|view| view.next.is_none()) {
-        notes.extend(views::check_erasure(engine, &view.current).await.err().map(|error| note(view, &error)));
+/// How the views lose a person.
+pub(super) struct Plan {
+    subject: Arc<Subject>,
+    /// The builds whose state is inherited. They are not held.
+    inherited: BTreeSet<String>,
+    /// What these keep of the person.
+    pub(super) notes: Vec<String>,
+    /// A note for each view that cannot be rebuilt.
+    pub(super) obstacles: Vec<String>,
+}
+
+impl Plan {
+    pub(super) async fn of(engine: &Engine, lineage: &Lineage, subject: Arc<Subject>) -> Self {
+        let is_derived = |topic: &str| {
+            lineage.views.iter().any(|view| view.name() == topic)
+                || lineage.results.get(topic).is_some_and(|trace| trace.is_reached)
+        };
+        let mut plan = Self { subject, inherited: BTreeSet::new(), notes: Vec::new(), obstacles: Vec::new() };
+        for view in lineage.views.iter().filter(|view| view.next.is_none()) {
+            let heir = views::heir_for_erasure(engine, view)
+                .await
+                .inspect_err(|error| plan.obstacles.push(note(view, error)));
+            let Ok(Some(heir)) = heir else { continue };
+
+            plan.inherited.insert(view.current.id.clone());
+            if plan.subject.has_any_depth()
+                || !heir.traces(&*plan.subject)
+                || heir
+                    .definition()
+                    .sources
+                    .iter()
+                    .any(|source| source.is_inherited && is_derived(&source.topic))
+            {
+                plan.notes.push(format!(
+"totals and rows of the view {} that lack the searched field (retention prevents a rebuild; search by a field that it keeps, \
+                     or replace it WITH (discard_history = true))", view.name()));
+            }
+        }
+        plan
     }
-    notes
+
+    pub(super) fn is_inherited(&self, build: &str) -> bool {
+        self.inherited.contains(build)
+    }
+
+    pub(super) fn has_heirs(&self) -> bool {
+        !self.inherited.is_empty()
+    }
+}
+
+pub(super) fn not_emptied(server: &str) -> ApiError {
+    ApiError::failed(format!(
+        "the SQL server {server} has not deleted the state of its views; see SHOW QUERIES there"
+    ))
 }
 
 /// Waits until all servers have deleted the state of held views. One that a view has left still has a copy, but is not in its group.
-pub(super) async fn until_emptied(engine: &Engine, all: &[View]) -> Result<(), ApiError> {
+pub(super) async fn until_emptied(engine: &Engine, all: &[View], plan: &Plan) -> Result<(), ApiError> {
     // A server deletes the state of all held queries at once.
-    let Some(build) = all.first().map(|view| &view.current) else { return Ok(()) };
+    let Some(build) = all.iter().map(|view| &view.current).find(|build| !plan.is_inherited(&build.id)) else {
+        return Ok(());
+    };
     let body = json!({ "build": build.id });
     let deadline = Instant::now() + super::SERVERS_TIMEOUT;
     loop {
@@ -68,26 +120,36 @@ pub(super) async fn until_emptied(engine: &Engine, all: &[View]) -> Result<(), A
 
         let Some(server) = late else { return Ok(()) };
         if Instant::now() >= deadline {
-            return Err(ApiError::failed(format!(
-                "the SQL server {server} has not deleted the state of its views; see SHOW QUERIES there"
-            )));
+            return Err(not_emptied(&server));
         }
         sleep(POLL).await;
     }
 }
 
-/// The queries of the views must be held, and each view must come after those that it reads.
+/// The views that the plan rebuilds must be held, and each view must come after those that it reads.
 pub(super) async fn erase(
     engine: &Engine,
     id: Uuid,
-    (all, search): (&[View], &Search),
+    (all, plan): (&[View], &Plan),
     report: &mut Report,
 ) -> Result<(), ApiError> {
+    report.notes.extend(plan.notes.iter().cloned());
     for (number, view) in (1..).zip(all) {
         let name = view.name();
         let Some(topic) = describe(engine, name).await? else { continue };
-        let ends = Reader::open(engine.admin(), &topic).await?.ends().clone();
+        let mut ends = Reader::open(engine.admin(), &topic).await?.ends().clone();
+        let inherits = plan.is_inherited(&view.current.id);
         let rebuilt = async {
+            if inherits {
+                // An earlier erasure may have replaced the build.
+                let view = engine.views.get(name).unwrap_or_else(|| view.clone());
+                ends = inheritance::rebuild(engine, id, &view, &plan.subject)
+                    .await?
+                    .into_iter()
+                    .map(|(partition, end)| (partition, Offset(end)))
+                    .collect();
+                return Ok(());
+            }
             views::rebuild_for_erasure(engine, view).await?;
             views::until_swapped(engine, view).await
         };
@@ -98,7 +160,20 @@ pub(super) async fn erase(
             }
             rebuilt => rebuilt?,
         }
-        let OldRecords { partitions, count, tombstones } = old_records(engine, &topic, &ends, search).await?;
+
+        // An heir does not write appended rows again, so these are searched.
+        let circuit =
+            view.current.job.circuit().await.ok().filter(|circuit| inherits && !circuit.keeps_rows());
+        let is_persons = circuit.map(|circuit| circuit.rows_of(&*plan.subject));
+
+        let is_found = |key: Option<&[u8]>, value: Option<&[u8]>| match (value, &is_persons) {
+            (Some(value), Some(is_persons)) => {
+                view.current.job.codec().decode(value).is_some_and(|row| is_persons(&row))
+            }
+            (value, _) => value.is_none() && key.is_some_and(|key| plan.subject.search.is_mentioned(key)),
+        };
+        let OldRecords { partitions, count, tombstones } =
+            old_records(engine, &topic, &ends, is_found).await?;
         if partitions.is_empty() {
             continue;
         }
@@ -116,6 +191,10 @@ pub(super) async fn erase(
         report.records += count;
         // Otherwise the next view would read them.
         until_erased(engine, id).await?;
+    }
+
+    if plan.has_heirs() {
+        inheritance::purge(engine, id, plan.inherited.iter().cloned().collect(), &plan.subject).await?;
     }
     Ok(())
 }
@@ -158,12 +237,12 @@ struct OldRecords {
     tombstones: BTreeMap<TopicPartition, Offset>,
 }
 
-/// The offsets before `ends`, with one run for each leader epoch, and those of later tombstones that name the person.
+/// The offsets before `ends`, with one run for each leader epoch, and those of later records that are found by their key and value.
 async fn old_records(
     engine: &Engine,
     topic: &TopicDescription,
     ends: &BTreeMap<i32, Offset>,
-    search: &Search,
+    is_found: impl Fn(Option<&[u8]>, Option<&[u8]>) -> bool,
 ) -> Result<OldRecords, ApiError> {
     let mut tombstones = BTreeMap::new();
     let reader = Reader::open(engine.admin(), topic).await?;
@@ -171,7 +250,7 @@ async fn old_records(
     while let Some(ReadBatch { partition, records, .. }) = pass.next().await? {
         for ReadRecord { place, key, value, .. } in records {
             let is_old = ends.get(&partition).is_some_and(|end| place.last < *end);
-            if is_old || value.is_none() && key.is_some_and(|key| search.is_mentioned(&key)) {
+            if is_old || is_found(key.as_deref(), value.as_deref()) {
                 runs.entry((partition, place.leader_epoch, (!is_old).then_some(place.first)))
                     .or_insert(place)
                     .last = place.last;

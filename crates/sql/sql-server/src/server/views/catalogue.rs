@@ -81,6 +81,11 @@ pub(in crate::server) enum ViewCommand {
         name: String,
         id: String,
     },
+    /// The next build ends, if it still has this id.
+    Abandon {
+        name: String,
+        id: String,
+    },
     Drop {
         name: String,
     },
@@ -298,6 +303,7 @@ impl ViewCommand {
                 json!({ "action": "build", "id": id, "definition": definition.to_json(), "tasks": tasks, "owner": owner.to_string(), "starts": starts })
             }
             Self::Swap { name, id } => json!({ "action": "swap", "name": name, "id": id }),
+            Self::Abandon { name, id } => json!({ "action": "abandon", "name": name, "id": id }),
             Self::Drop { name } => json!({ "action": "drop", "name": name }),
             Self::CreateIndex { view, index } => {
                 json!({ "action": "createIndex", "name": view, "index": index.name, "columns": index.columns })
@@ -320,6 +326,7 @@ impl ViewCommand {
                 starts: serde_json::from_value(view["starts"].clone()).ok()?,
             },
             "swap" => Self::Swap { name: text("name")?, id: text("id")? },
+            "abandon" => Self::Abandon { name: text("name")?, id: text("id")? },
             "drop" => Self::Drop { name: text("name")? },
             "createIndex" => Self::CreateIndex {
                 view: text("name")?,
@@ -372,6 +379,9 @@ impl ViewCommand {
                 }
                 _ => Vec::new(),
             },
+            Self::Abandon { name, id } => Vec::from_iter(
+                views.all.lock().get_mut(&name).and_then(|view| view.next.take_if(|next| next.id == id)),
+            ),
             Self::Drop { name } => {
                 views.all.lock().remove(&name).iter().flat_map(View::builds).cloned().collect()
             }

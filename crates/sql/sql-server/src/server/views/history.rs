@@ -4,26 +4,24 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_client::admin::OffsetSpec;
 use ottla_service::Caller;
-use ottla_sql::topics::{list_offsets, partitions_of};
+use ottla_sql::topics::{list_offsets, offsets_since, partitions_of};
 use ottla_sql_state::views::{Circuit, Definition, Staleness, ViewSource};
 
-use super::statements::{invalid, topic_settings};
+use super::statements::{invalid, offset_sum, topic_settings};
 use super::{Build, progress};
 use crate::server::connectors;
 use crate::server::engine::Engine;
 use crate::server::error::ApiError;
 
-const REMEDY: &str =
-    "CREATE OR REPLACE MATERIALIZED VIEW … WITH (discard_history = true) rebuilds it without them";
+const REMEDY: &str = "CREATE OR REPLACE MATERIALIZED VIEW … WITH (discard_history = true) rebuilds it anyway";
 
 /// What a topic has kept.
 #[derive(Debug, Default)]
 struct Retained {
-    /// The start offset of each partition; none if only compaction removes records.
+    /// The start offset of each partition; none if all are 0.
     starts: Vec<i64>,
     /// `None` if there is no limit.
     retention_ms: Option<i64>,
-    has_size_limit: bool,
 }
 
 /// How a new build gets the rows of a topic that has lost records.
@@ -31,8 +29,12 @@ struct Retained {
 enum Supply {
     /// A condition with `now()` has ended the rows of these records.
     Expired,
+    /// Nothing says whether compaction has removed any.
+    Compacted,
     Snapshot,
     Missing,
+    /// The view's own topic has lost them, and a rebuild would append them again.
+    Repeated,
 }
 
 /// By topic: how many records it has lost since a build began.
@@ -53,9 +55,8 @@ impl Retained {
             .ok_or_else(|| ApiError::failed(format!("cannot read the settings of {topic}")))?;
         let limit = |name: &str| settings.get(name)?.parse().ok().filter(|limit: &i64| *limit >= 0);
         Ok(Self {
-            starts: starts.values().map(|start| start.0).filter(|_| policy != "compact").collect(),
-            retention_ms: limit("retention.ms"),
-            has_size_limit: limit("retention.bytes").is_some(),
+            starts: starts.values().map(|start| start.0).collect(),
+            retention_ms: limit("retention.ms").filter(|_| policy != "compact"),
         })
     }
 
@@ -72,9 +73,43 @@ impl Retained {
                     && start.time_ms >= self.oldest_snapshot(now)
             })
     }
+}
 
-    fn keeps_for(&self, period: i64) -> bool {
-        !self.has_size_limit && self.retention_ms.is_none_or(|kept| period <= kept)
+/// Whether each partition has lost no record, or still has one from before this time.
+async fn has_all_since(engine: &Engine, topic: &str, time: i64) -> Result<bool, ApiError> {
+    let failed = |error| ApiError::of_kafka(&format!("read the offsets of {topic}"), &error);
+    let partitions = partitions_of(engine.admin(), topic).await.map_err(failed)?;
+    let ends = list_offsets(engine.admin(), &partitions, OffsetSpec::Latest).await.map_err(failed)?;
+    let firsts = offsets_since(engine.admin(), &ends, time).await.map_err(failed)?;
+    let starts = list_offsets(engine.admin(), &partitions, OffsetSpec::Earliest).await.map_err(failed)?;
+    Ok(firsts.values().zip(starts.values()).all(|(first, start)| start.0 == 0 || first > start))
+}
+
+/// The compacted topics of which a view counts all records, and not only the last of each key.
+pub(super) async fn compacted_histories<'a>(
+    engine: &Engine,
+    definition: &'a Definition,
+) -> BTreeSet<&'a str> {
+    let mut topics = BTreeSet::new();
+    for source in definition.sources.iter().filter(|source| !source.is_latest) {
+        if topic_settings(engine.admin(), &source.topic)
+            .await
+            .get("cleanup.policy")
+            .is_some_and(|policy| policy.contains("compact"))
+        {
+            topics.insert(&*source.topic);
+        }
+    }
+    topics
+}
+
+/// How many appended rows have expired from the topic of a view.
+pub(super) async fn expired_rows(engine: &Engine, build: &Build) -> Result<i64, ApiError> {
+    match build.job.circuit().await {
+        Ok(circuit) if !circuit.keeps_rows() => {
+            offset_sum(engine.admin(), &build.definition().name, OffsetSpec::Earliest).await
+        }
+        _ => Ok(0),
     }
 }
 
@@ -87,6 +122,8 @@ async fn has_connector(engine: &Engine, owner: &Caller, source: &ViewSource) -> 
 
 async fn losses(engine: &Engine, old: &Build, new: &dyn Circuit) -> Result<Losses, ApiError> {
     let now = ottla_io::now_ms();
+    let expired = expired_rows(engine, old).await?;
+    let compacted = compacted_histories(engine, new.definition()).await;
     let mut losses = Losses::new();
     for topic in
         new.definition().topics().into_iter().filter(|topic| old.definition().topics().contains(topic))
@@ -96,8 +133,12 @@ async fn losses(engine: &Engine, old: &Build, new: &dyn Circuit) -> Result<Losse
         let sources: Vec<_> =
             new.definition().sources.iter().filter(|source| source.topic == topic).collect();
         let supply = match &sources[..] {
+            _ if expired > 0 && count <= 0 => Supply::Repeated,
+            _ if count <= 0 && compacted.contains(topic) => Supply::Compacted,
             _ if count <= 0 || sources.iter().all(|source| retained.has_start_of(source, now)) => continue,
-            _ if new.period_of(topic, now * 1000).is_some_and(|period| retained.keeps_for(period)) => {
+            _ if let Some(period) = new.period_of(topic, now * 1000)
+                && has_all_since(engine, topic, now - period).await? =>
+            {
                 Supply::Expired
             }
             [source] if has_connector(engine, &old.origin.owner, source).await => Supply::Snapshot,
@@ -113,7 +154,10 @@ fn missing(losses: &Losses) -> Option<String> {
     let lost = losses.iter().filter(|(_, (_, supply))| *supply == Supply::Missing);
     let parts: Vec<_> =
         lost.map(|(topic, (count, _))| format!("{topic} no longer has up to {count} records")).collect();
-    (!parts.is_empty()).then(|| format!("{} that the view has read", parts.join(", and ")))
+    let repeats = losses.values().any(|(_, supply)| *supply == Supply::Repeated);
+    (!parts.is_empty())
+        .then(|| format!("{} that the view has read", parts.join(", and ")))
+        .or_else(|| repeats.then(|| "a rebuild would append the view's expired rows again".to_owned()))
 }
 
 /// The definition for a replacement that reads its sources from their start. It is refused if that would lose rows.
@@ -132,8 +176,8 @@ pub(super) async fn replacement(
     Ok(definition)
 }
 
-/// An erasure must neither inherit a person's rows nor read them from a database again.
-pub(in crate::server) async fn check_erasure(engine: &Engine, build: &Build) -> Result<(), ApiError> {
+/// Checks that the sources have all records of a build. An erasure must not read a person's rows from a database again.
+pub(super) async fn check_erasure(engine: &Engine, build: &Build) -> Result<(), ApiError> {
     let mut losses = losses(engine, build, &**build.job.circuit().await.map_err(invalid)?).await?;
     losses
         .values_mut()
@@ -161,7 +205,9 @@ pub(super) async fn successor(
         .any(|(new, old)| new.truncations != old.truncations);
     for (topic, (_, supply)) in &losses {
         let mut topics = inherited.iter().chain([topic]).cloned().collect();
+        let failed = old.job.conversion_error.lock().clone();
         let planned = match old.running(engine) {
+            _ if let Some(cause) = failed => Err(cause),
             _ if state.staleness == Staleness::Diverged => Err("its state is not intact".to_owned()),
             _ if *supply == Supply::Snapshot && (state.has_gap || definition.rules.needs_snapshots) => {
                 Err(String::new())
@@ -173,9 +219,9 @@ pub(super) async fn successor(
         };
         match (planned, supply) {
             (Ok(()), _) => inherited = topics,
-            (Err(_), Supply::Expired) => {}
+            (Err(_), Supply::Expired | Supply::Compacted) => {}
             (Err(_), Supply::Snapshot) => definition.rules.needs_snapshots = true,
-            (Err(cause), Supply::Missing) => {
+            (Err(cause), Supply::Missing | Supply::Repeated) => {
                 return Err(invalid(format!(
                     "{}, and {cause}; {REMEDY}",
                     missing(&losses).unwrap_or_default()
@@ -229,8 +275,7 @@ mod tests {
             ..ViewSource::default()
         };
         let has = |starts: &[i64], now| {
-            Retained { starts: starts.to_vec(), retention_ms: Some(100), has_size_limit: false }
-                .has_start_of(&source, now)
+            Retained { starts: starts.to_vec(), retention_ms: Some(100) }.has_start_of(&source, now)
         };
         assert_eq!(
             [has(&[10], 200), has(&[11], 100), has(&[10, 7], 100), has(&[10, 7], 200)],

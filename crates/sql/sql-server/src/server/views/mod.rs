@@ -7,10 +7,12 @@
 //! - [`progress`] tells from the committed offsets how far a build is, and waits for it.
 //! - [`supervisor`] swaps a build in that has caught up, and starts a new one for a view that has gone stale.
 //! - [`history`] decides how a new build keeps the rows of records that its sources have lost.
+//! - [`formats`] registers the schema of its values.
 //! - [`lookups`] reads rows from the stores.
 //! - [`indexes`] has the statements about indexes, which the [`index_builder`] carries out.
 
 mod catalogue;
+mod formats;
 mod history;
 mod index_builder;
 mod indexes;
@@ -24,10 +26,9 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 pub(super) use self::catalogue::{Build, View, ViewCommand, Views};
-pub(super) use self::history::check_erasure;
 use self::progress::until_caught_up;
 pub(super) use self::progress::until_swapped;
-pub(super) use self::supervisor::{rebuild_for_erasure, supervise};
+pub(super) use self::supervisor::{heir_for_erasure, rebuild_for_erasure, rebuild_without, supervise};
 use super::engine::Engine;
 use super::error::ApiError;
 use crate::rights::Rights;

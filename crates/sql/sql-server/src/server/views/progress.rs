@@ -243,7 +243,7 @@ impl State {
         for (index, source) in build.definition().sources.iter().enumerate() {
             let topic = if rights.may_describe(&source.topic) { &source.topic } else { "a source" };
             if self.awaited_snapshots & Progress::bit_of(index) != 0 {
-                warnings.push(format!("lacks rows of {topic} until its connector has written a new snapshot; see ottla connector status"));
+                warnings.push(format!("has missing or outdated rows of {topic} until its connector has written a new snapshot; see ottla connector status"));
             } else if self.open_snapshots & Progress::bit_of(index) != 0 {
                 warnings
                     .push(format!("has missing or outdated rows while a snapshot replaces those of {topic}"));

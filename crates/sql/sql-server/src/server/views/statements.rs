@@ -10,7 +10,7 @@ use ottla_client::admin::{
 use ottla_client::{Admin, ClientError};
 use ottla_service::{Caller, ChangeKind, random_text};
 use ottla_sql::topics::{list_offsets, partitions_of};
-use ottla_sql_state::views::{BuildRules, Circuit, Definition, QUERY_PREFIX, Shape, ViewSource};
+use ottla_sql_state::views::{BuildRules, Circuit, Definition, Format, QUERY_PREFIX, Shape, ViewSource};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
@@ -18,7 +18,7 @@ use super::{Build, DEPENDENTS, EXISTS, NO_VIEW, TOO_DIFFERENT, View, ViewCommand
 use crate::rights::{Needs, Rights};
 use crate::server::commands::Writer;
 use crate::server::engine::Engine;
-use crate::server::error::ApiError;
+use crate::server::error::{ApiError, FORBIDDEN};
 use crate::server::residency;
 use crate::server::start::{PlannedQuery, has_topic, topic_size};
 use crate::server::statements::delete_topic;
@@ -123,6 +123,17 @@ pub(super) async fn create(engine: &Engine, rights: &Rights, body: &Value) -> Re
         Some(View { current, .. }) => {
             rights.require_owner(Some(&current.origin), &name)?;
             engine.rights(&current.origin.owner).require_needs(&needs)?;
+            if retention.is_some()
+                && !rights.may_configure(&name)
+                && !rights.may_erase(&name)
+                && topic_settings(engine.admin(), &name).await.get("retention.ms")
+                    != retention.map(|period| period.to_string()).as_ref()
+            {
+                return Err(ApiError::new(
+                    FORBIDDEN,
+                    format!("a new retention needs AlterConfigs, or Read and Delete, on the topic {name}"),
+                ));
+            }
             if asked.is_some_and(|asked| asked != current.job.tasks) {
                 return Err(too_different(&name, &format!("it has {} partitions", current.job.tasks)));
             }
@@ -139,8 +150,8 @@ pub(super) async fn create(engine: &Engine, rights: &Rights, body: &Value) -> Re
     };
     if let Some(old) = old.as_ref().filter(|_| body["discardHistory"] != true) {
         let replacement = history::replacement(engine, &old.current, &*circuit).await;
-        if let Some(warnings) = keeps(engine, old, &*circuit, replacement.as_ref().err()).await? {
-            set_retention(engine, &name, retention, false).await?;
+        if let Some(mut warnings) = keeps(engine, old, &*circuit, replacement.as_ref().err()).await? {
+            warnings.extend(set_retention(engine, &name, retention, false).await?);
             return Ok(json!({ "created": true, "warnings": warnings }));
         }
         definition = replacement?;
@@ -152,7 +163,13 @@ pub(super) async fn create(engine: &Engine, rights: &Rights, body: &Value) -> Re
     let (query, mut warnings) =
         (definition.query.clone(), submit(engine, (definition, tasks), &owner, old.as_ref(), None).await?);
     let only_appended = old.as_ref().is_some_and(|old| old.current.definition().shape.key.is_none());
-    set_retention(engine, &name, retention, only_appended && circuit.keeps_rows()).await?;
+    warnings.extend(set_retention(engine, &name, retention, only_appended && circuit.keeps_rows()).await?);
+    if old.is_some() {
+        let compacted = history::compacted_histories(engine, circuit.definition()).await;
+        warnings.extend(compacted.iter().map(|topic| {
+            format!("{name} no longer counts the records that compaction has removed from {topic}")
+        }));
+    }
     rights.note_change(
         if old.is_some() { ChangeKind::Update } else { ChangeKind::Create },
         &format!("view/`{name}`/create"),
@@ -183,7 +200,14 @@ async fn keeps(
 ) -> Result<Option<Vec<String>>, ApiError> {
     let (old, new) = (view.latest().definition(), circuit.definition());
     let options = |own: &Definition| {
-        json!([own.column_names, own.declared_key, own.is_distributed, own.session["zone"], own.topics()])
+        json!([
+            own.column_names,
+            own.declared_key,
+            own.is_distributed,
+            own.value_format.map(Format::name),
+            own.session["zone"],
+            own.topics()
+        ])
     };
     if !circuit.has_query(&old.query) || options(old) != options(new) {
         return Ok(None);
@@ -207,13 +231,13 @@ async fn keeps(
     })
 }
 
-/// Without a retention, the topic stays as it is, unless it `must_keep` its rows.
+/// Without a retention, the topic stays as it is, unless it `must_keep` its rows. Returns a warning.
 async fn set_retention(
     engine: &Engine,
     topic: &str,
     retention_ms: Option<i64>,
     must_keep: bool,
-) -> Result<(), ApiError> {
+) -> Result<Option<String>, ApiError> {
     let set = |name: &str, value: &str| ConfigChange {
         name: name.into(),
         operation: AlterOperation::Set,
@@ -224,7 +248,15 @@ async fn set_retention(
             vec![set("cleanup.policy", "compact,delete"), set("retention.ms", &period.to_string())]
         }
         None if must_keep => vec![set("cleanup.policy", "compact")],
-        None => return Ok(()),
+        None => {
+            let expires = topic_settings(engine.admin(), topic)
+                .await
+                .get("cleanup.policy")
+                .is_some_and(|policy| policy.contains("delete"));
+            return Ok(expires.then(|| {
+                format!("the rows of {topic} still expire; cleanup.policy=compact on its topic keeps them")
+            }));
+        }
     };
 
     let changes = [(ConfigResource::new(ConfigResourceType::Topic, topic), changes)].into();
@@ -232,6 +264,7 @@ async fn set_retention(
     results
         .into_values()
         .collect::<Result<(), _>>()
+        .map(|()| None)
         .map_err(|error| ApiError::of_kafka(&format!("set the retention of {topic}"), &error))
 }
 
@@ -352,6 +385,12 @@ async fn check_replacement(engine: &Engine, old: &Build, new: &Definition) -> Re
         return Err(too_different(name, "a column of its key has another type"));
     }
     let readers = engine.views.readers(&|topic| topic == name);
+    if !readers.is_empty() && !new.inherits() && history::expired_rows(engine, old).await? > 0 {
+        return Err(too_different(
+            name,
+            "another view still counts its expired rows, and would count them twice",
+        ));
+    }
     for reader in readers.iter().map(|reader| reader.latest().definition()) {
         if let Some(sources) = sources_with(&reader.sources, name, &new.shape)
             && planned(engine, Definition { sources, ..reader.clone() }).await.is_err()
@@ -392,6 +431,7 @@ pub(super) async fn submit(
         starts.insert(topic.to_owned(), start);
     }
     history::await_snapshots(engine, owner, &mut definition).await?;
+    super::formats::register(engine, owner, &mut definition, old).await?;
 
     let (is_only_attempt, id) = (id.is_none(), id.map_or_else(|| new_id(&name), str::to_owned));
     let build = Build::new(engine, &id, (definition.clone(), tasks), owner, starts.clone());

@@ -1,15 +1,15 @@
 //! Keeps each view equal to its query without a person: swaps in a build that has caught up, and replaces one that has gone stale.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use ottla_sql_state::views::{Circuit, Definition, Progress, ViewSource};
+use ottla_sql_state::views::{Circuit, Definition, Person, Progress, ViewSource};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
-use super::progress::{state, unreadable, until_built};
+use super::progress::{state, unreadable, until_built, until_swapped};
 use super::statements::{for_new_build, invalid, sources_with, submit, write};
 use super::{Build, View, ViewCommand, history};
 use crate::server::connectors;
@@ -34,6 +34,8 @@ const RETRY_AFTER_REFUSAL: Duration = Duration::from_secs(60);
 enum Duty {
     Swap,
     Rebuild,
+    /// Ends a build that cannot convert the state of its predecessor.
+    Abandon,
     /// Looks for rows that a snapshot can supply.
     Complete,
 }
@@ -92,6 +94,7 @@ fn duty(engine: &Engine, view: &View) -> Option<Duty> {
     let is_stale =
         build.job.rebuild.lock().is_some() || leads && sources_for_new_shapes(engine, build).is_some();
     match view.next {
+        Some(_) if build.job.conversion_error.lock().is_some() => Some(Duty::Abandon),
         None if is_stale => Some(Duty::Rebuild),
         Some(_) if is_stale && !build.job.is_irreplaceable.load(Ordering::Relaxed) => Some(Duty::Rebuild),
         Some(_) => leads.then_some(Duty::Swap),
@@ -113,6 +116,16 @@ async fn carry_out(engine: Arc<Engine>, view: View, duty: Duty) {
             _ = Box::pin(complete(&engine, &view)) => sleep(RETRY).await,
             () = outdated => {}
         },
+        Duty::Abandon => {
+            let cause = build.job.conversion_error.lock().clone();
+            let abandon = ViewCommand::Abandon { name: name.to_owned(), id: build.id.clone() };
+            view.current.obstacle.lock().clone_from(&cause);
+            *view.current.job.conversion_error.lock() = cause;
+            if write(&engine, &abandon, &|| Ok(is_next())).await.is_err() {
+                return sleep(RETRY).await;
+            }
+            view.current.job.is_irreplaceable.store(true, Ordering::Relaxed);
+        }
         Duty::Swap => {
             let is_built = tokio::select! {
                 built = Box::pin(until_ready(&engine, build)) => built.is_ok(),
@@ -290,4 +303,62 @@ pub(in crate::server) async fn rebuild_for_erasure(engine: &Engine, view: &View)
     let mut definition = planned_again(engine, view.latest(), None).await?.definition().clone();
     definition.rules.writes_differences = false;
     begin_build(engine, view, definition).await
+}
+
+/// The build that inherits the state of a view in an erasure; `None` if a rebuild loses nothing.
+pub(in crate::server) async fn heir_for_erasure(
+    engine: &Engine,
+    view: &View,
+) -> Result<Option<Arc<dyn Circuit>>, ApiError> {
+    let checked = history::check_erasure(engine, &view.current).await;
+    if checked.is_ok() && history::compacted_histories(engine, view.current.definition()).await.is_empty() {
+        return Ok(None);
+    }
+
+    let mut definition = next_definition(engine, view).await?;
+    if view.next.is_some() || definition.rules.needs_snapshots || !definition.inherits() {
+        return checked.map(|()| None);
+    }
+
+    definition.rules.writes_differences = false;
+    compiled(engine.views.compile, definition).await.map(Some).map_err(invalid)
+}
+
+/// Swaps that build in. The view must run on this server, since only its memory has the person. Returns the offsets
+/// before which the topic has no current rows.
+pub(in crate::server) async fn rebuild_without(
+    engine: &Engine,
+    view: &View,
+    person: Arc<dyn Person>,
+) -> Result<BTreeMap<i32, i64>, ApiError> {
+    let changed = || {
+        invalid(
+            view.current
+                .job
+                .conversion_error
+                .lock()
+                .clone()
+                .unwrap_or_else(|| "it was moved or replaced meanwhile".to_owned()),
+        )
+    };
+    let heir = heir_for_erasure(engine, view).await?.ok_or_else(changed)?;
+
+    *view.current.job.erased.lock() = Some(person);
+    let swapped = Box::pin(async {
+        begin_build(engine, view, heir.definition().clone()).await?;
+        until_swapped(engine, view).await
+    });
+    let swapped = swapped.await;
+    *view.current.job.erased.lock() = None;
+    swapped?;
+
+    let has_erased =
+        |now: &View| now.current.id != view.current.id && now.current.job.has_erased.load(Ordering::Relaxed);
+    let ends = engine
+        .views
+        .get(view.name())
+        .filter(has_erased)
+        .map(|now| now.current.job.published_from.lock().clone());
+    ends.filter(|ends| !heir.keeps_rows() || ends.len() == view.current.job.tasks as usize)
+        .ok_or_else(changed)
 }

@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 
-use ottla_sql_state::views::split_order;
 use xxhash_rust::xxh3::xxh3_128;
 
 /// The memory of a row beside its key.
@@ -24,7 +23,7 @@ pub(super) struct Unmatched {
 
 /// The number of an appended row is no part of its content, and so is left out.
 pub(super) fn content(key: Option<&[u8]>, row: &[u8]) -> u128 {
-    xxh3_128(split_order(row).0) ^ key.map_or(0, xxh3_128).rotate_left(1)
+    xxh3_128(row) ^ key.map_or(0, xxh3_128).rotate_left(1)
 }
 
 impl TopicRows {
@@ -98,7 +97,7 @@ mod tests {
 
         let mut rows = rows.by_content();
         assert_eq!(
-            ["a", "a\0kab", "a", "b", "c"].map(|row| rows.take(content(None, row.as_bytes()))),
+            ["a", "a", "a", "b", "c"].map(|row| rows.take(content(None, row.as_bytes()))),
             [true, true, false, false, false]
         );
         assert_eq!(rows.keys(), [b"4"]);

@@ -120,6 +120,9 @@ impl RunnerTasks {
             .into_values()
             .next()
             .unwrap_or(0..0);
+        if let Some(view) = &self.job.view {
+            view.published_from.lock().insert(number, offsets.end);
+        }
         if offsets.is_empty() {
             return Ok(rows);
         }
@@ -168,7 +171,9 @@ impl RunnerTasks {
         });
         while let Some((mut key, value)) = rows.recv().await {
             let row = value.as_deref().unwrap_or_default();
-            if unmatched.is_empty() || !unmatched.take(content(circuit.keeps_rows().then_some(&key), row)) {
+            if unmatched.is_empty()
+                || !unmatched.take(content(circuit.keeps_rows().then_some(&key), &self.result_value(row)?.0))
+            {
                 if !circuit.keeps_rows() {
                     key = circuit.numbered_key(number, *next_row);
                     *next_row += 1;

@@ -2,6 +2,7 @@
 //!
 //! The tasks of a distributed view exchange their changes through its repartition topic. The other views run in [epochs](super::epochs).
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -24,6 +25,8 @@ use crate::tasks::view_job::{RECORDS_MAX, STUCK, ViewJob, Visibility};
 /// The numbers of the repartition topic and the view's topic among the [outputs](crate::tasks::Job::outputs).
 pub(in crate::tasks) const EXCHANGE: usize = 1;
 pub(in crate::tasks) const RESULT: usize = 2;
+
+type ResultValue<'a> = (Cow<'a, [u8]>, Option<&'a [u8]>);
 
 /// Records of the repartition topic form one input up to this size.
 const INPUT_BYTES: usize = 1 << 20;
@@ -329,8 +332,10 @@ impl RunnerTasks {
     ) -> Result<(), RunError> {
         self.begin()?;
         self.uncommitted_outputs += 1;
-        let (value, order) =
-            value.map(|value| if output == RESULT { split_order(value) } else { (value, None) }).unzip();
+        let split = |value| {
+            if output == RESULT { self.result_value(value) } else { Ok((Cow::Borrowed(value), None)) }
+        };
+        let (value, order) = value.map(split).transpose()?.unzip();
         let order =
             order.flatten().map(|order| Header { key: ottla_sql_state::ORDER_HEADER, value: Some(order) });
         let record = ProducerRecord {
@@ -338,7 +343,7 @@ impl RunnerTasks {
             topic: &self.job.outputs[output],
             partition: Some(partition),
             key,
-            value,
+            value: value.as_deref(),
             ..ProducerRecord::default()
         };
         let delivery = match self.producer.try_send(&record)? {
@@ -353,5 +358,12 @@ impl RunnerTasks {
             Box::pin(self.check_deliveries()).await?;
         }
         Ok(())
+    }
+
+    /// The value of the record for a row, and its header for the order.
+    pub(super) fn result_value<'a>(&self, row: &'a [u8]) -> Result<ResultValue<'a>, RunError> {
+        let (row, order) = split_order(row);
+        let value = self.job.view.as_ref().map_or(Ok(Cow::Borrowed(row)), |view| view.encoded(row));
+        Ok((value.map_err(RunError::Query)?, order))
     }
 }

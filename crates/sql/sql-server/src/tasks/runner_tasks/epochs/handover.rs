@@ -8,7 +8,7 @@ use std::time::Duration;
 use ottla_client::TopicPartition;
 use ottla_sql_state::Failure;
 use ottla_sql_state::state::Committed;
-use ottla_sql_state::views::{Progress, Staleness, ViewTask};
+use ottla_sql_state::views::{Person, Progress, Staleness, ViewTask};
 use tokio::sync::{mpsc, oneshot};
 
 use super::Epochs;
@@ -126,9 +126,11 @@ impl Epochs<'_> {
 
         self.change_tasks(|task| task.is_inheriting = true);
         self.settle(BTreeMap::new()).await?;
+        let erased = predecessor.erased.lock().clone();
+        self.view.has_erased.store(erased.is_some(), Ordering::Relaxed);
         let mut failed = 0;
         for (number, (entries, _)) in &tasks {
-            failed += self.convert(predecessor, *number, entries.clone()).await?;
+            failed += self.convert(predecessor, *number, entries.clone(), erased.clone()).await?;
         }
         if lease.is_closed() {
             return Err(RunError::Changed);
@@ -167,19 +169,29 @@ impl Epochs<'_> {
         predecessor: &ViewJob,
         number: i32,
         entries: Committed,
+        erased: Option<Arc<dyn Person>>,
     ) -> Result<i64, RunError> {
         let old = Arc::clone(predecessor.circuit().await.map_err(RunError::Query)?);
         let new = Arc::clone(self.view.circuit().await.map_err(RunError::Query)?);
         let task = (number, self.view.tasks);
         let (sender, mut changes) = mpsc::channel(1);
         let scan = tokio::task::spawn_blocking(move || {
-            new.inherit(&*old, &entries, task, &mut |task, bytes| sender.blocking_send((task, bytes)).is_ok())
+            new.inherit(&*old, &entries, task, erased.as_deref(), &mut |task, bytes| {
+                sender.blocking_send((task, bytes)).is_ok()
+            })
         });
 
         while let Some((task, bytes)) = changes.recv().await {
             self.runner.views.entry(task).and_modify(|task| task.deliver(bytes));
             self.settle(BTreeMap::new()).await?;
         }
-        scan.await.map_err(|error| RunError::Query(error.to_string()))?.map_err(stuck)
+        match scan.await.map_err(|error| RunError::Query(error.to_string()))? {
+            Ok(failed) => Ok(failed),
+            // The supervisor abandons this build.
+            Err(Failure(cause)) => {
+                *self.view.conversion_error.lock() = Some(cause);
+                std::future::pending().await
+            }
+        }
     }
 }

@@ -1,0 +1,133 @@
+"""Views keep the rows of expired records through an erasure, and feed Confluent's deserializers."""
+
+import json
+import os
+import re
+import subprocess
+import urllib.request
+from base64 import b64decode
+from datetime import date, datetime, timezone
+from decimal import Decimal
+from typing import Any
+
+import psycopg
+from confluent_kafka import OFFSET_BEGINNING, OFFSET_END, Consumer, TopicPartition
+from confluent_kafka.admin import ConfigResource
+from confluent_kafka.schema_registry import SchemaRegistryClient
+from confluent_kafka.schema_registry.avro import AvroDeserializer
+from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer
+from confluent_kafka.serialization import MessageField, SerializationContext
+from google.protobuf import descriptor_pool, message_factory
+
+from bed import BOOTSTRAP, OTTLA, WORK, Node, Postgres, check, output, refusal, until
+
+TYPED = """select customer, sum(total)::numeric(10, 2) total, avg(total) mean, array[1, null] pair, date '2027-01-02' as day,
+    timestamptz '2027-01-02 03:04:05.000006Z' as at, '{"a": 1}'::jsonb extra from sales group by 1"""
+
+
+def sell(node: Node, topic: str, *sales: tuple[str, float]) -> None:
+    producer = node.producer()
+    for customer, total in sales:
+        producer.produce(topic, json.dumps({"customer": customer, "total": total}), customer)
+    assert producer.flush(60) == 0
+
+
+def expire(node: Node, topic: str) -> None:
+    partitions = node.admin.list_topics().topics[topic].partitions
+    for deleted in node.admin.delete_records([TopicPartition(topic, number, OFFSET_END) for number in partitions]).values():
+        deleted.result()
+
+
+def rows(ours: psycopg.Connection, view: str) -> list[Any]:
+    ours.execute(f"refresh materialized view {view}".encode())
+    return list(ours.execute(f"select * from {view} order by 1".encode()))
+
+
+def erasure_keeps_other_totals(node: Node, ours: psycopg.Connection) -> None:
+    node.create_topic("purchases")
+    sell(node, "purchases", ("ann", 10), ("secretname", 7), ("bob", 20))
+    views = {
+        "spent": ("select customer, sum(total) total from purchases group by 1", [("ann", 11.5), ("bob", 20)]),
+        "best": ("select max(customer) from spent", [("bob",)]),
+        "large": ("select customer as buyer from purchases where total > 5", [("ann",), ("bob",)]),
+        "lasts": ("select customer, total from latest('purchases')", [("ann", 1.5), ("bob", 20)]),
+        "turnover": ("select sum(total), count(distinct customer) from purchases", [(38.5, 2)]),
+    }
+    for name, (query, _) in views.items():
+        ours.execute(f"create materialized view {name} as {query}".encode())
+    expire(node, "purchases")
+    sell(node, "purchases", ("ann", 1.5))
+    for name in views:
+        rows(ours, name)
+
+    servers = ["-b", BOOTSTRAP, "--sql-server", os.environ["SQL_SERVER"]]
+    said = output(OTTLA, "forget", "--topics", "purchases", "--where", "customer=secretname", "--yes", *servers)
+    receipt = output(OTTLA, "forget", "status", re.findall(r"The order (\S+) is stored", said)[0], "--wait", *servers)
+    assert [name for name in views if f"the view {name}" in receipt] == ["turnover"], receipt
+    for name, (_, expected) in views.items():
+        assert rows(ours, name) == expected, (name, rows(ours, name))
+    until(lambda: not subprocess.run(["grep", "-rls", "--exclude=*index", "secretname", WORK], capture_output=True).stdout, "the end of all files with the name", 90)
+
+
+def first_value(node: Node, view: str, deserializer: Any) -> Any:
+    consumer = Consumer({**node.settings, "group.id": view})
+    consumer.assign([TopicPartition(view, 0, OFFSET_BEGINNING)])
+    record = consumer.poll(60)
+    consumer.close()
+    assert record is not None
+    return deserializer(record.value(), SerializationContext(view, MessageField.VALUE))
+
+
+def values_are_avro_or_protobuf(node: Node, ours: psycopg.Connection) -> None:
+    node.create_topic("sales", 1)
+    sell(node, "sales", ("ann", 10), ("ann", 5))
+    for format in ["json", "avro", "protobuf"]:
+        ours.execute(f"create materialized view as_{format} with (value_format = '{format}') as {TYPED}".encode())
+        ours.execute(f"create materialized view of_{format} as select * from as_{format}".encode())
+        assert rows(ours, f"as_{format}") == rows(ours, f"of_{format}") == rows(ours, "as_json"), format
+
+    at = datetime(2027, 1, 2, 3, 4, 5, 6, timezone.utc)
+    row = first_value(node, "as_avro", AvroDeserializer(SchemaRegistryClient({"url": os.environ["REGISTRY"]})))
+    assert row == {"customer": "ann", "total": Decimal(15), "mean": 7.5, "pair": [1, None], "day": date(2027, 1, 2), "at": at, "extra": '{"a": 1}'}, row
+
+    with urllib.request.urlopen(f"{os.environ['REGISTRY']}/subjects/as_protobuf-value/versions/1?format=serialized") as response:
+        file = descriptor_pool.Default().AddSerializedFile(b64decode(json.load(response)["schema"]))
+    row = first_value(node, "as_protobuf", ProtobufDeserializer(message_factory.GetMessageClass(file.message_types_by_name["AsProtobuf"])))
+    assert (row.total, row.at.ToDatetime(timezone.utc), row.pair.items, row.pair.null_positions) == ("15.00", at, [1], [1]), row
+
+    replace = "create or replace materialized view as_avro with (value_format = 'avro') as "
+    ours.execute((replace + TYPED.replace(" from", ", count(*) from")).encode())
+    sell(node, "sales", ("bob", 1))
+    assert rows(ours, "of_avro") == rows(ours, "as_json")
+    assert "compatibility" in str(refusal(ours, replace + TYPED.replace("avg(total)", "true")))
+    assert "use AS" in str(refusal(ours, replace + TYPED.replace(" mean", ' "a mean"')))
+
+
+def appended_rows_can_expire(node: Node, ours: psycopg.Connection) -> None:
+    create = "create materialized view recent with (retention = '2 days') as "
+    assert "must keep" in str(refusal(ours, create + "select count(*) from sales"))
+    ours.execute((create + "select * from sales where total > 1").encode())
+    [settings] = [described.result() for described in node.admin.describe_configs([ConfigResource("topic", "recent")]).values()]
+    assert (settings["cleanup.policy"].value, settings["retention.ms"].value) == ("compact,delete", "172800000")
+
+
+def empty_table_has_its_columns(node: Node, ours: psycopg.Connection) -> None:
+    source = Postgres("blank")
+    with source.connect() as database:
+        database.execute("create table returns (id int primary key, amount numeric(8, 2))")
+        login = ["database.hostname=127.0.0.1", f"database.port={source.port}", "database.user=postgres", "database.password=x"]
+        output(OTTLA, "connector", "create", "blank", "debezium-postgres", *login, "database.dbname=blank", "--worker", os.environ["CONNECT"])
+        ours.execute("create materialized view refunds as select count(*), sum(amount) from latest('blank.public.returns')")
+        assert rows(ours, "refunds") == [(0, None)]
+
+        database.execute("insert into returns values (1, 2.5)")
+        until(lambda: rows(ours, "refunds") == [(1, 2.5)], "the first row")
+
+
+def run() -> None:
+    node = Node()
+    cases = [erasure_keeps_other_totals, empty_table_has_its_columns]
+    # A cluster of three has no registry.
+    for case in cases + [values_are_avro_or_protobuf, appended_rows_can_expire] * ("REGISTRY" in os.environ):
+        with check(case.__name__.replace("_", " ")), node.connect() as ours:
+            case(node, ours)
