@@ -12,7 +12,7 @@ from typing import Any
 
 import psycopg
 from confluent_kafka import OFFSET_BEGINNING, OFFSET_END, Consumer, TopicPartition
-from confluent_kafka.admin import ConfigResource
+from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
 from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroDeserializer
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer
@@ -103,6 +103,18 @@ def values_are_avro_or_protobuf(node: Node, ours: psycopg.Connection) -> None:
     assert "use AS" in str(refusal(ours, replace + TYPED.replace(" mean", ' "a mean"')))
 
 
+def refused_schema_loses_no_value(node: Node, ours: psycopg.Connection) -> None:
+    node.create_topic("fees")
+    sell(node, "fees", ("ann", 10))
+    ours.execute("create materialized view earned with (value_format = 'avro') as select sum(total) from fees")
+    expire(node, "fees")
+    sell(node, "fees", ("ann", 0.5))
+    assert "earned-value" in str(refusal(ours, "refresh materialized view earned"))
+
+    SchemaRegistryClient({"url": os.environ["REGISTRY"]}).set_compatibility("earned-value", "NONE")
+    until(lambda: list(ours.execute("select * from earned")) == [(10.5,)], "the wider sum")
+
+
 def appended_rows_can_expire(node: Node, ours: psycopg.Connection) -> None:
     create = "create materialized view recent with (retention = '2 days') as "
     assert "must keep" in str(refusal(ours, create + "select count(*) from sales"))
@@ -111,23 +123,34 @@ def appended_rows_can_expire(node: Node, ours: psycopg.Connection) -> None:
     assert (settings["cleanup.policy"].value, settings["retention.ms"].value) == ("compact,delete", "172800000")
 
 
-def empty_table_has_its_columns(node: Node, ours: psycopg.Connection) -> None:
-    source = Postgres("blank")
+def captured_table_may_be_empty_or_compacted(node: Node, ours: psycopg.Connection) -> None:
+    source = Postgres(f"blank{node.port}")
     with source.connect() as database:
-        database.execute("create table returns (id int primary key, amount numeric(8, 2))")
+        database.execute("create table returns (id int primary key, amount numeric(8, 2), tags text[])")
         login = ["database.hostname=127.0.0.1", f"database.port={source.port}", "database.user=postgres", "database.password=x"]
-        output(OTTLA, "connector", "create", "blank", "debezium-postgres", *login, "database.dbname=blank", "--worker", os.environ["CONNECT"])
+        output(OTTLA, "connector", "create", "blank", "debezium-postgres", *login, f"database.dbname={source.database}", f"slot.name={source.database}", "--worker", os.environ["CONNECT"])
         ours.execute("create materialized view refunds as select count(*), sum(amount) from latest('blank.public.returns')")
         assert rows(ours, "refunds") == [(0, None)]
 
-        database.execute("insert into returns values (1, 2.5)")
+        database.execute("insert into returns values (1, 2.5, '{a,b}')")
         until(lambda: rows(ours, "refunds") == [(1, 2.5)], "the first row")
+
+        ours.execute("create materialized view tagged as select id, tags from latest('blank.public.returns')")
+        query = "select tags[1], count(*) from tagged where 'b' = any(tags) group by 1"
+        ours.execute(f"create materialized view firsts as {query}".encode())
+        assert rows(ours, "firsts") == list(ours.execute(query.encode())) == [("a", 1)]
+
+        compact = [ConfigEntry("cleanup.policy", "compact", incremental_operation=AlterConfigOpType.SET)]
+        for altered in node.admin.incremental_alter_configs([ConfigResource("topic", "blank.public.returns", incremental_configs=compact)]).values():
+            altered.result()
+        database.execute("insert into returns values (2, 1); truncate returns; insert into returns values (3, 4)")
+        until(lambda: rows(ours, "refunds") == [(1, 4)], "the truncate in a compacted topic")
 
 
 def run() -> None:
     node = Node()
-    cases = [erasure_keeps_other_totals, empty_table_has_its_columns]
+    cases = [erasure_keeps_other_totals, captured_table_may_be_empty_or_compacted]
     # A cluster of three has no registry.
-    for case in cases + [values_are_avro_or_protobuf, appended_rows_can_expire] * ("REGISTRY" in os.environ):
+    for case in cases + [values_are_avro_or_protobuf, refused_schema_loses_no_value, appended_rows_can_expire] * ("REGISTRY" in os.environ):
         with check(case.__name__.replace("_", " ")), node.connect() as ours:
             case(node, ours)

@@ -124,7 +124,7 @@ impl Overlaps {
 /// Whether a topic may have had a committed record. A connector need not be permitted to read its topics, so no error stops it.
 /// `has_run` says whether it has stored offsets.
 pub(super) async fn has_had_records(admin: &Admin, clients: &Clients, topic: &str, has_run: bool) -> bool {
-    let ends = match timeout(TIMEOUT, filled_partitions(admin, topic)).await {
+    let ends = match timeout(TIMEOUT, filled_partitions(admin, topic, IsolationLevel::ReadCommitted)).await {
         Ok(Ok(ends)) if ends.is_empty() => return false,
         Ok(Ok(ends)) => ends,
         // A producer with a login of its own may create topics that the connector's owner cannot see.
@@ -149,14 +149,18 @@ pub(super) async fn has_had_records(admin: &Admin, clients: &Clients, topic: &st
 }
 
 /// The end offsets that are not zero.
-async fn filled_partitions(admin: &Admin, topic: &str) -> Result<Vec<(TopicPartition, Offset)>, ClientError> {
+pub(super) async fn filled_partitions(
+    admin: &Admin,
+    topic: &str,
+    isolation: IsolationLevel,
+) -> Result<Vec<(TopicPartition, Offset)>, ClientError> {
     let client = admin.client();
     let count = client.metadata().topic(&topic.into(), client.deadline()).await?.partitions.len() as i32;
     let wanted: BTreeMap<_, _> =
         (0..count).map(|index| (TopicPartition::new(topic, index), OffsetSpec::Latest)).collect();
 
     let mut filled = Vec::new();
-    for (partition, end) in admin.list_offsets(wanted, IsolationLevel::ReadCommitted).await {
+    for (partition, end) in admin.list_offsets(wanted, isolation).await {
         let end = end?.offset;
         filled.extend((end.0 > 0).then_some((partition, end)));
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use ottla_connect_core::{COPY_HEADER, CopyMark, Source, TaskContext, TaskError, Warnings, Work};
 use ottla_connect_data::{ByteString, SourceOffset, SourceRecord};
+use ottla_debezium::anew::{AnewMode, AnewSettings};
 use tokio::time::{Instant, sleep_until};
 
 use super::clients::Clients;
@@ -39,6 +40,7 @@ pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start)
     let progress = SourceProgress::new(context.offsets.iter().map(|(_, offset)| offset));
     let warnings = context.warnings.clone();
     let overlaps = Overlaps::new(&context.settings, warnings.clone());
+    let deletes_keys = AnewSettings::read(&context.settings).mode == AnewMode::Auto;
     let source = tokio::select! {
         source = start(context) => source?,
         () = task.stopped() => return Ok(()),
@@ -55,6 +57,7 @@ pub(super) async fn run(task: &mut Task, mut context: TaskContext, start: Start)
         recreated: RecreatedTopics::default(),
         warnings,
         splits_transaction: false,
+        deletes_keys,
     };
     reading.run(task, source).await
 }
@@ -71,6 +74,8 @@ struct Reading {
     warnings: Warnings,
     /// Whether the written records end within a transaction of the source.
     splits_transaction: bool,
+    /// Whether tombstones replace a truncate that a compacted topic cannot take.
+    deletes_keys: bool,
 }
 
 impl Reading {
@@ -255,6 +260,37 @@ impl Reading {
         Ok(())
     }
 
+    /// Writes a tombstone for each key in the topic of an event. Returns `false` if the connector cannot read it.
+    async fn delete_keys(&mut self, task: &Task, event: &Written) -> Result<bool, TaskError> {
+        self.writer.flush().await;
+        let Ok(mut reader) =
+            truncates::TopicKeys::open(&self.writer.admin, &self.clients, &event.topic).await
+        else {
+            return Ok(false);
+        };
+        loop {
+            let keys = match reader.next().await {
+                Ok(Some(keys)) => keys,
+                end => return Ok(end.is_ok()),
+            };
+            for (partition, key) in keys {
+                // With the mark of an empty snapshot, each would begin another.
+                let tombstone = Written {
+                    topic: event.topic.clone(),
+                    partition: Some(partition),
+                    timestamp: event.timestamp,
+                    key: Some(key),
+                    value: None,
+                    headers: Vec::new(),
+                };
+                self.writer.send(&tombstone, task).await?;
+            }
+            if self.writer.hold_limit().is_some_and(|limit| Instant::now() >= limit) {
+                self.commit(task).await?;
+            }
+        }
+    }
+
     async fn write_truncate(
         &mut self,
         task: &Task,
@@ -264,10 +300,15 @@ impl Reading {
     ) -> Result<(), TaskError> {
         self.writer.prepare_topic(&event.topic, task).await?;
         let obstacle = truncates::obstacle(&self.writer.admin, &event.topic).await?;
+        let is_refused = obstacle == Some(Obstacle::Compaction) && event.key.is_none();
+        if is_refused && self.deletes_keys && self.delete_keys(task, event).await? {
+            return Ok(());
+        }
+
         if let Some(obstacle) = obstacle.filter(|_| !is_harmless) {
             obstacle.report(table, &self.warnings);
         }
-        if obstacle == Some(Obstacle::Compaction) && event.key.is_none() {
+        if is_refused {
             return Ok(());
         }
         self.writer.send(event, task).await

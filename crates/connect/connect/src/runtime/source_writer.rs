@@ -150,6 +150,11 @@ impl SourceWriter {
         Ok(())
     }
 
+    /// Waits until the brokers have the records so far.
+    pub(super) async fn flush(&self) {
+        self.producer.flush().await;
+    }
+
     /// Leaves a record out with a lasting warning, if `errors.tolerance` allows that.
     pub(super) async fn leave_out(
         &mut self,

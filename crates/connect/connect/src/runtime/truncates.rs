@@ -1,16 +1,76 @@
 //! Events that say that a table was emptied. They have no key, so not every topic and transform can pass them on.
 
+use std::collections::{BTreeMap, HashSet};
 use std::slice::from_ref;
+use std::time::Duration;
 
-use ottla_client::Admin;
+use ottla_client::admin::IsolationLevel;
 use ottla_client::admin::{
     ConfigResource, ConfigResourceType, DescribeConfigsOptions, DescribeTopicsOptions, TopicSelector,
 };
+use ottla_client::consumer::Consumer;
+use ottla_client::{Admin, TopicPartition};
 use ottla_connect_core::{TaskError, Warnings};
+use ottla_connect_data::Bytes;
 use ottla_connect_data::{Record, Value};
+use ottla_record::Offset;
 use ottla_wire::ErrorCode;
+use xxhash_rust::xxh3::xxh3_128_with_seed;
 
+use super::clients::Clients;
+use super::overlaps::filled_partitions;
 use super::worker::kafka_error;
+
+const POLL: Duration = Duration::from_millis(200);
+
+/// Beyond so many keys, some get a second tombstone.
+const SEEN_MAX: usize = 1 << 20;
+
+/// Reads the keys of a compacted topic, whose tombstones stand for a truncate.
+pub(super) struct TopicKeys {
+    consumer: Consumer,
+    ends: BTreeMap<TopicPartition, Offset>,
+    seen: HashSet<u128>,
+}
+
+impl TopicKeys {
+    /// It includes the keys in the task's open transaction.
+    pub(super) async fn open(admin: &Admin, clients: &Clients, topic: &str) -> Result<Self, TaskError> {
+        let ends = filled_partitions(admin, topic, IsolationLevel::ReadUncommitted)
+            .await
+            .map_err(|error| kafka_error(error.code(), &error))?;
+        let fixed = [
+            ("isolation.level", "read_uncommitted"),
+            ("auto.offset.reset", "earliest"),
+            ("enable.auto.commit", "false"),
+        ];
+        let mut consumer = clients.consumer(&[], fixed.map(|(key, value)| (key, value.to_owned())).into())?;
+        consumer
+            .assign(ends.iter().map(|(partition, _)| partition.clone()))
+            .await
+            .map_err(|error| TaskError::retriable(error.to_string()))?;
+        Ok(Self { consumer, ends: ends.into_iter().collect(), seen: HashSet::new() })
+    }
+
+    /// The next keys with their partitions; `None` after the last.
+    pub(super) async fn next(
+        &mut self,
+    ) -> Result<Option<Vec<(i32, Bytes)>>, ottla_client::consumer::ConsumerError> {
+        let Some(records) = self.consumer.poll_before(&self.ends, POLL).await? else { return Ok(None) };
+        if self.seen.len() > SEEN_MAX {
+            self.seen.clear();
+        }
+
+        let keys = records
+            .iter()
+            .filter(|record| record.value().is_some())
+            .filter_map(|record| Some((record.partition(), record.key_bytes()?)));
+        Ok(Some(
+            keys.filter(|(partition, key)| self.seen.insert(xxh3_128_with_seed(key, *partition as u64)))
+                .collect(),
+        ))
+    }
+}
 
 /// Why consumers cannot follow a truncate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -39,6 +39,7 @@ use crate::error::{QueryError, Result, code};
 use crate::functions::{Context, Mark, Typed, system};
 use crate::statement::refusal;
 use crate::topics::View;
+use crate::topics::arrays::Items;
 
 /// The value for a `$n`.
 #[derive(Debug, Clone)]
@@ -94,6 +95,8 @@ pub(crate) struct Bound {
     pub(crate) parameters: Vec<Type>,
     /// The fields whose order as texts decides the answer.
     pub(crate) ordered_fields: HashSet<String>,
+    /// For each column, its items if it is an array of a captured table.
+    pub(crate) arrays: Vec<Option<Items>>,
 }
 
 struct Binder<'a> {
@@ -113,6 +116,7 @@ struct Binder<'a> {
     /// For each column that has a field of a table as it is, the name of that field.
     fields: HashMap<String, String>,
     ordered_fields: HashSet<String>,
+    arrays: Vec<Option<Items>>,
 }
 
 pub(crate) fn bind(request: &Request<'_>) -> Result<Result<Bound, Need>> {
@@ -130,6 +134,7 @@ pub(crate) fn bind(request: &Request<'_>) -> Result<Result<Bound, Need>> {
         depth: 0,
         fields: HashMap::new(),
         ordered_fields: HashSet::new(),
+        arrays: Vec::new(),
     };
     let (plan, columns) = match binder.statement(statement) {
         Ok(bound) => bound,
@@ -140,7 +145,7 @@ pub(crate) fn bind(request: &Request<'_>) -> Result<Result<Bound, Need>> {
         _ => parameter.postgres_type.clone(),
     };
     let parameters = binder.parameters.iter().zip(parameters).map(inferred).collect();
-    Ok(Ok(Bound { plan, columns, parameters, ordered_fields: binder.ordered_fields }))
+    Ok(Ok(Bound { plan, columns, parameters, ordered_fields: binder.ordered_fields, arrays: binder.arrays }))
 }
 
 impl Parameter {
@@ -167,6 +172,7 @@ impl Binder<'_> {
                 let (mut exprs, mut columns) = (Vec::new(), Vec::new());
                 for column in &rows.columns {
                     let value = self.shown(column.value.clone())?;
+                    self.arrays.push(if let Mark::Array(items) = value.mark { Some(items) } else { None });
                     columns.push(AnswerColumn::new(&column.name, &value.data_type, &value.mark));
                     self.computed(&column.name, &value, &mut exprs);
                 }

@@ -1,5 +1,6 @@
 //! The arrays of a captured table. Their columns are `jsonb`, as in earlier releases, and become arrays where a query uses them as such.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, AsArray, ListArray};
@@ -7,6 +8,7 @@ use datafusion::arrow::buffer::OffsetBuffer;
 use datafusion::arrow::datatypes::{DataType, Field};
 use datafusion::logical_expr::ColumnarValue;
 use ottla_json::{Dialect, Tokenizer};
+use ottla_sql_state::views::Shape;
 
 use super::layout::{Column, Origin};
 use super::stored::{kind_json, read_kind};
@@ -36,7 +38,16 @@ pub(super) fn field_of(column: &Column, arrays: &Kinds, zone: &Zone) -> Field {
     }
 }
 
+/// The metadata for a column of a view.
+pub(crate) fn metadata(shape: &Shape, column: &str) -> HashMap<String, String> {
+    shape.arrays.get(column).map(|item| (ITEM.to_owned(), item.to_string())).into_iter().collect()
+}
+
 impl Items {
+    pub(crate) fn to_json(self) -> serde_json::Value {
+        kind_json(self.0)
+    }
+
     pub(crate) fn of(field: &Field) -> Option<Self> {
         Some(Self(match read_kind(&serde_json::from_str(field.metadata().get(ITEM)?).ok()?)? {
             Kind::Numeric => Kind::decimal(UNSCALED.into(), 16, false),

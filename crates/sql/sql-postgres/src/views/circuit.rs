@@ -10,7 +10,7 @@ use ottla_service::ServiceClient;
 use ottla_sql_state::Failure;
 use ottla_sql_state::state::{Committed, SortKeys};
 use ottla_sql_state::views::{
-    Circuit, CircuitTask, Definition, Person, Progress, Scan, StoredRow, ViewRecord,
+    Circuit, CircuitTask, Definition, Inherited, Person, Progress, Scan, StoredRow, ViewRecord,
 };
 
 use super::delta::Formula;
@@ -152,7 +152,7 @@ impl Circuit for ViewCircuit {
         (number, count): (i32, i32),
         without: Option<&dyn Person>,
         each: &mut dyn FnMut(i32, Vec<u8>) -> bool,
-    ) -> Result<i64, Failure> {
+    ) -> Result<Inherited, Failure> {
         Ok(self.convert_state(Self::of(old)?, entries, Place { number, count }, without, each)?)
     }
 

@@ -138,7 +138,7 @@ impl ViewCircuit {
     pub(super) fn planned(definition: &Definition) -> Result<Result<Self, Need>> {
         guarded(|| {
             let context = &context_of(&definition.session)?;
-            let Bound { plan, columns, .. } = match bind(definition, context)? {
+            let Bound { plan, columns, arrays, .. } = match bind(definition, context)? {
                 Ok(bound) => bound,
                 Err(need) => return Ok(Err(need)),
             };
@@ -154,7 +154,15 @@ impl ViewCircuit {
             };
             let sources = compiler.read_sources(&plan, definition)?;
             let rows = compiler.plan(&plan)?;
-            compiler.finish(rows, names, sources, definition).map(Ok)
+
+            let arrays = names
+                .iter()
+                .zip(arrays)
+                .filter_map(|(name, items)| Some((name.clone(), items?.to_json())))
+                .collect();
+            let mut circuit = compiler.finish(rows, names, sources, definition)?;
+            circuit.definition.shape.arrays = arrays;
+            Ok(Ok(circuit))
         })
     }
 }
@@ -557,7 +565,7 @@ impl Compiler<'_> {
         let mut shape = Shape {
             columns: names.iter().cloned().zip(types.iter().map(type_json)).collect(),
             key,
-            schemas: Vec::new(),
+            ..Shape::default()
         };
         let _ = write!(self.outline, "{} {keys:?} {}", self.nodes.len(), shape.to_json());
         // An earlier release must not write JSON to its topic.

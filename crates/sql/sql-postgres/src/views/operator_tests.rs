@@ -177,6 +177,7 @@ fn inherited_state_equals_a_build_from_all_records() {
         "select v, count(*) from a group by rollup (v)",
         "select a.id, a.v, b.v as other from a left join b on a.k = b.k",
         "select count(*) from a join b on a.v = b.v",
+        "select distinct on (k) k, id, _key from a order by k, v desc, id",
         "select id, v from a order by v desc, id limit 3",
         "select id, sum(v) over (partition by k order by id) from a",
         "select sum(v) from a where _time > now() - interval '1 hour'",
@@ -262,12 +263,17 @@ fn erasure_keeps_the_rows_of_other_people() {
 
         let mut heir = view();
         database.views.get_mut("old").unwrap().rows().unwrap();
-        heir.inherit(&database.views["old"], Some(&Erased)).expect(query);
+        let lacks_rows = heir.inherit(&database.views["old"], Some(&Erased)).expect(query);
         let [found, expected] = [&mut heir, database.views.get_mut("others").unwrap()].map(|view| {
             let mut rows = view.rows().unwrap();
             rows.sort_unstable();
             rows.join("\n")
         });
-        assert_eq!(found, expected, "{query}");
+        // The first rows of appended records have no reserve, which the view must report.
+        assert_eq!(
+            (found != expected, lacks_rows),
+            (query.contains("limit"), query.contains("limit")),
+            "{query}: {found}"
+        );
     }
 }

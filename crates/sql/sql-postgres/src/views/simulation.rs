@@ -103,7 +103,8 @@ impl SimulatedView {
         &mut self,
         old: &Self,
         without: Option<&dyn ottla_sql_state::views::Person>,
-    ) -> Result<(), String> {
+    ) -> Result<bool, String> {
+        let mut lacks_rows = false;
         let mut topics = self.definition().topics().into_iter().map(str::to_owned).collect();
         self.circuit.plan_inheritance(&*old.circuit, &mut topics, false).map_err(|failure| failure.0)?;
         for (number, task) in (0..old.count).zip(&old.tasks) {
@@ -111,11 +112,13 @@ impl SimulatedView {
                 self.in_flight.push((task, changes));
                 true
             };
-            self.circuit
+            lacks_rows |= self
+                .circuit
                 .inherit(&*old.circuit, &task.state.committed(), (number, old.count), without, send)
-                .map_err(|failure| failure.0)?;
+                .map_err(|failure| failure.0)?
+                .lacks_rows;
         }
-        self.rows().map(drop)
+        self.rows().map(|_| lacks_rows)
     }
 
     /// The definition with its columns.

@@ -21,7 +21,7 @@ use crate::dialect::TableName;
 use crate::error::{QueryError, Result, code};
 use crate::functions::Context;
 use crate::topics::markers::Markers;
-use crate::topics::{StoredDecoder, StoredLayout, View, is_overlap, is_repeated};
+use crate::topics::{StoredDecoder, StoredLayout, View, arrays, is_overlap, is_repeated};
 
 /// Of the columns that a source of latest rows has after those in use: whether the record deletes its key, its time, and its offset. The
 /// columns of the key follow.
@@ -113,7 +113,12 @@ impl SourceTable {
             let place = |name: &String| fields.iter().position(|(own, _)| own == name);
             let key = shape.key.as_ref().and_then(|key| key.iter().map(place).collect());
             (
-                fields.iter().map(|(name, data_type)| Field::new(name, data_type.clone(), true)).collect(),
+                fields
+                    .iter()
+                    .map(|(name, data_type)| {
+                        Field::new(name, data_type.clone(), true).with_metadata(arrays::metadata(shape, name))
+                    })
+                    .collect(),
                 Format::View(fields, RowCodec::new(&shape.schemas).into()),
                 key.into_iter().collect(),
             )

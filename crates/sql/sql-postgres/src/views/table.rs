@@ -25,6 +25,7 @@ use crate::functions::types::record_of;
 use crate::functions::{Context, Typed};
 use crate::notices::Notices;
 use crate::topics::Cluster;
+use crate::topics::arrays;
 
 /// A query that needs more rows than these reads the topic.
 const SCANNED_ROWS_MAX: usize = 20_000;
@@ -154,7 +155,7 @@ impl ViewTable {
             };
             of_arrays(format!("column_{index}"), vec![row.clone()], data_type.clone(), Box::new(take))
                 .expr
-                .alias(name)
+                .alias_with_metadata(name, Some(arrays::metadata(&self.view.shape, name).into()))
         };
         let (columns, schema) = (fields.iter().enumerate().map(column).collect(), schema(&fields));
         let (notices, name) = (self.notices.clone(), self.view.name.clone());
@@ -182,7 +183,10 @@ pub(super) fn schema(fields: &[(String, DataType)]) -> SchemaRef {
 #[async_trait]
 impl TableProvider for ViewTable {
     fn schema(&self) -> SchemaRef {
-        schema(&self.fields)
+        let field = |(name, data_type): &(String, DataType)| {
+            Field::new(name, data_type.clone(), true).with_metadata(arrays::metadata(&self.view.shape, name))
+        };
+        Arc::new(Schema::new(Vec::from_iter(self.fields.iter().map(field))))
     }
 
     fn table_type(&self) -> TableType {

@@ -1,7 +1,7 @@
 //! A view as the command topic stores it: its query, and all that the query meant when the view was created.
 
 use ottla_view_formats::{Format, RowSchema};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Definition {
@@ -75,6 +75,8 @@ pub struct Shape {
     pub key: Option<Vec<String>>,
     /// The schemas that the values in its topic may have. The last one is current, unless it writes JSON.
     pub schemas: Vec<RowSchema>,
+    /// The `jsonb` columns that are arrays of a captured table, each with the type of its items.
+    pub arrays: Map<String, Value>,
 }
 
 impl Definition {
@@ -204,7 +206,10 @@ impl ViewSource {
 impl Shape {
     pub fn to_json(&self) -> Value {
         let mut json = json!({ "columns": self.columns, "key": self.key });
-        // The text without them is part of a fingerprint.
+        // The text without these two is part of a fingerprint.
+        if !self.arrays.is_empty() {
+            json["arrays"] = self.arrays.clone().into();
+        }
         if !self.schemas.is_empty() {
             json["schemas"] = self.schemas.iter().map(RowSchema::to_json).collect();
         }
@@ -217,6 +222,7 @@ impl Shape {
             columns,
             key: serde_json::from_value(json["key"].clone()).ok()?,
             schemas: RowSchema::of_shape(json)?,
+            arrays: json["arrays"].as_object().cloned().unwrap_or_default(),
         })
     }
 

@@ -92,7 +92,6 @@ pub trait Circuit: Any + Debug + Send + Sync {
     ) -> Result<(), Failure>;
 
     /// Converts the state of the task `number` of `count` in that build. Calls `each` with changes and their task, until it returns `false`.
-    /// Returns the number of rows for which the query fails now.
     fn inherit(
         &self,
         old: &dyn Circuit,
@@ -100,7 +99,7 @@ pub trait Circuit: Any + Debug + Send + Sync {
         task: (i32, i32),
         without: Option<&dyn Person>,
         each: &mut dyn FnMut(i32, Vec<u8>) -> bool,
-    ) -> Result<i64, Failure>;
+    ) -> Result<Inherited, Failure>;
 
     /// Whether the searched field tells all that it inherits of a person from the rest.
     fn traces(&self, person: &dyn Person) -> bool;
@@ -137,6 +136,15 @@ pub trait Circuit: Any + Debug + Send + Sync {
         task: i32,
         each: &mut dyn FnMut(ViewRecord) -> bool,
     ) -> Result<(), Failure>;
+}
+
+/// What a conversion of state has left out.
+#[derive(Debug, Clone, Copy)]
+pub struct Inherited {
+    /// The number of rows for which the query fails now.
+    pub failed: i64,
+    /// See [`Progress::lacks_displaced`].
+    pub lacks_rows: bool,
 }
 
 /// What a task knows of a key in the view's topic.

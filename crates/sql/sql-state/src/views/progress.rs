@@ -14,6 +14,8 @@ pub struct Progress {
     pub has_overlap: bool,
     /// Whether records of a source were deleted before it had read them.
     pub has_gap: bool,
+    /// Whether an erasure has removed a minimum, a maximum or one of the first rows, and the next one was not stored.
+    pub lacks_displaced: bool,
     /// How many inputs it has taken. It takes none while it has a backlog.
     pub inputs: i64,
     /// The number of the next row, in a view whose rows are numbered.
@@ -98,6 +100,7 @@ impl Progress {
             is_ahead_of_clock: flags & 64 != 0,
             is_inheriting: flags & 128 != 0,
             has_inherited: flags & 256 != 0,
+            lacks_displaced: flags & 512 != 0,
             inherited_rows,
             latest_misfits,
             awaited_snapshots,
@@ -127,6 +130,7 @@ impl fmt::Display for Progress {
             self.is_ahead_of_clock,
             self.is_inheriting,
             self.has_inherited,
+            self.lacks_displaced,
         ];
         let flags = bits.into_iter().rfold(0, |flags, bit| flags << 1 | u16::from(bit));
 

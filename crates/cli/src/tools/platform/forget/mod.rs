@@ -173,7 +173,12 @@ async fn forget(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), 
     for note in notes.iter().chain(&unanswered).chain(&texts::<Vec<_>>(&preview["notes"])) {
         writeln!(console.err()?, "WARNING: not checked: {note}")?;
     }
-    if order.count() + derived == 0 {
+    if preview["hasExpiredSources"] == true {
+        writeln!(
+            console.out(),
+            "Materialized views have rows of expired records. Their state is searched during the erasure."
+        )?;
+    } else if order.count() + derived == 0 {
         let hint = "Nothing matches. Check the spelling of topics and paths; the items of a list need [*], as in items[*].id=42.";
         writeln!(console.err()?, "{hint}")?;
     }

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use datafusion::arrow::array::ArrayRef;
 use datafusion::arrow::datatypes::DataType;
 use ottla_sql_state::state::Committed;
-use ottla_sql_state::views::Person;
+use ottla_sql_state::views::{Inherited, Person};
 
 use super::accumulator::{Accumulated, Call};
 use super::aggregate::{Aggregate, INHERITED};
@@ -18,6 +18,7 @@ use super::erasure::{Role, Trace};
 use super::join::Join;
 use super::latest::{Latest, MARKERS, ROWS};
 use super::result::{Keys, ViewRows};
+use super::top::Top;
 use super::unnest::Unnest;
 use super::{Operator, Place, Route, Router};
 use crate::cells::convert;
@@ -62,6 +63,8 @@ struct Sender<'a> {
     receive: &'a mut Receive<'a>,
     /// The rows of the old input that are left out.
     erased: Trace<'a>,
+    /// Whether one of those had displaced rows that the operator has not kept.
+    lacks_rows: &'a mut bool,
 }
 
 fn obstacle(cause: &str) -> QueryError {
@@ -76,6 +79,10 @@ fn widens(from: &DataType, to: &DataType) -> bool {
     match (from, to) {
         (DataType::Decimal128(_, from), DataType::Decimal128(_, to)) => from <= to,
         (DataType::List(from), DataType::List(to)) => widens(from.data_type(), to.data_type()),
+        (DataType::Struct(from), DataType::Struct(to)) => {
+            from.len() == to.len()
+                && from.iter().zip(to).all(|(from, to)| widens(from.data_type(), to.data_type()))
+        }
         // A column that has had only nulls is text.
         (DataType::Utf8, _) | (DataType::Date32, DataType::Timestamp(_, None)) => true,
         (_, DataType::Float64) => from.is_numeric(),
@@ -239,6 +246,9 @@ impl<'a> Entrance<'a> {
             };
             let mut weights: Vec<_> = rows.iter().map(|row| row.weight).collect();
             sender.erased.clear_weights(&columns, &mut weights)?;
+            let is_cut = |top: &Top| top.is_append_only && !sender.erased.of(&top.input.key).is_exact();
+            *sender.lacks_rows |= weights.contains(&0) && self.operator::<Top>().is_some_and(is_cut);
+
             let rows = batch(&schema_of(&new.types), widening.columns(&columns)?, weights.len())?;
             new.operator.arrange(new.side, Delta::new(rows, weights), &mut sender.router)?;
             sender.flush()
@@ -271,6 +281,7 @@ impl<'a> Entrance<'a> {
 
         let mut reader = Reader(entry);
         let mut converted = Vec::new();
+        let mut lacks_rows = false;
         write_integer(&mut converted, reader.long()?);
         for (index, ((old, new), values)) in old.calls.iter().zip(&new.calls).zip(calls).enumerate() {
             let mut state = Accumulated::default();
@@ -278,6 +289,7 @@ impl<'a> Entrance<'a> {
             if !new.keeps_values() {
                 if !state.result.is_empty() && erased[index].matches(&values.from, &state.result)? {
                     state.result.clear();
+                    lacks_rows = true;
                 }
                 new.write(&mut converted, &new.widened(old, state, values)?);
                 continue;
@@ -304,7 +316,9 @@ impl<'a> Entrance<'a> {
                 },
             )?;
         }
-        send(0, &converted, 1)
+        send(0, &converted, 1)?;
+        *sender.lacks_rows |= lacks_rows;
+        Ok(())
     }
 
     fn send(&self, new: &Self, entries: &Committed, sender: &mut Sender<'_>) -> Result<()> {
@@ -490,7 +504,6 @@ impl ViewCircuit {
             && (self.rows.keys != Keys::Numbers || self.result_trace(person).is_exact())
     }
 
-    /// Returns the number of rows for which the query fails.
     pub(in crate::views) fn convert_state(
         &self,
         old: &Self,
@@ -498,7 +511,8 @@ impl ViewCircuit {
         place: Place,
         without: Option<&dyn Person>,
         receive: &mut Receive<'_>,
-    ) -> Result<i64> {
+    ) -> Result<Inherited> {
+        let mut lacks_rows = false;
         let mut failures = Failures::default();
         for (entrance, new) in self.pairs(old, &|topic| self.definition.inherits_topic(topic))? {
             let erased = old.trace_of(&entrance, without);
@@ -507,9 +521,17 @@ impl ViewCircuit {
             entrance.send(
                 &new,
                 entries,
-                &mut Sender { node: new.node, side: new.side, router, bytes: 0, receive, erased },
+                &mut Sender {
+                    node: new.node,
+                    side: new.side,
+                    router,
+                    bytes: 0,
+                    receive,
+                    erased,
+                    lacks_rows: &mut lacks_rows,
+                },
             )?;
         }
-        Ok(failures.weight)
+        Ok(Inherited { failed: failures.weight, lacks_rows })
     }
 }

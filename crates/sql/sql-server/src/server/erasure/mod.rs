@@ -121,7 +121,7 @@ pub(super) async fn preview(engine: &Engine, rights: &Rights, body: &Value) -> R
         lineage.notes.iter().chain(&findings.notes).chain(&views.obstacles).chain(&views.notes).collect();
     Ok(json!({
         "topics": topics.collect::<Vec<_>>(), "queries": lineage.ids(), "notes": notes,
-        "hasRemains": has_remains || views.has_heirs(),
+        "hasRemains": has_remains || views.has_heirs(), "hasExpiredSources": views.has_heirs(),
     }))
 }
 

@@ -426,8 +426,12 @@ impl Content<'_> {
                 let id = entry["logger"].as_str().and_then(|logger| logger.strip_prefix("processing."));
                 let message =
                     entry["message"]["recordProcessingError"]["errorMessage"].as_str().unwrap_or_default();
-                let is_found =
-                    id.is_some_and(|id| lineage.has_query(id)) && search.is_mentioned(message.as_bytes());
+                // The problem of a view quotes a value of some row, and does not say whose.
+                let is_found = id.is_some_and(|id| {
+                    lineage.has_query(id)
+                        && (id.starts_with(ottla_sql_state::views::QUERY_PREFIX)
+                            || search.is_mentioned(message.as_bytes()))
+                });
                 return Ok(if is_found { Verdict::Erase } else { Verdict::Other });
             }
             Self::ModelCalls(lineage, sources) => return Ok(judge_call(search, lineage, sources, &json())),

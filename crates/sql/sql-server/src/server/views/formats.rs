@@ -35,7 +35,7 @@ pub(super) async fn register(
         let message = format!("cannot register the schema of {subject}: {error}");
         match error {
             RegistryError::Refused { code: 409 | 40900..41000, .. } => {
-                invalid(format!("{message}; if its consumers can read the new types, set the compatibility of that subject to NONE"))
+                ApiError::new(super::INCOMPATIBLE, format!("the registry refuses the new types as incompatible; if the consumers can read them, set the compatibility of {subject} to NONE"))
             }
             _ if error.is_temporary() => ApiError::failed(message),
             _ => invalid(message),

@@ -40,6 +40,7 @@ const NO_COLUMN: u32 = 40403;
 const EXISTS: u32 = 40900;
 const DEPENDENTS: u32 = 40901;
 const TOO_DIFFERENT: u32 = 40902;
+const INCOMPATIBLE: u32 = 40003;
 
 pub(super) async fn respond(
     engine: &Arc<Engine>,

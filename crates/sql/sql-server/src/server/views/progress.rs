@@ -52,6 +52,7 @@ pub(super) struct State {
     pub(super) is_published: bool,
     is_paused: bool,
     has_overlap: bool,
+    lacks_displaced: bool,
     pub(super) has_gap: bool,
     pub(super) is_ahead_of_clock: bool,
     pub(super) awaited_snapshots: i64,
@@ -137,6 +138,7 @@ pub(super) async fn state(engine: &Engine, build: &Build, must_be_new: bool) -> 
         .all(|number| tasks.get(&number).is_some_and(|task| task.is_published && task.has_started));
     for task in tasks.values() {
         state.has_overlap |= task.has_overlap;
+        state.lacks_displaced |= task.lacks_displaced;
         state.has_gap |= task.has_gap;
         state.is_ahead_of_clock |= task.is_ahead_of_clock;
         state.awaited_snapshots |= task.awaited_snapshots;
@@ -171,6 +173,7 @@ impl State {
         self.needs_rebuild()
             || self.left_out > 0
             || self.has_overlap
+            || self.lacks_displaced
             || self.awaited_snapshots != 0
             || self.health.error().is_some()
     }
@@ -236,6 +239,9 @@ impl State {
         }
         if self.has_gap {
             warnings.push("lacks the rows of records that were deleted before it had read them; raise the retention of its sources".to_owned());
+        }
+        if self.lacks_displaced {
+            warnings.push("has lost a minimum, a maximum or one of its first rows in an erasure, and had not stored the next one; replacing it WITH (discard_history = true) rebuilds it".to_owned());
         }
         if self.has_overlap {
             warnings.push("may count rows twice, since a connector has written a snapshot after earlier records; a view of latest() has each key once".to_owned());

@@ -164,7 +164,8 @@ pub(super) async fn create(engine: &Engine, rights: &Rights, body: &Value) -> Re
         (definition.query.clone(), submit(engine, (definition, tasks), &owner, old.as_ref(), None).await?);
     let only_appended = old.as_ref().is_some_and(|old| old.current.definition().shape.key.is_none());
     warnings.extend(set_retention(engine, &name, retention, only_appended && circuit.keeps_rows()).await?);
-    if old.is_some() {
+    if let Some(old) = &old {
+        warnings.extend(consumer_warnings(old.current.definition(), circuit.definition()));
         let compacted = history::compacted_histories(engine, circuit.definition()).await;
         warnings.extend(compacted.iter().map(|topic| {
             format!("{name} no longer counts the records that compaction has removed from {topic}")
@@ -181,6 +182,23 @@ pub(super) async fn create(engine: &Engine, rights: &Rights, body: &Value) -> Re
         adopts.then(|| format!("the view takes over the empty topic {name}, and DROP will delete it")),
     );
     Ok(json!({ "created": true, "warnings": warnings }))
+}
+
+/// What a replacement takes away from the consumers of a view.
+fn consumer_warnings(old: &Definition, new: &Definition) -> Vec<String> {
+    let name = &new.name;
+    let lost =
+        old.shape.columns.iter().filter(|(column, _)| new.shape.columns.iter().all(|(own, _)| own != column));
+    let mut warnings = Vec::from_iter(lost.map(|(column, _)| {
+        format!("{name} loses the column {column}; the table of a sink keeps its old values")
+    }));
+    if old.value_format != new.value_format {
+        warnings.push(format!(
+            "the value_format of {name} changes to {}",
+            new.value_format.map_or("json", Format::name)
+        ));
+    }
+    warnings
 }
 
 /// The definition without what belongs to an earlier build.
@@ -358,7 +376,13 @@ pub(super) fn sources_with(sources: &[ViewSource], name: &str, shape: &Shape) ->
     let mut changed = sources.to_vec();
     let of_view =
         changed.iter_mut().filter(|source| source.topic == name).filter_map(|source| source.view.as_mut());
-    of_view.filter(|known| !shape.extends(known)).for_each(|known| known.clone_from(shape));
+    for known in of_view {
+        // New schemas alone must not give `SELECT *` more columns.
+        known.schemas.clone_from(&shape.schemas);
+        if !shape.extends(known) {
+            known.clone_from(shape);
+        }
+    }
     (changed != sources).then_some(changed)
 }
 

@@ -15,7 +15,7 @@ use super::{Build, View, ViewCommand, history};
 use crate::server::connectors;
 use crate::server::engine::Engine;
 use crate::server::error::ApiError;
-use crate::tasks::{Turn, compiled};
+use crate::tasks::{STUCK, Turn, compiled};
 
 /// How often it looks at what this process knows. That takes no request.
 const INTERVAL: Duration = Duration::from_millis(50);
@@ -138,6 +138,15 @@ async fn carry_out(engine: Arc<Engine>, view: View, duty: Duty) {
         }
         Duty::Rebuild => match Box::pin(rebuild(&engine, &view)).await {
             Ok(()) => tracing::info!(view = name, "a materialized view is rebuilt"),
+            // The build stays halted, so that it has lost no value when the registry accepts the schema.
+            Err(error)
+                if error.code == super::INCOMPATIBLE
+                    && let Some(job) = build.running(&engine).filter(|job| job.host.is_some()) =>
+            {
+                build.note_obstacle(&error);
+                job.status.set_error(0, format!("{STUCK}{error}"));
+                sleep(5 * RETRY).await;
+            }
             Err(error) if error.status() < 500 && is_latest() => {
                 tracing::warn!(view = name, %error, "a materialized view is stale, and cannot be rebuilt");
                 build.note_obstacle(&error);

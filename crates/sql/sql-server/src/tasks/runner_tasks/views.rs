@@ -206,7 +206,12 @@ impl RunnerTasks {
         let staleness = tasks().map(|task| task.staleness).max().unwrap_or_default();
         let lacks_snapshot = tasks().any(|task| task.awaited_snapshots != 0);
         let has_bad_rows = tasks().map(|task| task.left_out).sum::<i64>() > 0
-            || tasks().any(|task| task.has_gap || task.has_overlap || task.misfits + task.latest_misfits > 0);
+            || tasks().any(|task| {
+                task.has_gap
+                    || task.has_overlap
+                    || task.lacks_displaced
+                    || task.misfits + task.latest_misfits > 0
+            });
         view.lacks_snapshot.store(lacks_snapshot, Ordering::Relaxed);
         view.is_degraded
             .store(has_bad_rows || lacks_snapshot || staleness != Staleness::None, Ordering::Relaxed);

@@ -150,6 +150,7 @@ impl Epochs<'_> {
             progress.misfits += old.misfits;
             progress.has_gap |= old.has_gap || old.staleness == Staleness::Diverged;
             progress.has_overlap |= old.has_overlap;
+            progress.lacks_displaced |= old.lacks_displaced;
             progress.awaited_snapshots |= old.awaited_snapshots & bits;
             progress.inherited_rows = old.next_row;
             let is_inherited = |source: usize| self.circuit.inherits_source(source);
@@ -186,7 +187,10 @@ impl Epochs<'_> {
             self.settle(BTreeMap::new()).await?;
         }
         match scan.await.map_err(|error| RunError::Query(error.to_string()))? {
-            Ok(failed) => Ok(failed),
+            Ok(inherited) => {
+                self.change_tasks(|task| task.lacks_displaced |= inherited.lacks_rows);
+                Ok(inherited.failed)
+            }
             // The supervisor abandons this build.
             Err(Failure(cause)) => {
                 *self.view.conversion_error.lock() = Some(cause);
