@@ -20,7 +20,7 @@ use super::cluster::{Cluster, Offsets, Topic};
 use super::decode::is_repeated;
 use super::guess::add_value;
 use super::layout::Layout;
-use super::markers::mark_of;
+use super::markers::{Mark, mark_of};
 use super::read::RangeReader;
 use super::schemas::{Part, WriterSchemas};
 use super::truncations::truncation_of;
@@ -376,7 +376,7 @@ impl Sampler {
             let truncation = truncation_of(record, json);
             self.changed_fields.truncations.extend(truncation);
             // A truncation lacks a key, whether or not its table has one.
-            match mark.and_then(|mark| mark.empty) {
+            match mark.and_then(Mark::empty) {
                 Some(places) if places.is_empty() => {}
                 Some(places) => {
                     let columns =

@@ -16,7 +16,7 @@ use super::declared::Window;
 use super::decode::Decoder;
 use super::guess::Guess;
 use super::layout::{Column, Extras, KeyFormat, Layout, Origin};
-use super::markers::mark_of;
+use super::markers::{Mark, mark_of};
 use super::renames::renamed;
 use super::schemas::WriterSchemas;
 use super::truncations::place_of;
@@ -485,7 +485,7 @@ impl StoredDecoder {
                 decoder.markers.0.get(known).filter(|marker| is_new && marker.is_first && marker.id != 0)
             {
                 let name = |place: &usize| Some(decoder.stated.get_index(*place)?.0.clone());
-                let key = match mark_of(record).and_then(|mark| mark.empty) {
+                let key = match mark_of(record).and_then(Mark::empty) {
                     Some(places) => places
                         .iter()
                         .map(name)

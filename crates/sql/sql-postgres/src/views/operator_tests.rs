@@ -177,6 +177,8 @@ fn inherited_state_equals_a_build_from_all_records() {
         "select v, count(*) from a group by rollup (v)",
         "select a.id, a.v, b.v as other from a left join b on a.k = b.k",
         "select count(*) from a join b on a.v = b.v",
+        "select distinct on (id % 2) id, v from a order by id % 2, v desc, id",
+        "select id from a order by v * 2, id limit 3",
         "select distinct on (k) k, id, _key from a order by k, v desc, id",
         "select id, v from a order by v desc, id limit 3",
         "select id, sum(v) over (partition by k order by id) from a",

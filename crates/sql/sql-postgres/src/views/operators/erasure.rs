@@ -29,7 +29,7 @@ pub(super) enum Role {
 #[derive(Clone, Default)]
 pub(super) struct Trace<'a> {
     person: Option<&'a dyn Person>,
-    roles: Vec<Role>,
+    pub(super) roles: Vec<Role>,
 }
 
 fn role_of(column: &str, identifier: Identifier<'_>) -> Role {

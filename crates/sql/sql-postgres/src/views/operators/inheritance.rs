@@ -39,6 +39,7 @@ struct Entrance<'a> {
     node: usize,
     side: usize,
     operator: &'a dyn Operator,
+    circuit: &'a ViewCircuit,
     types: Vec<DataType>,
     topics: BTreeSet<&'a str>,
     /// Whether it also gets the rows of another operator, which its state does not tell apart.
@@ -162,8 +163,8 @@ impl Sender<'_> {
 
 /// How the state of an entrance is converted.
 enum Conversion<'a> {
-    /// The operator stores the rows of its input.
-    Rows(Widening),
+    /// The operator stores the rows of its input. Each new column has the index of its old one.
+    Rows(Vec<usize>, Widening),
     Latest {
         key: Widening,
         row: Widening,
@@ -226,13 +227,53 @@ impl<'a> Entrance<'a> {
         }) {
             return Err(obstacle("an earlier release has not stored all rows of its outer join"));
         }
-        Widening::new([self.types.clone(), new.types.clone()]).map(Conversion::Rows)
+        let places = self.places_for(new).ok_or_else(other_plan)?;
+        let widening = Widening::new([
+            places.iter().map(|place| self.types[*place].clone()).collect(),
+            new.types.clone(),
+        ])?;
+        Ok(Conversion::Rows(places, widening))
+    }
+
+    /// For each column, the columns of sources that it is computed from, and whether it is a plain copy.
+    fn origins(&self) -> Vec<(BTreeSet<&'a str>, bool)> {
+        let mut origins = vec![(BTreeSet::new(), false); self.types.len()];
+        let input = self.circuit.nodes[self.node].inputs[self.side];
+        for name in self.circuit.sources.iter().flat_map(|source| &source.names) {
+            let trace = self.circuit.trace_columns(input, &|_, column, _| {
+                if column == name { Role::Copy } else { Role::Unrelated }
+            });
+            for ((names, is_copy), role) in origins.iter_mut().zip(trace.roles) {
+                names.extend((role != Role::Unrelated).then_some(&**name));
+                *is_copy |= role == Role::Copy;
+            }
+        }
+        origins
+    }
+
+    /// The optimizer moves a column to the front if a new type needs the same conversion of it twice.
+    fn places_for(&self, new: &Self) -> Option<Vec<usize>> {
+        let [old, new] = [self, new].map(Self::origins);
+        if old == new || self.operator::<ViewRows>().is_some() {
+            return Some((0..old.len()).collect());
+        }
+
+        let place = |origin: &(BTreeSet<&str>, bool)| {
+            let count = |all: &[_]| all.iter().filter(|own| *own == origin).count();
+            let needs_copy = match (count(&old), count(&new)) {
+                (0, 1) => true,
+                (1, 1) => origin.1,
+                _ => return None,
+            };
+            old.iter().position(|own| own.0 == origin.0 && own.1 == needs_copy)
+        };
+        new.iter().map(place).collect()
     }
 
     fn send_rows(
         &self,
         new: &Self,
-        widening: &Widening,
+        (places, widening): (&[usize], &Widening),
         entries: &Committed,
         sender: &mut Sender<'_>,
     ) -> Result<()> {
@@ -249,6 +290,7 @@ impl<'a> Entrance<'a> {
             let is_cut = |top: &Top| top.is_append_only && !sender.erased.of(&top.input.key).is_exact();
             *sender.lacks_rows |= weights.contains(&0) && self.operator::<Top>().is_some_and(is_cut);
 
+            let columns = Vec::from_iter(places.iter().map(|place| ArrayRef::clone(&columns[*place])));
             let rows = batch(&schema_of(&new.types), widening.columns(&columns)?, weights.len())?;
             new.operator.arrange(new.side, Delta::new(rows, weights), &mut sender.router)?;
             sender.flush()
@@ -323,7 +365,9 @@ impl<'a> Entrance<'a> {
 
     fn send(&self, new: &Self, entries: &Committed, sender: &mut Sender<'_>) -> Result<()> {
         match self.conversion(new)? {
-            Conversion::Rows(widening) => self.send_rows(new, &widening, entries, sender)?,
+            Conversion::Rows(places, widening) => {
+                self.send_rows(new, (&places, &widening), entries, sender)?
+            }
             Conversion::Latest { key, row, route, old } => {
                 sender.side = MARKERS;
                 Space(self.node, MARKERS)
@@ -390,6 +434,7 @@ impl ViewCircuit {
                             node: index,
                             side,
                             operator: &**operator,
+                            circuit: self,
                             types,
                             topics,
                             is_mixed,
