@@ -6,7 +6,7 @@ import re
 import subprocess
 import urllib.request
 from base64 import b64decode
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from typing import Any
 
@@ -86,14 +86,14 @@ def values_are_avro_or_protobuf(node: Node, ours: psycopg.Connection) -> None:
         ours.execute(f"create materialized view of_{format} as select * from as_{format}".encode())
         assert rows(ours, f"as_{format}") == rows(ours, f"of_{format}") == rows(ours, "as_json"), format
 
-    at = datetime(2027, 1, 2, 3, 4, 5, 6, timezone.utc)
+    at = datetime(2027, 1, 2, 3, 4, 5, 6, UTC)
     row = first_value(node, "as_avro", AvroDeserializer(SchemaRegistryClient({"url": os.environ["REGISTRY"]})))
     assert row == {"customer": "ann", "total": Decimal(15), "mean": 7.5, "pair": [1, None], "day": date(2027, 1, 2), "at": at, "extra": '{"a": 1}'}, row
 
     with urllib.request.urlopen(f"{os.environ['REGISTRY']}/subjects/as_protobuf-value/versions/1?format=serialized") as response:
         file = descriptor_pool.Default().AddSerializedFile(b64decode(json.load(response)["schema"]))
     row = first_value(node, "as_protobuf", ProtobufDeserializer(message_factory.GetMessageClass(file.message_types_by_name["AsProtobuf"])))
-    assert (row.total, row.at.ToDatetime(timezone.utc), row.pair.items, row.pair.null_positions) == ("15.00", at, [1], [1]), row
+    assert (row.total, row.at.ToDatetime(UTC), row.pair.items, row.pair.null_positions) == ("15.00", at, [1], [1]), row
 
     replace = "create or replace materialized view as_avro with (value_format = 'avro') as "
     ours.execute((replace + TYPED.replace(" from", ", count(*) from")).encode())
