@@ -75,7 +75,7 @@ Rows = Counter[tuple[Any, ...]]
 
 
 def counted(rows: list[tuple[Any, ...]]) -> Rows:
-    return Counter(tuple(round(float(value), 4) if isinstance(value, (int, float, Decimal)) else value for value in row) for row in rows)
+    return Counter(tuple(round(float(value), 4) if isinstance(value, (int, float, Decimal)) else repr(value) for value in row) for row in rows)
 
 
 class Life:
