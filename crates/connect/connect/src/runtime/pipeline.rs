@@ -232,10 +232,16 @@ impl Pipeline {
             Some(keys) => keys.view_value(raw).await.transpose(),
             None => None,
         };
-        let value = match of_view {
+        let mut value = match of_view {
             Some(value) => value,
             None => self.value.converter.read(raw.topic(), header, raw.value_bytes().as_ref()).await,
         };
+        if value.is_err()
+            && let Some(keys) = &mut self.sink_keys
+            && let Some(row) = Box::pin(keys.shortened(raw)).await
+        {
+            value = self.value.converter.read(raw.topic(), header, Some(&Bytes::from(row))).await;
+        }
         let mut value = value.map_err(|error| self.value.refusal(error))?;
         if let Some(keys) = &mut self.sink_keys {
             let read = keys.read(&mut self.key.converter, raw, offset, &mut value, self.uses_keys).await;

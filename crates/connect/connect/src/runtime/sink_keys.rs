@@ -20,7 +20,7 @@ use serde_json::Value as Json;
 
 use super::sql_types::{Target, cast};
 use super::truncates::is_compacted;
-use super::view_rows::{ViewKeys, ViewRows};
+use super::view_rows::{ViewKeys, ViewRows, with_short_quotients};
 use super::worker::{Worker, kafka_error};
 use crate::sql_key::{KeyLayout, Window, describe, is_result};
 
@@ -70,6 +70,8 @@ pub(super) struct SinkKeys {
     sql: Option<(ServiceClient, String)>,
     topics: HashMap<String, TopicKeys>,
     views: HashMap<String, Option<ViewRows>>,
+    /// The descriptions of the topics with refused values, each with its time.
+    refused: HashMap<String, (Json, i64)>,
     pub(super) warnings: Warnings,
 }
 
@@ -104,6 +106,7 @@ impl SinkKeys {
             sql,
             topics: HashMap::new(),
             views: HashMap::new(),
+            refused: HashMap::new(),
             warnings: Warnings::default(),
         }
     }
@@ -138,6 +141,26 @@ impl SinkKeys {
         let value = view.as_ref().and_then(value);
         self.views.insert(raw.topic().to_owned(), view);
         Ok(value)
+    }
+
+    /// Another form of a view's value that the converter has refused, for a sink that takes no types.
+    pub(super) async fn shortened(&mut self, raw: &ConsumerRecord<'_>) -> Option<String> {
+        let row = raw.value().filter(|_| {
+            self.shape.form != Form::Fields && raw.key().is_some_and(|key| key.starts_with(b"{"))
+        })?;
+        if let Some((description, time)) = self.refused.get(raw.topic()) {
+            let short = with_short_quotients(description, row);
+            if short.is_some() || description["shape"].is_null() || raw.timestamp().0 + CLOCK_SKEW_MS < *time
+            {
+                return short;
+            }
+        }
+
+        let now = ottla_io::now_ms();
+        let description = self.view_description(raw.topic()).await.ok()?;
+        let short = with_short_quotients(&description, row);
+        self.refused.insert(raw.topic().to_owned(), (description, now));
+        short
     }
 
     async fn view_description(&self, topic: &str) -> Result<Json, TaskError> {

@@ -20,6 +20,9 @@ const ROW: &str = "_row";
 /// A longer key becomes a hash, since databases limit the length of theirs.
 const KEY_BYTES_MAX: usize = 200;
 
+/// The decimal places to which SQL rounds a division.
+const QUOTIENT_SCALE: u8 = 16;
+
 const TIMESTAMP: &str = "io.debezium.time.MicroTimestamp";
 const INSTANT: &str = "io.debezium.time.ZonedTimestamp";
 
@@ -98,6 +101,21 @@ fn value_of(json: &str, schema: &Arc<Schema>) -> Option<Value> {
     })
 }
 
+/// A row of the described view with its quotients, such as averages, as doubles. `None` if it has none.
+pub(super) fn with_short_quotients(description: &Json, row: &[u8]) -> Option<String> {
+    let columns = description["shape"]["columns"].as_array()?;
+    let mut parts = Vec::new();
+    let mut has_changed = false;
+    members::each(str::from_utf8(row).ok()?, |name, json| {
+        let is_quotient =
+            columns.iter().any(|column| column[0] == *name && column[1]["numeric"][1] == QUOTIENT_SCALE);
+        let short = json.parse::<f64>().ok().filter(|_| is_quotient).map(|number| format!("{number:?}"));
+        has_changed |= short.as_ref().is_some_and(|short| short != json);
+        parts.push(format!("{}:{}", Json::from(&*name), short.as_deref().unwrap_or(json)));
+    })?;
+    has_changed.then(|| format!("{{{}}}", parts.join(",")))
+}
+
 fn row_column(text: &str) -> Column {
     (Field::new(ROW, Schema::new(Kind::String)), text.into())
 }
@@ -161,6 +179,17 @@ impl ViewRows {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_quotients_become_doubles() {
+        let view = json!({ "shape": { "columns": [["avg", { "numeric": [38, 16] }], ["sum", { "numeric": [38, 2] }]] } });
+        let row = br#"{"avg":10.3333333333333333,"sum":12345678901234567890.12}"#;
+        assert_eq!(
+            with_short_quotients(&view, row).unwrap(),
+            r#"{"avg":10.333333333333334,"sum":12345678901234567890.12}"#
+        );
+        assert_eq!(with_short_quotients(&Json::Null, row), None);
+    }
 
     fn view(keys: ViewKeys) -> ViewRows {
         let columns =

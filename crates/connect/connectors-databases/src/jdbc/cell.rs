@@ -49,7 +49,8 @@ impl Filling<'_> {
         let origin = self.origin(notes)?;
         let Some(text) = self.text(origin)? else { return self.null() };
         self.check_digits(&text)?;
-        match self.misfit(field.schema, &field.value, &text, origin) {
+        let misfit = self.misfit(field.schema, &field.value, &text, origin);
+        match misfit {
             None => {}
             Some(Misfit::TooFine) => notes.push(self.rounding()),
             // The type came from an earlier value, and one odd record must not stop all others.
@@ -69,6 +70,12 @@ impl Filling<'_> {
             // The shortest digits of the largest number are beyond MySQL's range. A column that has grown has the others exactly.
             (Value::Float32(number), Capacity::Float32) => double((*number).into()).into(),
             (Value::Float32(number), Capacity::Float64) if table.is_own() => double((*number).into()).into(),
+            // PostgreSQL does not read 11.0 as an integer.
+            (_, Capacity::Integer { .. }) if misfit.is_none() && text.contains(['.', 'e', 'E']) => {
+                let whole = ottla_decimal::Decimal::parse(&text)
+                    .and_then(|number| number.rescaled(ottla_decimal::PRECISION_MAX, 0));
+                whole.map_or(text, |whole| whole.to_string().into())
+            }
             _ => text,
         };
         let cell = settings.dialect.cell(&column.form, text).map_err(|problem| self.refused(&problem))?;
@@ -262,6 +269,14 @@ mod tests {
             Err(_) => "waits".to_owned(),
         };
         notes.iter().fold(shown, |shown, note| format!("{shown} {}", note.key))
+    }
+
+    #[test]
+    fn whole_double_fits_a_column_of_integers() {
+        for (number, text) in [(11.0, "11"), (-1e15, "-1000000000000000")] {
+            let value = (Some(Schema::new(Kind::Float64)), Value::from(number));
+            assert_eq!(filled(("bigint", Form::Number(Some(0))), value, Origin::Plain, &[]), text);
+        }
     }
 
     #[test]
