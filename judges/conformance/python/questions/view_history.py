@@ -8,6 +8,7 @@ import urllib.request
 from base64 import b64decode
 from datetime import UTC, date, datetime
 from decimal import Decimal
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from typing import Any
 
 import psycopg
@@ -115,6 +116,25 @@ def refused_schema_loses_no_value(node: Node, ours: psycopg.Connection) -> None:
     until(lambda: list(ours.execute("select * from earned")) == [(10.5,)], "the wider sum")
 
 
+def sink_without_types_takes_an_average(node: Node, ours: psycopg.Connection) -> None:
+    received = []
+
+    class Receiver(BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            received.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+            self.send_response(204)
+            self.end_headers()
+
+    node.create_topic("tips")
+    sell(node, "tips", ("ann", 10), ("ann", 10), ("ann", 11))
+    ours.execute("create materialized view mean_tip as select customer, avg(total) from tips group by 1")
+    with HTTPServer(("127.0.0.1", 0), Receiver) as server:
+        server.timeout = 60
+        output(OTTLA, "connector", "create", "tips", "http", "topics=mean_tip", f"http.url=http://127.0.0.1:{server.server_port}/", "--worker", os.environ["CONNECT"])
+        server.handle_request()
+    assert received == [{"customer": "ann", "avg": 31 / 3}], received
+
+
 def appended_rows_can_expire(node: Node, ours: psycopg.Connection) -> None:
     create = "create materialized view recent with (retention = '2 days') as "
     assert "must keep" in str(refusal(ours, create + "select count(*) from sales"))
@@ -149,7 +169,7 @@ def captured_table_may_be_empty_or_compacted(node: Node, ours: psycopg.Connectio
 
 def run() -> None:
     node = Node()
-    cases = [erasure_keeps_other_totals, captured_table_may_be_empty_or_compacted]
+    cases = [erasure_keeps_other_totals, captured_table_may_be_empty_or_compacted, sink_without_types_takes_an_average]
     # A cluster of three has no registry.
     for case in cases + [values_are_avro_or_protobuf, refused_schema_loses_no_value, appended_rows_can_expire] * ("REGISTRY" in os.environ):
         with check(case.__name__.replace("_", " ")), node.connect() as ours:

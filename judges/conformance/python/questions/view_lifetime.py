@@ -208,7 +208,7 @@ class Life:
         self.has_fractions = True
 
     def migrate(self) -> None:
-        self.run(self.database, self.migrations.pop())
+        self.run(self.database, self.migrations.pop().replace("amount", self.amount))
         if "to total" in self.log[-1]:
             self.amount = "total"
         self.write()

@@ -37,6 +37,8 @@ pub struct BuildRules {
     pub needs_snapshots: bool,
     /// Whether its outer joins also store rows whose key is null, which only a later build needs.
     pub keeps_null_keys: bool,
+    /// Whether it must not take over if retention has removed records meanwhile that only its predecessor has.
+    pub keeps_history: bool,
 }
 
 /// A table that the query names.
@@ -133,6 +135,7 @@ impl Definition {
             "writesDifferences": self.rules.writes_differences,
             "needsSnapshots": self.rules.needs_snapshots,
             "keepsNullKeys": self.rules.keeps_null_keys,
+            "keepsHistory": self.rules.keeps_history,
             "fingerprint": self.fingerprint,
         })
     }
@@ -172,6 +175,7 @@ impl Definition {
                 writes_differences: json["writesDifferences"] == true,
                 needs_snapshots: json["needsSnapshots"] == true,
                 keeps_null_keys: json["keepsNullKeys"] == true,
+                keeps_history: json["keepsHistory"] == true,
             },
             sources: json["sources"].as_array()?.iter().map(source).collect::<Option<_>>()?,
             shape: Shape::from_json(&json["shape"])?,

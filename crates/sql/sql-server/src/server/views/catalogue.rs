@@ -57,7 +57,7 @@ pub(in crate::server) struct Build {
     /// Why this server has not built it anew, although it is stale.
     pub(super) obstacle: Mutex<Option<String>>,
     /// The id of the build by which this server would replace it.
-    pub(super) next_id: String,
+    pub(super) next_id: Mutex<String>,
     pub(super) state: CachedState,
     /// Whether a query has asked this server for rows in the order of the key.
     pub(super) needs_key_index: AtomicBool,
@@ -241,7 +241,7 @@ impl Build {
             engine.clients.context().registry.as_ref().map(|peer| ServiceClient::of_peer(peer, owner));
         Self {
             id: id.to_owned(),
-            next_id: super::statements::new_id(&definition.name),
+            next_id: super::statements::new_id(&definition.name).into(),
             group: QueryNames::new(&config.service_id, id).group().to_owned(),
             origin: Origin {
                 owner: owner.clone(),
@@ -379,9 +379,10 @@ impl ViewCommand {
                 }
                 _ => Vec::new(),
             },
-            Self::Abandon { name, id } => Vec::from_iter(
-                views.all.lock().get_mut(&name).and_then(|view| view.next.take_if(|next| next.id == id)),
-            ),
+            Self::Abandon { name, id } => Vec::from_iter(views.all.lock().get_mut(&name).and_then(|view| {
+                *view.current.next_id.lock() = super::statements::new_id(&name);
+                view.next.take_if(|next| next.id == id)
+            })),
             Self::Drop { name } => {
                 views.all.lock().remove(&name).iter().flat_map(View::builds).cloned().collect()
             }

@@ -198,6 +198,7 @@ pub(super) async fn successor(
 
     let mut inherited = BTreeSet::new();
     let mut definition = new.definition().clone();
+    definition.rules.keeps_history = true;
     definition.rules.needs_snapshots = definition
         .sources
         .iter()
@@ -232,6 +233,26 @@ pub(super) async fn successor(
 
     definition.sources.iter_mut().for_each(|source| source.is_inherited = inherited.contains(&source.topic));
     Ok(definition)
+}
+
+/// Whether retention has begun to remove records since a build was planned, which it would have had to inherit.
+pub(super) async fn is_overtaken(engine: &Engine, old: &Build, new: &Build) -> Result<bool, ApiError> {
+    if !new.definition().rules.keeps_history {
+        return Ok(false);
+    }
+
+    let losses = losses(engine, old, &**new.job.circuit().await.map_err(invalid)?).await?;
+    let awaits_snapshot = |topic: &str| {
+        new.definition()
+            .sources
+            .iter()
+            .any(|source| source.topic == topic && source.awaits_snapshot.is_some())
+    };
+    Ok(losses.iter().any(|(topic, (_, supply))| {
+        matches!(supply, Supply::Missing | Supply::Snapshot)
+            && !new.definition().inherits_topic(topic)
+            && !awaits_snapshot(topic)
+    }))
 }
 
 /// Whether snapshots can replace all records that a build has missed.

@@ -203,7 +203,8 @@ fn consumer_warnings(old: &Definition, new: &Definition) -> Vec<String> {
 
 /// The definition without what belongs to an earlier build.
 pub(super) fn for_new_build(mut definition: Definition) -> Definition {
-    definition.rules = BuildRules { writes_differences: true, needs_snapshots: false, keeps_null_keys: true };
+    definition.rules =
+        BuildRules { writes_differences: true, keeps_null_keys: true, ..BuildRules::default() };
     definition.sources.iter_mut().for_each(|source| source.is_inherited = false);
     definition
 }

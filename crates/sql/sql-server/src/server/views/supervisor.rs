@@ -30,6 +30,9 @@ const PROBLEM_INTERVAL: Duration = Duration::from_secs(10);
 const RETRY: Duration = Duration::from_secs(1);
 const RETRY_AFTER_REFUSAL: Duration = Duration::from_secs(60);
 
+/// A connector ignores a request while it writes a snapshot, even if that has lost its start.
+const SNAPSHOT_RETRY: Duration = Duration::from_secs(10);
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Duty {
     Swap,
@@ -131,8 +134,12 @@ async fn carry_out(engine: Arc<Engine>, view: View, duty: Duty) {
                 built = Box::pin(until_ready(&engine, build)) => built.is_ok(),
                 () = outdated => return,
             };
-            let swap = ViewCommand::Swap { name: name.to_owned(), id: build.id.clone() };
-            if !is_built || write(&engine, &swap, &|| Ok(is_next())).await.is_err() {
+            let command = match Box::pin(history::is_overtaken(&engine, &view.current, build)).await {
+                Ok(true) => ViewCommand::Abandon { name: name.to_owned(), id: build.id.clone() },
+                Ok(false) if is_built => ViewCommand::Swap { name: name.to_owned(), id: build.id.clone() },
+                _ => return sleep(RETRY).await,
+            };
+            if write(&engine, &command, &|| Ok(is_next())).await.is_err() {
                 sleep(RETRY).await;
             }
         }
@@ -190,7 +197,7 @@ async fn until_ready(engine: &Engine, build: &Build) -> Result<(), ApiError> {
     while request_snapshots(engine, build).await? && build.definition().rules.needs_snapshots {
         let began = Instant::now();
         sleep(INTERVAL).await;
-        while build.job.lacks_snapshot.load(Ordering::Relaxed) && began.elapsed() < RETRY_AFTER_REFUSAL {
+        while build.job.lacks_snapshot.load(Ordering::Relaxed) && began.elapsed() < SNAPSHOT_RETRY {
             sleep(INTERVAL).await;
         }
     }
@@ -204,8 +211,7 @@ async fn complete(engine: &Engine, view: &View) -> Result<(), ApiError> {
         return Ok(());
     }
 
-    request_snapshots(engine, build).await?;
-    sleep(RETRY_AFTER_REFUSAL).await;
+    sleep(if request_snapshots(engine, build).await? { SNAPSHOT_RETRY } else { RETRY_AFTER_REFUSAL }).await;
     Ok(())
 }
 
@@ -284,15 +290,15 @@ pub(super) async fn next_definition(engine: &Engine, view: &View) -> Result<Defi
     if view.next.is_some() {
         definition.rules.writes_differences = latest.rules.writes_differences;
         definition.rules.needs_snapshots |= latest.rules.needs_snapshots;
+        definition.rules.keeps_history = latest.rules.keeps_history;
     }
     Ok(definition)
 }
 
 async fn begin_build(engine: &Engine, view: &View, definition: Definition) -> Result<(), ApiError> {
     let build = view.latest();
-    submit(engine, (definition, build.job.tasks), &build.origin.owner, Some(view), Some(&build.next_id))
-        .await
-        .map(drop)
+    let id = build.next_id.lock().clone();
+    submit(engine, (definition, build.job.tasks), &build.origin.owner, Some(view), Some(&id)).await.map(drop)
 }
 
 async fn rebuild(engine: &Engine, view: &View) -> Result<(), ApiError> {
