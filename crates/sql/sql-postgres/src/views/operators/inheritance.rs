@@ -262,7 +262,8 @@ impl<'a> Entrance<'a> {
             let count = |all: &[_]| all.iter().filter(|own| *own == origin).count();
             let needs_copy = match (count(&old), count(&new)) {
                 (0, 1) => true,
-                (1, 1) => origin.1,
+                (1.., _) if origin.1 => true,
+                (1, 1) => false,
                 _ => return None,
             };
             old.iter().position(|own| own.0 == origin.0 && own.1 == needs_copy)
