@@ -4,9 +4,6 @@
 mod addresses;
 mod numbers;
 
-use super::super::{Call, Fault, Function};
-use crate::types::Value;
-
 const EMAIL: &str = "EMAIL";
 
 /// After a backslash, as in the text of JSON, these are white space.
@@ -88,32 +85,19 @@ fn is_within_number(before: &str, joints: &[u8]) -> bool {
     matches!(before.as_bytes(), [.., digit, joint] if digit.is_ascii_digit() && joints.contains(joint))
 }
 
-fn ai_redact(values: &[Value]) -> Result<Value, Fault> {
-    let kind = |value: &Value| {
-        let name = value.as_text().unwrap_or("NULL");
+/// The text with the name of its kind in the place of each finding. Without `kinds`, all are hidden.
+///
+/// # Errors
+///
+/// A kind is unknown.
+pub fn redacted(text: &str, kinds: Option<Vec<&str>>) -> Result<String, String> {
+    let known = |name: &&str| {
         let kind = KINDS.into_iter().find(|kind| kind.eq_ignore_ascii_case(name));
-        kind.ok_or_else(|| {
-            Fault::new(format!("AI_REDACT does not know the kind {name}; there are {}", KINDS.join(", ")))
-        })
+        kind.ok_or_else(|| format!("AI_REDACT does not know the kind {name}; there are {}", KINDS.join(", ")))
     };
-    let kinds = match values.get(1) {
-        Some(Value::Array(kinds)) => kinds.iter().map(kind).collect::<Result<_, _>>()?,
-        _ => KINDS.to_vec(),
-    };
-    Ok(Value::text(redact(values[0].as_text().unwrap_or_default(), &kinds)))
+    let kinds = kinds.as_deref().unwrap_or(&KINDS).iter().map(known).collect::<Result<Vec<_>, _>>()?;
+    Ok(redact(text, &kinds))
 }
-
-pub(super) const ALL: &[Function] = &[Function {
-    name: "AI_REDACT",
-    help: "The text with `[EMAIL]`, `[PHONE]`, `[CARD]`, `[IBAN]` and `[IP]` in the place of such data, or only of the given kinds. It goes by \
-           patterns and check digits, asks no model, and finds neither names nor postal addresses.",
-    signatures: &["(VARCHAR) VARCHAR", "(VARCHAR, ARRAY<VARCHAR>) VARCHAR"],
-    examples: &[
-        ("AI_REDACT('Order 4711: ann@example.com, +44 20 7946 0958')", "\"Order 4711: [EMAIL], [PHONE]\""),
-        ("AI_REDACT('ann@example.com at 192.0.2.7', ARRAY['IP'])", "\"ann@example.com at [IP]\""),
-    ],
-    call: Call::Strict(ai_redact),
-}];
 
 #[cfg(test)]
 mod tests {
@@ -220,14 +204,9 @@ mod tests {
 
     #[test]
     fn only_the_given_kinds_are_hidden() {
-        let call = |kind| {
-            ai_redact(&[
-                Value::text("DE89 3704 0044 0532 0130 00, 030 1234567"),
-                Value::Array(vec![Value::text(kind)]),
-            ])
-        };
-        assert_eq!(call("phone"), Ok(Value::text("DE89 3704 0044 0532 0130 00, [PHONE]")));
-        assert!(call("NAME").unwrap_err().0.ends_with("NAME; there are EMAIL, PHONE, CARD, IBAN, IP"));
+        let call = |kind| redacted("DE89 3704 0044 0532 0130 00, 030 1234567", Some(vec![kind]));
+        assert_eq!(call("phone").unwrap(), "DE89 3704 0044 0532 0130 00, [PHONE]");
+        assert!(call("NAME").unwrap_err().ends_with("NAME; there are EMAIL, PHONE, CARD, IBAN, IP"));
     }
 
     /// With quadratic time, this would take minutes.

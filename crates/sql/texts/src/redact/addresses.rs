@@ -3,8 +3,8 @@
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::ops::Range;
 
-use super::super::chunks::has_no_spaces;
 use super::{ESCAPES, follows, goes_on, is_within_number};
+use crate::chunks::has_no_spaces;
 
 const IPV6_BYTES_MAX: usize = 45;
 
