@@ -107,6 +107,12 @@ impl Search {
 }
 
 impl Wanted {
+    /// Whether it is an integer in another spelling than the usual one, such as `0042`.
+    pub fn is_respelled_integer(&self) -> bool {
+        self.text.trim().parse::<f64>().is_ok()
+            && !self.text.parse::<i64>().is_ok_and(|number| number.to_string() == self.text)
+    }
+
     /// Letter case counts unless it is a mail address or a UUID: `aB3` and `Ab3` may be two customers.
     pub fn new(text: &str) -> Self {
         let is_address =

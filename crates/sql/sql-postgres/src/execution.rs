@@ -58,6 +58,18 @@ impl Runner {
         Self { state, cancellation }
     }
 
+    /// For plans with a model, whose calls must stay above sorts, limits and filters.
+    pub(crate) fn with_projections_in_place(self) -> Self {
+        let mut rules = rules::physical_rules();
+        rules.retain(|rule| rule.name() != "ProjectionPushdown");
+        Self {
+            state: SessionStateBuilder::new_from_existing(self.state)
+                .with_physical_optimizer_rules(rules)
+                .build(),
+            ..self
+        }
+    }
+
     /// For plans over few rows.
     pub(crate) fn with_one_thread(mut self) -> Self {
         self.state.config_mut().options_mut().execution.target_partitions = 1;

@@ -24,6 +24,7 @@ mod execution;
 mod folding;
 mod functions;
 mod memory_pool;
+mod models;
 mod moving;
 mod notices;
 mod planning;

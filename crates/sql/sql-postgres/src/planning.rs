@@ -21,11 +21,13 @@ use crate::engine::Shared;
 use crate::error::{QueryError, Result, code};
 use crate::execution::Runner;
 use crate::functions::Context;
+use crate::models::ModelCall;
 use crate::notices::Notices;
 use crate::relations::statement::RelationStatement;
 use crate::settings::Settings;
 use crate::statement::{Question, TYPE_LOOKUP};
 use crate::topics::{Cluster, Extras, Moment, View};
+use crate::views::client::ViewClient;
 use crate::views::lookup_plan::lookup_plan;
 use crate::views::selection::count_reads;
 use crate::views::statement::ViewStatement;
@@ -139,7 +141,8 @@ impl Planner {
             }
             if widenings == WIDENINGS_MAX || !self.moment.has_widened() {
                 // Nothing would tell the cache that a plain view was replaced.
-                let lookup = lookup_plan(question, &bound.plan).filter(|_| self.known.relations.is_empty());
+                let lookup = lookup_plan(question, &bound.plan)
+                    .filter(|_| self.known.relations.is_empty() && self.known.models.is_empty());
                 return started.map(|(first, rest)| Started {
                     columns: bound.columns,
                     fields,
@@ -244,6 +247,12 @@ impl Planner {
                         row.ok_or_else(|| QueryError::new(code::INTERNAL, "a constant has no value"))?;
                     self.known.values.insert(text, ScalarValue::try_from_array(row.column(0), 0)?);
                 }
+                Err(Need::Model(usage)) => {
+                    let call = ModelCall::new(ViewClient(&self.cluster).model(&usage).await?, &self.context)?;
+                    self.known
+                        .models
+                        .push(call.with_server(Arc::clone(&self.cluster), self.cancellation.clone()));
+                }
                 Err(Need::Kept(name)) => _ = self.known.kept.insert(name),
                 Err(Need::TableNames) => {
                     drop(self.context.tables.set(catalog::oids(self.moment.table_names().await?)))
@@ -309,7 +318,8 @@ impl Planner {
         notices.take();
         self.moment =
             Moment::new(Arc::clone(&self.shared), Arc::clone(&self.cluster), &self.context.settings, notices);
-        self.known = Known { relations: std::mem::take(&mut self.known.relations), ..Known::default() };
+        let Known { relations, models, .. } = std::mem::take(&mut self.known);
+        self.known = Known { relations, models, ..Known::default() };
     }
 
     pub(crate) fn runner(&self) -> Runner {
@@ -319,6 +329,8 @@ impl Planner {
             self.moment.record_bytes(),
             self.cancellation.clone(),
         );
+        let runner = if self.known.models.is_empty() { runner } else { runner.with_projections_in_place() };
+
         let tables = &self.known.tables;
         if !tables.is_empty() && tables.iter().all(|(name, ..)| matches!(name, TableName::Catalog(..))) {
             runner.with_one_thread().with_joins_as_written()

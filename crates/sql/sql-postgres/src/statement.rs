@@ -178,6 +178,10 @@ impl Question {
         self.mentions(&name) || name.split('.').all(|part| self.mentions(part))
     }
 
+    pub(crate) fn calls_model(&self) -> bool {
+        self.words.iter().any(|word| crate::dialect::models::usage_of(word).is_some())
+    }
+
     /// Whether it has this name, which is in lower case.
     pub(crate) fn mentions(&self, name: &str) -> bool {
         self.words.iter().any(|word| word == name)
@@ -214,7 +218,7 @@ impl Statement {
             ["with", "recursive", TYPE_LOOKUP, ..] => Self::Question(Question::new(TYPE_LOOKUP_TEXT)?),
             ["select" | "with" | "values" | "explain" | "(", ..] => Self::Question(Question::of(tokens)?),
             ["create" | "drop" | "alter" | "refresh" | "subscribe" | "insert", ..]
-            | ["show", "create", ..]
+            | ["show", "create" | "models", ..]
                 if let question = Question::of(tokens)?
                     && question.view.is_some() =>
             {
@@ -259,6 +263,9 @@ impl Statement {
             ["rollback" | "abort", ..] => Self::End("ROLLBACK"),
             ["savepoint", name] => Self::Savepoint(name.to_owned()),
             ["release", .., name] => Self::Release(name.to_owned()),
+            ["create", "extension", "vector"] | ["create", "extension", "if", "not", "exists", "vector"] => {
+                Self::Ignored("CREATE EXTENSION")
+            }
             ["unlisten", _] => Self::Ignored("UNLISTEN"),
             ["set", "transaction", ..] if read_only.is_some() => {
                 Self::Local(Self::Set(READ_ONLY[0].to_owned(), read_only).into())

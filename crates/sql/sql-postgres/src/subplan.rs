@@ -450,7 +450,10 @@ impl ScalarUDFImpl for Subplan {
         };
         let results = std::thread::scope(|scope| {
             let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, run)?;
-            thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+            // The requests to a model need a free thread of this runtime.
+            let ended =
+                if is_random(&self.plan) { crate::models::blocking(|| thread.join()) } else { thread.join() };
+            ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
         });
         let results = results.map_err(|error| {
             DataFusionError::ResourcesExhausted(format!("a subquery gets no thread: {error}"))

@@ -63,8 +63,18 @@ pub(crate) fn length(vector: &[f64]) -> f64 {
 impl Metric {
     /// The metric `cosine`, `l2` or `dot`, in any case.
     pub fn named(name: &str) -> Option<Self> {
-        let all = [("cosine", Self::Cosine), ("l2", Self::L2), ("dot", Self::Dot)];
-        all.into_iter().find(|(other, _)| other.eq_ignore_ascii_case(name)).map(|(_, metric)| metric)
+        [Self::Cosine, Self::L2, Self::Dot]
+            .into_iter()
+            .find(|metric| metric.name().eq_ignore_ascii_case(name))
+    }
+
+    /// Its name in SQL.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Cosine => "cosine",
+            Self::L2 => "l2",
+            Self::Dot => "dot",
+        }
     }
 
     /// The distance of two vectors.

@@ -91,6 +91,9 @@ pub(crate) fn mark(field: &Field) -> Mark {
         (Some(_), DataType::Int32) => Mark::Catalog(Type::OID),
         (Some(alias), _) if alias == "char" => Mark::Catalog(Type::CHAR),
         (Some(_), _) => Mark::Catalog(Type::REGPROC),
+        (None, _) if let Some(space) = field.metadata().get(crate::topics::arrays::VECTOR_SPACE) => {
+            Mark::Vector(space.as_str().into())
+        }
         (None, _) => crate::topics::arrays::Items::of(field).map_or(Mark::None, Mark::Array),
     }
 }

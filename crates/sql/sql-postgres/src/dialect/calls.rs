@@ -43,7 +43,11 @@ pub(super) fn candidates<'a>(function: &str, arguments: impl IntoIterator<Item =
             | "mode"
             | "percentile_disc"
     );
-    arguments.into_iter().filter(|value| chooses && matches!(value.mark, Mark::Array(_))).cloned().collect()
+    arguments
+        .into_iter()
+        .filter(|value| chooses && matches!(value.mark, Mark::Array(_) | Mark::Vector(_)))
+        .cloned()
+        .collect()
 }
 
 pub(super) fn plain_arguments(function: &Function) -> Result<Vec<&ast::Expr>> {
@@ -92,6 +96,13 @@ impl Binder<'_> {
             }
             _ => {}
         }
+        if super::models::usage_of(&name).is_some() {
+            return self.model_call(&name, &plain_arguments(function)?);
+        }
+        if let Some(bound) = self.group_window_bound(&name, function)? {
+            return Ok(bound);
+        }
+
         let arguments = self.arguments(function)?;
         let candidates = candidates(&name, &arguments);
         match self.call(&name, arguments)? {
@@ -217,18 +228,7 @@ impl Binder<'_> {
                 context.extreme(name, arguments)?
             }
             ("row", _) => anonymous_record(arguments),
-            (
-                "tumble" | "hop" | "session" | "tumble_start" | "tumble_end" | "hop_start" | "hop_end"
-                | "session_start" | "session_end",
-                _,
-            ) => {
-                return Err(QueryError::new(
-                    code::NO_FUNCTION,
-                    format!(
-                        "function {name} does not exist here; write FROM tumble(table, time, size) GROUP BY window_start, window_end"
-                    ),
-                ));
-            }
+
             ("proctime", []) => self.column(&[ast::Ident::new("_time")])?,
             ("pg_typeof", [value]) => self.by_name(
                 Typed::constant(postgres_type(&value.data_type).oid() as i32),
@@ -247,6 +247,14 @@ impl Binder<'_> {
     pub(super) fn coalesce(&self, values: Vec<Typed>) -> Result<Typed> {
         let values = self.context.unify(values, "COALESCE")?;
         let data_type = values[0].data_type.clone();
+        // A model gets only the rows that need it.
+        if values.iter().any(|value| crate::models::has_call(&value.expr)) {
+            let first = |rest, value: Expr| plans::when(value.clone().is_not_null(), value, Some(rest));
+            return Ok(Typed::new(
+                values.into_iter().rev().map(|value| value.expr).reduce(first).unwrap_or_default(),
+                data_type,
+            ));
+        }
         // DataFusion's function computes a value once to test it, and once to return it.
         if values.iter().any(|value| has_random(&value.expr)) {
             return Ok(with_nulls("coalesce", values, data_type, |a| {

@@ -225,6 +225,7 @@ impl Binder<'_> {
         let (name, numbers, is_array) = type_parts(written);
         let context = self.context;
         match (&*name, is_array) {
+            ("vector", false) if !is_lenient => return context.sized_vector(value, numbers.first().copied()),
             ("regclass", false) => return self.by_name(value, Type::REGCLASS, true),
             ("regtype", false) => return self.by_name(value, Type::REGTYPE, true),
             ("regnamespace", false) => return self.by_name(value, Type::REGNAMESPACE, true),

@@ -250,6 +250,14 @@ impl Dialect for Grammar {
         Some(parser.parse_subexpr(precedence).map(|right| test(left.clone().into(), right.into())))
     }
 
+    fn get_next_precedence(&self, parser: &Parser<'_>) -> Option<Result<u8, ParserError>> {
+        match parser.peek_token_ref().token {
+            // The library takes the distances of vectors for comparisons.
+            Token::Spaceship | Token::TwoWayArrow => Some(Ok(self.prec_value(Precedence::PgOther))),
+            _ => POSTGRES.get_next_precedence(parser),
+        }
+    }
+
     fn supports_match_recognize(&self) -> bool {
         true
     }
@@ -262,7 +270,6 @@ impl Dialect for Grammar {
         is_identifier_part(character: char) -> bool;
         is_custom_operator_part(character: char) -> bool;
         is_reserved_for_identifier(keyword: Keyword) -> bool;
-        get_next_precedence(parser: &Parser<'_>) -> Option<Result<u8, ParserError>>;
         prec_value(precedence: Precedence) -> u8;
         [allow_extract_custom, allow_extract_single_quotes, supports_array_typedef_with_brackets,
             supports_bitwise_shift_operators, supports_comma_separated_trim, supports_empty_projections,

@@ -13,7 +13,7 @@ use crate::cells::Cell;
 use crate::error::{QueryError, Result, code};
 use crate::functions::call::strict;
 use crate::functions::{Typed, intervals};
-use crate::relations::source::SourceSpec;
+use crate::relations::source::{Content, FieldType, SourceSpec};
 use crate::statement::refusal;
 use crate::times::SECOND;
 use crate::topics::sources::SourceFields;
@@ -40,6 +40,17 @@ fn as_in_records(value: Typed) -> Typed {
     }
 }
 
+/// The numbers after the type of a column, if that is `vector`.
+fn vector_size(spec: &SourceSpec, column: &str) -> Option<Vec<u32>> {
+    let Content::Field(FieldType::Plain(written)) =
+        &spec.columns.iter().find(|own| own.name == column)?.content
+    else {
+        return None;
+    };
+    let (name, numbers, _) = super::type_parts(written);
+    (name == "vector").then_some(numbers)
+}
+
 impl Binder<'_> {
     /// The planner has made the target the first known relation.
     pub(super) fn inserted(&mut self, insert: &Insert) -> Result<Rows> {
@@ -51,7 +62,8 @@ impl Binder<'_> {
             ));
         };
 
-        let mut targets = SourceFields::of(&SourceSpec::parse(&target.text)?)?.types(self.context);
+        let spec = SourceSpec::parse(&target.text)?;
+        let mut targets = SourceFields::of(&spec)?.types(self.context);
         if !insert.columns.is_empty() {
             let take = |name: String| {
                 let index = targets.iter().position(|(own, _)| own.eq_ignore_ascii_case(&name));
@@ -73,7 +85,9 @@ impl Binder<'_> {
             SetExpr::Values(values)
                 if query.with.is_none() && query.limit_clause.is_none() && query.fetch.is_none() =>
             {
-                let types = Vec::from_iter(targets.iter().map(|(_, data_type)| data_type.clone()));
+                let types = Vec::from_iter(targets.iter().map(|(name, data_type)| {
+                    vector_size(&spec, name).map_or_else(|| data_type.clone(), |_| DataType::Utf8)
+                }));
                 self.within(Level::of_clause(Scope::default(), "VALUES"), |binder| {
                     binder.values(values, &types)
                 })?
@@ -88,6 +102,9 @@ impl Binder<'_> {
         }
 
         for (column, (name, data_type)) in rows.columns.iter_mut().zip(targets) {
+            if let Some(size) = vector_size(&spec, &name) {
+                column.value = self.context.sized_vector(column.value.clone(), size.first().copied())?;
+            }
             *column =
                 Column { name, value: as_in_records(self.context.cast(column.value.clone(), &data_type)?) };
         }

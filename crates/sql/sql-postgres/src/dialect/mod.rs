@@ -11,6 +11,7 @@ mod from;
 mod grammar;
 mod insert;
 mod matches;
+pub(crate) mod models;
 mod names;
 pub(crate) mod plans;
 mod query;
@@ -30,7 +31,7 @@ use datafusion::catalog::TableProvider;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, ident};
 use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::{self, Statement};
-use ottla_sql_state::views::Relation;
+use ottla_sql_state::views::{ModelUse, Relation};
 use pgwire::api::Type;
 
 pub(crate) use self::from::RECORD_COLUMNS;
@@ -45,7 +46,6 @@ use crate::error::{QueryError, Result, code};
 use crate::functions::{Context, Mark, Typed, system};
 use crate::statement::refusal;
 use crate::topics::View;
-use crate::topics::arrays::Items;
 
 /// The value for a `$n`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,6 +90,7 @@ pub(crate) struct TableFacts {
 /// What the binder cannot find out by itself. It is run again once this is [`Known`].
 pub(crate) enum Need {
     Table(TableName),
+    Model(ModelUse),
     /// The value of an expression with this text, which the plan computes.
     Value(String, Box<LogicalPlan>),
     /// The rows of the `WITH` query with this name must be computed once, and kept.
@@ -104,6 +105,7 @@ pub(crate) enum Need {
 pub(crate) struct Known {
     pub(crate) tables: Vec<(TableName, Arc<dyn TableProvider>, TableFacts)>,
     pub(crate) relations: Vec<Relation>,
+    pub(crate) models: Vec<crate::models::ModelCall>,
     pub(crate) values: HashMap<String, ScalarValue>,
     pub(crate) kept: HashSet<String>,
 }
@@ -125,8 +127,8 @@ pub(crate) struct Bound {
     pub(crate) parameters: Vec<Type>,
     /// The fields whose order as texts decides the answer.
     pub(crate) ordered_fields: HashSet<String>,
-    /// For each column, its items if it is an array of a captured table.
-    pub(crate) arrays: Vec<Option<Items>>,
+    /// For each column.
+    pub(crate) marks: Vec<Mark>,
     /// The names in the plain views that the statement itself reads.
     pub(crate) inputs: BTreeSet<String>,
 }
@@ -148,7 +150,9 @@ struct Binder<'a> {
     /// For each column that has a field of a table as it is, the name of that field.
     fields: HashMap<String, String>,
     ordered_fields: HashSet<String>,
-    arrays: Vec<Option<Items>>,
+    marks: Vec<Mark>,
+    /// The columns of `proctime()`, each with the offset that orders its ties.
+    arrivals: Vec<(Expr, Expr)>,
     /// The keys of tables, each with all columns of its table.
     keys: Vec<(Vec<Expr>, Vec<Expr>)>,
     /// The statement and the plain views around the current expression, each with its name and text.
@@ -179,7 +183,7 @@ pub(crate) fn bind(request: &Request<'_>) -> Result<Result<Bound, Need>> {
         columns,
         parameters,
         ordered_fields: binder.ordered_fields,
-        arrays: binder.arrays,
+        marks: binder.marks,
         inputs: binder.inputs,
     }))
 }
@@ -215,7 +219,8 @@ impl<'a> Binder<'a> {
             depth: 0,
             fields: HashMap::new(),
             ordered_fields: HashSet::new(),
-            arrays: Vec::new(),
+            marks: Vec::new(),
+            arrivals: Vec::new(),
             keys: Vec::new(),
             texts: Vec::new(),
             view_uses: 0,
@@ -228,7 +233,7 @@ impl<'a> Binder<'a> {
         let mut columns = Vec::new();
         for column in &rows.columns {
             let value = self.shown(column.value.clone())?;
-            self.arrays.push(if let Mark::Array(items) = value.mark { Some(items) } else { None });
+            self.marks.push(value.mark.clone());
             columns.push(AnswerColumn::new(&column.name, &value.data_type, &value.mark));
             self.computed(&column.name, &value, &mut exprs);
         }

@@ -415,7 +415,9 @@ impl Binder<'_> {
             let (numbered, number) = self.numbered(plan, "row_number", &[], &rows.order)?;
             return plans::filter(numbered, vec![number.gt(lit(skip as u64))]);
         }
-        plans::limit(self.sorted(plan, &rows.order)?, skip, count)
+        let (plan, deferred) = super::models::defer_calls(plan, &rows.order)?;
+        let plan = plans::limit(self.sorted(plan, &rows.order)?, skip, count)?;
+        if deferred.is_empty() { Ok(plan) } else { plans::project(plan, deferred) }
     }
 
     /// A number of rows; `None` for null.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, Field, Schema};
-use datafusion::logical_expr::{EmptyRelation, Expr, LogicalPlan, ident};
+use datafusion::logical_expr::{EmptyRelation, Expr, LogicalPlan, WindowFrameUnits, ident};
 use datafusion::sql::sqlparser::ast::{Ident, Query};
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::parser::IsOptional;
@@ -204,7 +204,34 @@ impl<'a> Binder<'a> {
         let keys = self.keys.pop_if(|(_, all)| all.contains(&columns[columns.len() - 1].value.expr));
         let rows = self.projected(records.plan, columns, Vec::new())?;
         self.note_keys(&rows.columns, &Vec::from_iter(keys.map(|_| spec.key.clone())));
+
+        for (declared, column) in spec.columns.iter().zip(&rows.columns) {
+            if matches!(&declared.content, Content::Generated(expr, _) if super::time_windows::unwrapped(expr, "proctime").is_some())
+            {
+                self.arrivals.push((column.value.expr.clone(), value_of(&rows.columns, "_offset")?.expr));
+            }
+        }
         Ok(rows)
+    }
+
+    /// The offset of the record, if `time` is a column `AS proctime()` and the rows are those of its source.
+    pub(super) fn offset_for(&self, time: &Expr, rows: &LogicalPlan) -> Option<Expr> {
+        let (_, offset) = self.arrivals.iter().find(|(own, _)| own == time)?;
+        rows.schema().has_column(offset.try_as_col()?).then(|| offset.clone())
+    }
+
+    /// Lets a window function that counts rows see the records of one millisecond in the order of the log.
+    pub(super) fn order_by_arrival(&self, call: &mut Expr, rows: &LogicalPlan) {
+        if let Expr::WindowFunction(call) = call
+            && (["row_number", "lag", "lead"].contains(&call.fun.name())
+                && call.params.window_frame.can_accept_multi_orderby()
+                || call.params.window_frame.units == WindowFrameUnits::Rows
+                    && !call.fun.name().ends_with("rank"))
+            && let Some(last) = call.params.order_by.last()
+            && let Some(offset) = self.offset_for(&last.expr, rows)
+        {
+            call.params.order_by.push(last.with_expr(offset));
+        }
     }
 
     /// The declared columns, and then those of all topics.

@@ -7,7 +7,9 @@ use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::config::ConfigOptions;
 use datafusion::error::Result;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
-use datafusion::logical_expr::{BinaryExpr, Distinct, Expr, JoinType, LogicalPlan, Operator, lit};
+use datafusion::logical_expr::{
+    BinaryExpr, Distinct, Expr, Join, JoinType, LogicalPlan, Operator, binary_expr, lit,
+};
 use datafusion::optimizer::{ApplyOrder, Optimizer, OptimizerConfig, OptimizerRule};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
@@ -16,6 +18,7 @@ use datafusion::physical_plan::joins::{HashJoinExec, PartitionMode};
 
 use super::plans;
 use crate::barrier::AddBarriers;
+use crate::models::has_call;
 
 /// The other rules are for subqueries and lateral joins, which the binder leaves none of, or gain too little for their risk.
 const LOGICAL: [&str; 13] = [
@@ -38,7 +41,10 @@ const LOGICAL: [&str; 13] = [
 const USING_DEPENDENCIES: [&str; 2] = ["optimize_projections", "replace_distinct_aggregate"];
 
 /// The functions that fail for some of the values that users test for beforehand.
-const FALLIBLE: [&str; 12] = [
+const FALLIBLE: [&str; 15] = [
+    "<=>",
+    "<->",
+    "<#>",
     "/",
     "%",
     "cast",
@@ -92,7 +98,7 @@ pub(crate) fn can_fail(expr: &Expr) -> bool {
     plans::contains(
         expr,
         &|part| matches!(part, Expr::ScalarFunction(call) if FALLIBLE.contains(&call.name())),
-    )
+    ) || has_call(expr)
 }
 
 /// The same condition, but that a part which can fail sees only the rows that the others leave open, as in `n <> 0 AND 10 / n > 2`.
@@ -100,12 +106,18 @@ pub(crate) fn can_fail(expr: &Expr) -> bool {
 pub(crate) fn in_order(condition: Expr) -> Expr {
     match condition {
         Expr::BinaryExpr(BinaryExpr { op: Operator::And, .. }) if can_fail(&condition) => {
-            let (fallible, safe): (Vec<_>, Vec<_>) =
+            let (mut fallible, safe): (Vec<_>, Vec<_>) =
                 split_conjunction_owned(condition).into_iter().partition(can_fail);
+            fallible.sort_by_key(has_call);
             let terms = conjunction(safe).into_iter().chain(fallible.into_iter().map(in_order));
             terms
                 .reduce(|before, term| plans::when(before, term, Some(lit(false))))
                 .unwrap_or_else(|| lit(true))
+        }
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Or, right })
+            if has_call(&left) && !has_call(&right) =>
+        {
+            in_order(right.or(*left))
         }
         Expr::BinaryExpr(BinaryExpr { left, op: Operator::Or, right }) if can_fail(&right) => {
             plans::when(in_order(*left), lit(true), Some(in_order(*right)))
@@ -115,13 +127,62 @@ pub(crate) fn in_order(condition: Expr) -> Expr {
     }
 }
 
+/// Lets an `AND` or an `OR` call a model only if its other operand leaves the result open.
+fn guard_model(expr: Expr) -> Result<Transformed<Expr>> {
+    let Expr::BinaryExpr(BinaryExpr { left, op: op @ (Operator::And | Operator::Or), right }) = &expr else {
+        return Ok(Transformed::no(expr));
+    };
+    if !has_call(&expr) {
+        return Ok(Transformed::no(expr));
+    }
+
+    let [first, second] =
+        if has_call(right) { [left, right] } else { [right, left] }.map(|operand| (**operand).clone());
+    let is_open =
+        if *op == Operator::And { first.clone().is_not_false() } else { first.clone().is_not_true() };
+    Ok(Transformed::yes(binary_expr(first, *op, plans::when(is_open, second, None))))
+}
+
+/// Keeps the terms with a model above all others, and above an inner join. `None` if there are no such terms.
+fn with_models_last(plan: &LogicalPlan) -> Result<Option<LogicalPlan>> {
+    let mut input = plan;
+    let mut conditions = Vec::new();
+    while let LogicalPlan::Filter(filter) = input {
+        conditions.push(&filter.predicate);
+        input = &filter.input;
+    }
+    let join = if let LogicalPlan::Join(join) = input {
+        Some(join).filter(|join| join.filter.iter().any(has_call))
+    } else {
+        None
+    };
+    if join.is_none() && !conditions.iter().copied().any(has_call) {
+        return Ok(None);
+    }
+
+    let input = match join.filter(|join| join.join_type == JoinType::Inner) {
+        Some(join) => {
+            conditions.extend(&join.filter);
+            LogicalPlan::Join(Join { filter: None, ..join.clone() })
+        }
+        None => input.clone(),
+    };
+    let (late, early) =
+        conditions.into_iter().rev().cloned().flat_map(split_conjunction_owned).partition(has_call);
+    Ok(Some(plans::filter(plans::filter(input, early)?, late)?))
+}
+
 /// Puts the conditions of an optimised plan [in order](in_order). Before, that would hide their terms from the optimiser.
 pub(crate) fn order_conditions(plan: LogicalPlan) -> Result<LogicalPlan> {
     let ordered = plan.transform_up(|mut node| {
         match &mut node {
             LogicalPlan::Filter(filter) => filter.predicate = in_order(std::mem::take(&mut filter.predicate)),
             LogicalPlan::Join(join) => join.filter = join.filter.take().map(in_order),
-            _ => return Ok(Transformed::no(node)),
+            _ => {
+                return node.map_expressions(|expr| {
+                    if has_call(&expr) { expr.transform_up(guard_model) } else { Ok(Transformed::no(expr)) }
+                });
+            }
         }
         Ok(Transformed::yes(node))
     });
@@ -138,6 +199,10 @@ impl OptimizerRule for PushDownFilter {
     }
 
     fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+        if let Some(ordered) = with_models_last(&plan)? {
+            return Ok(Transformed::yes(ordered));
+        }
+
         let mut input = &plan;
         while let LogicalPlan::Filter(filter) = input {
             input = &filter.input;

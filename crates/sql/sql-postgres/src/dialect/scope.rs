@@ -43,6 +43,7 @@ pub(super) struct Level {
     pub(super) outputs: Vec<Column>,
     /// The current clause, if it may have no aggregates and windows.
     pub(super) plain_clause: Option<&'static str>,
+    pub(super) group_window: Option<super::time_windows::GroupWindow>,
     pub(super) named_windows: Vec<NamedWindowDefinition>,
     /// The order of the rows that `FROM` has.
     pub(super) order: Vec<SortKey>,

@@ -38,6 +38,7 @@ impl Binder<'_> {
         };
         let terms = self.condition_terms(select.selection.as_ref(), "WHERE")?;
         let mut plan = self.filtered(from.plan, terms)?;
+        plan = self.group_window(plan, &select.group_by)?;
         self.level().plain_clause = None;
 
         let mut columns = Vec::new();
@@ -85,6 +86,7 @@ impl Binder<'_> {
         if order.is_empty() && !is_distinct && sets.is_empty() {
             order.clone_from(&input_order);
         }
+        windows.iter_mut().for_each(|(_, call)| self.order_by_arrival(call, &plan));
         plan = self.windowed(plan, windows)?;
         plan = self.filtered(plan, qualify)?;
         let all: Vec<Expr> = sets.iter().map(|(name, _)| ident(name)).collect();
@@ -101,7 +103,14 @@ impl Binder<'_> {
                     "SELECT DISTINCT ON expressions must match initial ORDER BY expressions",
                 ));
             }
-            let choice = [&order[leading.len()..], &input_order].concat();
+            let mut choice = [&order[leading.len()..], &input_order].concat();
+            choice.extend(choice.last().and_then(|key| {
+                let value = Typed::new(
+                    self.offset_for(&key.value.expr, &plan)?,
+                    datafusion::arrow::datatypes::DataType::Int64,
+                );
+                Some(SortKey { value, ..key.clone() })
+            }));
             let (numbered, number) = self.numbered(plan, "row_number", &distinct_on, &choice)?;
             plan = plans::filter(numbered, vec![number.eq(lit(1u64))])?;
         } else if is_distinct {
@@ -229,6 +238,10 @@ impl Binder<'_> {
                 .collect();
         }
         let level = self.level();
+        if let Some(end) = level.group_window.as_ref().and_then(|window| window.session_end()) {
+            let index = grouping.index(end);
+            grouping.sets.iter_mut().for_each(|set| set.push(index));
+        }
         if grouping
             .values
             .iter()

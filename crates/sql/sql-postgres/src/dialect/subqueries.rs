@@ -141,6 +141,7 @@ impl Binder<'_> {
     }
 
     pub(super) fn filtered(&mut self, plan: LogicalPlan, terms: Vec<Expr>) -> Result<LogicalPlan> {
+        let (with_model, terms): (Vec<_>, Vec<_>) = terms.into_iter().partition(crate::models::has_call);
         let (with_subquery, plain) =
             terms.into_iter().partition(|term| plans::contains(term, &|part| Subplan::of(part).is_some()));
         let (mut plan, mut rest) = (plans::filter(plan, plain)?, Vec::new());
@@ -160,7 +161,7 @@ impl Binder<'_> {
             }
         }
         plan = self.join_aggregates(plan, &mut rest)?;
-        plans::filter(plan, rest)
+        plans::filter(plans::filter(plan, rest)?, with_model)
     }
 
     /// Turns each `(SELECT sum(x) FROM t WHERE t.key = outer.key)` in these expressions into a join with the groups of `t`.

@@ -1,7 +1,7 @@
 //! `tumble`, `hop` and `session`: a table with the further columns `window_start` and `window_end`.
 
 use datafusion::arrow::datatypes::DataType;
-use datafusion::logical_expr::{WindowUDF, ident};
+use datafusion::logical_expr::{Expr, LogicalPlan, WindowUDF, ident};
 use datafusion::sql::sqlparser::ast::{self, TableAlias};
 
 use super::Binder;
@@ -25,6 +25,26 @@ const HOPS_MAX: i64 = 2000;
 const USAGE: &str =
     "write tumble(table, time, size), hop(table, time, slide, size) or session(table, time, gap, key, …)";
 
+const KINDS: [&str; 3] = ["tumble", "hop", "session"];
+
+/// A window in `GROUP BY`, as Flink's SQL has it.
+pub(super) struct GroupWindow {
+    kind: &'static str,
+    arguments: Vec<Expr>,
+    bounds: [Typed; 2],
+}
+
+impl GroupWindow {
+    /// The end of a session is a further key of its group.
+    pub(super) fn session_end(&self) -> Option<Typed> {
+        (self.kind == "session").then(|| self.bounds[1].clone())
+    }
+}
+
+fn usage() -> QueryError {
+    QueryError::new(code::SYNTAX, USAGE)
+}
+
 /// The arguments of a call of this function. Flink's SQL wraps some arguments in calls.
 pub(super) fn unwrapped<'e>(written: &'e ast::Expr, name: &str) -> Option<Vec<&'e ast::Expr>> {
     match written {
@@ -40,7 +60,6 @@ impl Binder<'_> {
         arguments: &[ast::Expr],
         alias: Option<&TableAlias>,
     ) -> Result<Relation> {
-        let usage = || QueryError::new(code::SYNTAX, USAGE);
         let (table, mut rest) = arguments.split_first().ok_or_else(usage)?;
         let mut keys = rest.first().and_then(|first| unwrapped(first, "partition")).unwrap_or_default();
         rest = &rest[usize::from(!keys.is_empty())..];
@@ -49,16 +68,36 @@ impl Binder<'_> {
         let (name, mut columns) = (scope.tables[0].name.clone(), scope.columns.clone());
         let time = unwrapped(time, "descriptor").and_then(|columns| columns.first().copied()).unwrap_or(time);
         keys.extend(rest.iter().filter(|_| function == "session"));
-        let mut keys = self.within(Level::of_clause(scope, "windows of time"), |binder| {
+        let values = self.within(Level::of_clause(scope, "windows of time"), |binder| {
             binder.exprs([time].into_iter().chain(keys))
         })?;
+        let (plan, [start, end]) = self.window_bounds(plan, function, values, first, rest)?;
+
+        columns.retain(|column| !["window_start", "window_end"].contains(&&*column.name));
+        columns.extend(
+            [("window_start", start), ("window_end", end)]
+                .map(|(name, value)| Column { name: name.to_owned(), value }),
+        );
+        let rows: Rows = self.projected(plan, columns, Vec::new())?;
+        Relation::of(rows, &name, alias)
+    }
+
+    /// The rows with the start and the end of their windows. `keys` has the time, and then the keys of a session.
+    fn window_bounds(
+        &mut self,
+        plan: LogicalPlan,
+        function: &str,
+        mut keys: Vec<Typed>,
+        first: &ast::Expr,
+        rest: &[ast::Expr],
+    ) -> Result<(LogicalPlan, [Typed; 2])> {
         let (time, first) = (self.time(keys.remove(0))?, self.length(first)?);
         let lengths = rest
             .iter()
             .filter(|_| function != "session")
             .map(|length| self.micros(length))
             .collect::<Result<Vec<_>>>()?;
-        let (plan, [start, end]) = match (function, &lengths[..]) {
+        Ok(match (function, &lengths[..]) {
             ("session", _) => {
                 let order = [SortKey { value: time.clone(), is_ascending: true, has_nulls_first: false }];
                 let kinds = [SequenceKind::SessionStart(first), SequenceKind::SessionEnd(first)];
@@ -85,14 +124,65 @@ impl Binder<'_> {
                 (plans::unnest(plan, vec![(name, starts.expr)], false)?, [start.clone(), later(start, size)])
             }
             _ => return Err(usage()),
+        })
+    }
+
+    /// Adds the window of `GROUP BY tumble(time, size)`, `hop(…)` or `session(…)` to the rows and to the level.
+    pub(super) fn group_window(
+        &mut self,
+        plan: LogicalPlan,
+        grouping: &ast::GroupByExpr,
+    ) -> Result<LogicalPlan> {
+        let ast::GroupByExpr::Expressions(keys, _) = grouping else { return Ok(plan) };
+        let window_of = |key| KINDS.into_iter().find_map(|kind| Some((kind, unwrapped(key, kind)?)));
+        let Some((kind, written)) = keys.iter().find_map(window_of) else { return Ok(plan) };
+        let written = Vec::from_iter(written.into_iter().cloned());
+        let [time, first, rest @ ..] = &written[..] else { return Err(usage()) };
+
+        let others = keys.iter().filter(|key| kind == "session" && window_of(key).is_none());
+        let values = self.exprs([time].into_iter().chain(others))?;
+        if kind == "session" && (!rest.is_empty() || values.iter().any(|value| value.literal().is_some())) {
+            return Err(QueryError::new(
+                code::SYNTAX,
+                "write GROUP BY key, …, session(time, gap), with the names of the keys",
+            ));
+        }
+
+        let (plan, bounds) = self.window_bounds(plan, kind, values, first, rest)?;
+        let arguments = self.exprs(&written)?.into_iter().map(|value| value.expr).collect();
+        self.level().group_window = Some(GroupWindow { kind, arguments, bounds });
+        Ok(plan)
+    }
+
+    /// The value of `tumble_start`, `session_end` and the like; `None` for other functions.
+    pub(super) fn group_window_bound(
+        &mut self,
+        name: &str,
+        function: &ast::Function,
+    ) -> Result<Option<Typed>> {
+        let (kind, part) = name.split_once('_').unwrap_or((name, "start"));
+        if !KINDS.contains(&kind) || !["start", "end", "rowtime"].contains(&part) {
+            return Ok(None);
+        }
+
+        let arguments = Vec::from_iter(self.arguments(function)?.into_iter().map(|value| value.expr));
+        let window = self
+            .level()
+            .group_window
+            .as_ref()
+            .filter(|window| window.kind == kind && window.arguments == arguments);
+        let missing = || {
+            QueryError::new(
+                code::NO_FUNCTION,
+                format!("{name} needs one GROUP BY {kind}(…) with the same arguments"),
+            )
         };
-        columns.retain(|column| !["window_start", "window_end"].contains(&&*column.name));
-        columns.extend(
-            [("window_start", start), ("window_end", end)]
-                .map(|(name, value)| Column { name: name.to_owned(), value }),
-        );
-        let rows: Rows = self.projected(plan, columns, Vec::new())?;
-        Relation::of(rows, &name, alias)
+        let [start, end] = window.ok_or_else(missing)?.bounds.clone();
+        Ok(Some(match part {
+            "start" => start,
+            "end" => end,
+            _ => later(end, -1000),
+        }))
     }
 
     /// A name, `latest(…)`, or a subquery.
@@ -105,7 +195,7 @@ impl Binder<'_> {
             }
             ast::Expr::Identifier(name) => vec![folded(name)],
             ast::Expr::CompoundIdentifier(names) => names.iter().map(folded).collect(),
-            _ => return Err(QueryError::new(code::SYNTAX, USAGE)),
+            _ => return Err(usage()),
         };
         Relation::of(self.table(&names)?, &names[names.len() - 1], None)
     }

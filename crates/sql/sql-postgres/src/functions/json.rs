@@ -87,6 +87,18 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     ("jsonb_build_array|json_build_array(any...) !jsonb", |a, context| {
         written(&to_json(&Cell::List(a.to_vec()), context))
     }),
+    ("jsonb_object|json_object(_text) jsonb", |a, context| {
+        if a[0].items().len() % 2 == 1 {
+            return Err(QueryError::new(code::DATA, "array must have even number of elements"));
+        }
+        object(a[0].items().chunks(2).map(|pair| (&pair[0], &pair[1])), context)
+    }),
+    ("jsonb_object|json_object(_text, _text) jsonb", |a, context| {
+        if a[0].items().len() != a[1].items().len() {
+            return Err(QueryError::new(code::DATA, "mismatched array dimensions"));
+        }
+        object(a[0].items().iter().zip(a[1].items()), context)
+    }),
     ("jsonb_build_object|json_build_object(any...) !jsonb", |a, context| {
         if a.len() % 2 == 1 {
             return Err(QueryError::new(code::DATA, "argument list must have even number of elements"));

@@ -20,6 +20,7 @@ pub(crate) mod system;
 mod texts;
 mod times;
 pub(crate) mod types;
+pub(crate) mod vectors;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -61,6 +62,8 @@ pub(crate) enum Mark {
     Nested(Arc<crate::topics::nested::Members>),
     /// The text of a number or a time, with the warning for a query that orders it.
     Misordered(Arc<str>),
+    /// An embedding, with its vector space.
+    Vector(Arc<str>),
 }
 
 /// What the functions of one question know. Cheap to clone.

@@ -24,7 +24,8 @@ use super::{
 use crate::cells::JSONB;
 use crate::error::{QueryError, Result, code};
 
-const TABLES: [&[Definition]; 9] = [
+const TABLES: [&[Definition]; 10] = [
+    super::vectors::FUNCTIONS,
     texts::FUNCTIONS,
     numbers::FUNCTIONS,
     times::FUNCTIONS,
@@ -55,6 +56,9 @@ impl Context {
     pub(crate) fn call(&self, name: &str, arguments: Vec<Typed>) -> Result<Called> {
         let arguments = self.with_arrays(name, arguments);
         if let Some(value) = numbers::arithmetic(self, name, &arguments)? {
+            return Ok(Called::Value(value));
+        }
+        if let Some(value) = self.vector_function(name, &arguments)? {
             return Ok(Called::Value(value));
         }
         if let Some(value) = self.nested_test(name, &arguments)? {

@@ -57,9 +57,11 @@ impl Connection<'_> {
                     ViewStatement::Relation(RelationStatement::Create(relation)) => Some(&relation.name),
                     _ => None,
                 };
-                if created.is_some_and(|own| {
-                    self.pending_views.created().all(|name| name == own || !question.may_name(name))
-                }) {
+                if !self.pending_views.creates_model()
+                    && created.is_some_and(|own| {
+                        self.pending_views.created().all(|name| name == own || !question.may_name(name))
+                    })
+                {
                     let explain = Question::new(&format!("EXPLAIN {}", question.text))?;
                     self.wait(self.session.start(&explain, Task::Rows(Vec::new()))).await?;
                 }
@@ -75,7 +77,10 @@ impl Connection<'_> {
             self.socket.send_notice("the rows of this transaction's INSERT are written at its COMMIT, so this query does not see them");
         }
 
-        let Some(name) = self.pending_views.created().find(|name| question.may_name(name)).cloned() else {
+        let model =
+            (self.pending_views.creates_model() && question.calls_model()).then(|| "its model".to_owned());
+        let Some(name) = self.pending_views.created().find(|name| question.may_name(name)).cloned().or(model)
+        else {
             return Ok(());
         };
         let message =

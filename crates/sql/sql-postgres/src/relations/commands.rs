@@ -43,6 +43,7 @@ impl Planner {
     ) -> Result<Started> {
         let (action, body) = match statement {
             RelationStatement::Insert(insert) => return self.insert(insert, parameters, is_trial).await,
+            RelationStatement::Model { text, .. } => ("changeModel", json!({ "text": text })),
             RelationStatement::Create(create) => ("declare", self.declaration(create).await?),
             RelationStatement::Drop { kind, names, if_exists, cascades } => {
                 for name in names.iter().filter(|_| *kind == RelationKind::Table) {
@@ -82,12 +83,20 @@ impl Planner {
     async fn declaration(&mut self, create: &CreateRelation) -> Result<Value> {
         let CreateRelation { kind, name, text, replaces, if_not_exists } = create.clone();
         let mut body = json!({ "replace": replaces, "ifNotExists": if_not_exists });
-        let mut relation = Relation { name, kind, text, inputs: Vec::new(), shape: Shape::default() };
-        let stored = self.moment.relation(&relation.name).await?;
-        if let Some(stored) =
-            stored.filter(|stored| stored.kind == kind && is_same_query(&stored.text, &relation.text))
-        {
-            relation.text = stored.text;
+        let mut relation =
+            Relation { name, kind, text, inputs: Vec::new(), extended: Vec::new(), shape: Shape::default() };
+        match self.moment.relation(&relation.name).await?.filter(|stored| stored.kind == kind) {
+            Some(stored) if is_same_query(&stored.text, &relation.text) => {
+                relation.text = stored.text;
+                relation.extended = stored.extended;
+            }
+            Some(stored)
+                if kind != RelationKind::View
+                    && SourceSpec::parse(&relation.text)?.extends(&SourceSpec::parse(&stored.text)?) =>
+            {
+                relation.extended = stored.extended.into_iter().chain([stored.text]).collect();
+            }
+            _ => {}
         }
 
         if kind != RelationKind::View {

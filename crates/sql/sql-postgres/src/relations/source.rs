@@ -19,7 +19,7 @@ const IDLE_TIMEOUT: i64 = 10 * SECOND;
 /// Structs within each other.
 const DEPTH_MAX: usize = 32;
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq)]
 pub(crate) struct SourceSpec {
     pub(crate) columns: Vec<SourceColumn>,
     pub(crate) key: Vec<String>,
@@ -32,20 +32,20 @@ pub(crate) struct SourceSpec {
     pub(crate) has_schemas: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(crate) struct SourceColumn {
     pub(crate) name: String,
     pub(crate) content: Content,
     pub(crate) is_required: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(crate) enum Content {
     Field(FieldType),
     Generated(Box<Expr>, Option<DataType>),
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(crate) enum FieldType {
     Plain(DataType),
     Struct(Vec<(String, Self)>),
@@ -116,6 +116,12 @@ fn watermark(parser: &mut Parser<'_>) -> Option<(String, WatermarkRule)> {
 }
 
 impl SourceSpec {
+    /// Whether it differs from an older definition only in further columns.
+    pub(super) fn extends(mut self, older: &Self) -> bool {
+        self.columns.retain(|column| older.columns.iter().any(|known| known.name == column.name));
+        self == *older
+    }
+
     pub(crate) fn parse(text: &str) -> Result<Self> {
         dialect::parse_with(text, |parser| {
             let mut spec = Self::default();
@@ -323,5 +329,20 @@ mod tests {
         ] {
             assert!(SourceSpec::parse(text).unwrap_err().message.contains(cause), "{text}");
         }
+    }
+
+    #[test]
+    fn only_further_columns_extend_a_source() {
+        let older = SourceSpec::parse("(a int, b as a + 1)").unwrap();
+        let texts = [
+            "(c text, a int, b as a + 1)",
+            "(a int8, b as a + 1)",
+            "(a int)",
+            "(a int, b as a + 1, c int primary key)",
+        ];
+        assert_eq!(
+            texts.map(|text| SourceSpec::parse(text).unwrap().extends(&older)),
+            [true, false, false, false]
+        );
     }
 }

@@ -11,10 +11,28 @@ use crate::views::statement::{ViewStatement, list, name, quoted, skips, usage};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum RelationStatement {
     Create(CreateRelation),
-    Drop { kind: RelationKind, names: Vec<String>, if_exists: bool, cascades: bool },
-    Rename { from: String, to: String, swaps: bool },
+    Drop {
+        kind: RelationKind,
+        names: Vec<String>,
+        if_exists: bool,
+        cascades: bool,
+    },
+    Rename {
+        from: String,
+        to: String,
+        swaps: bool,
+    },
     Insert(Insert),
-    DropAlerts { names: Vec<String>, if_exists: bool, cascades: bool },
+    /// `CREATE MODEL` or `DROP MODEL`, whose text the SQL server reads.
+    Model {
+        text: String,
+        drops: bool,
+    },
+    DropAlerts {
+        names: Vec<String>,
+        if_exists: bool,
+        cascades: bool,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,6 +81,10 @@ impl RelationStatement {
         }
 
         let replaces = verb == "create" && skips(&mut words, &["or", "replace"]);
+        if ["create", "drop"].contains(&verb) && skips(&mut words, &["model"]) {
+            return Some(Ok(Self::Model { text: text(0..all.len()), drops: verb == "drop" }));
+        }
+
         let kind = RelationKind::named(words.split_off_first()?)?;
         match verb {
             "create" => {
@@ -97,6 +119,8 @@ impl RelationStatement {
             Self::DropAlerts { .. } => "DROP ALERT",
             Self::Rename { .. } => "ALTER VIEW",
             Self::Insert(_) => "INSERT",
+            Self::Model { drops: true, .. } => "DROP MODEL",
+            Self::Model { .. } => "CREATE MODEL",
         }
     }
 
@@ -129,7 +153,7 @@ impl RelationStatement {
                 if *swaps { "SWAP WITH" } else { "RENAME TO" },
                 quoted(to)
             ),
-            Self::Insert(insert) => insert.text.clone(),
+            Self::Insert(Insert { text, .. }) | Self::Model { text, .. } => text.clone(),
         }
     }
 }

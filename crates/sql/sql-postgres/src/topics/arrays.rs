@@ -24,6 +24,9 @@ use crate::times::Zone;
 /// The key in the metadata of such a column.
 const ITEM: &str = "ottla.item";
 
+/// The key in the metadata of a column of embeddings.
+pub(crate) const VECTOR_SPACE: &str = "ottla.space";
+
 /// The literal of an empty array, as in `coalesce(tags, '{}')`. It is also valid JSON.
 const EMPTY: &str = "{}";
 
@@ -43,7 +46,12 @@ pub(super) fn field_of(column: &Column, arrays: &Kinds, zone: &Zone) -> Field {
 
 /// The metadata for a column of a view.
 pub(crate) fn metadata(shape: &Shape, column: &str) -> HashMap<String, String> {
-    shape.arrays.get(column).map(|item| (ITEM.to_owned(), item.to_string())).into_iter().collect()
+    let item = shape.arrays.get(column).map(|item| (ITEM.to_owned(), item.to_string()));
+    let space = shape
+        .vectors
+        .get(column)
+        .and_then(|space| Some((VECTOR_SPACE.to_owned(), space.as_str()?.to_owned())));
+    item.into_iter().chain(space).collect()
 }
 
 fn is_array(value: &Typed) -> bool {
@@ -102,7 +110,7 @@ impl Items {
 impl Typed {
     /// Keeps a value an array if it is chosen among these, and one of them is such a column.
     pub(crate) fn chosen_from(self, values: &[Self]) -> Self {
-        match values.iter().find(|value| matches!(value.mark, Mark::Array(_))) {
+        match values.iter().find(|value| matches!(value.mark, Mark::Array(_) | Mark::Vector(_))) {
             Some(array) if array.data_type == self.data_type => array.with_expr(self.expr),
             _ => self,
         }

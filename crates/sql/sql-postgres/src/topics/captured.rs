@@ -52,6 +52,9 @@ impl Moment {
         if view == View::Latest && !self.is_whole(&topic, &markers).await? {
             (topic, markers) = self.with_snapshot(topic, markers).await?;
         }
+        if view == View::Latest && ViewClient(&self.cluster).is_diverged(&topic.name).await {
+            self.notices.add(format!("the table of {name} was dropped, or changed without events; ottla connector status shows the cause"));
+        }
         if markers.is_replacing() {
             self.notices.add(format!(
                 "a snapshot is replacing the rows of {name}, so some may be missing or outdated"

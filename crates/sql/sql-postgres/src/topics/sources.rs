@@ -34,6 +34,10 @@ pub(crate) struct SourceFields {
 /// The kind of a type or of its items, and whether it is an array.
 fn kind_of(written: &ast::DataType) -> Result<(Kind, bool)> {
     let (name, numbers, is_array) = type_parts(written);
+    if name == "vector" && !is_array {
+        return Ok((Kind::Double, true));
+    }
+
     let kind = match (&*name, &numbers[..]) {
         ("bool", _) => Kind::Bool,
         ("int2" | "int4", _) => Kind::Int,

@@ -35,6 +35,8 @@ pub(super) struct Demand {
     /// The keys of its `ORDER BY`; `None` for one that is not a column.
     pub(super) order: Vec<Option<(String, SortOptions)>>,
     pub(super) condition: Option<Formula>,
+    /// Set if the first key is the distance of a column from a vector.
+    pub(super) search: Option<(String, ottla_sql_state::views::VectorSearch)>,
 }
 
 /// A scan that has all rows for a query.
@@ -254,7 +256,7 @@ fn new_scan(index: Option<&[Column]>, mut ranges: Vec<Range<Vec<u8>>>, order: Or
     ranges.sort_unstable_by(|one, other| one.start.cmp(&other.start));
     ranges.dedup();
     let index = index.map(|columns| columns.iter().map(|(name, _)| name.clone()).collect());
-    Scan { index, ranges, order, count: 0 }
+    Scan { index, ranges, order, count: 0, search: None }
 }
 
 impl Access {
@@ -412,7 +414,7 @@ mod tests {
                 SortOptions::new(name.is_uppercase(), name.is_uppercase()),
             ))
         };
-        Demand { count: 2, order: order.chars().map(key).collect(), condition: None }
+        Demand { count: 2, order: order.chars().map(key).collect(), condition: None, search: None }
     }
 
     #[test]

@@ -8,15 +8,17 @@ use datafusion::arrow::array::{ArrayRef, RecordBatch, StringArray};
 use datafusion::arrow::datatypes::SchemaRef;
 use ottla_service::ServiceClient;
 use ottla_sql_state::Failure;
-use ottla_sql_state::state::{Committed, SortKeys};
+use ottla_sql_state::state::{Committed, SortKeys, VectorMemory};
 use ottla_sql_state::views::{
-    Circuit, CircuitTask, Definition, Inherited, Person, Progress, Scan, StoredRow, TimedSource, ViewRecord,
+    Circuit, CircuitTask, Definition, Inherited, ModelSignature, Person, Progress, Scan, StoredRow,
+    TimedSource, ViewRecord,
 };
 
 use super::delta::Formula;
 use super::frontier::Watermarks;
 use super::index::{self, RowIndex};
 use super::operators::expiry::Expiry;
+use super::operators::inference::Inference;
 use super::operators::result::{Keys, ViewRows, numbered_key, row_name};
 use super::operators::{Operator, Place};
 use super::source::SourcePlan;
@@ -74,6 +76,13 @@ pub(super) struct StoredPart {
     pub(super) step: String,
     pub(super) content: &'static str,
     pub(super) growth: Growth,
+}
+
+impl Node {
+    pub(super) fn operator<T: Operator>(&self) -> Option<&T> {
+        let Work::Run(operator) = &self.work else { return None };
+        (&**operator as &dyn Any).downcast_ref()
+    }
 }
 
 impl From<QueryError> for Failure {
@@ -190,6 +199,10 @@ impl Circuit for ViewCircuit {
         self.is_traced(person)
     }
 
+    fn shows(&self, person: &dyn Person) -> bool {
+        self.is_traced_throughout(person)
+    }
+
     fn rows_of<'a>(&'a self, person: &'a dyn Person) -> Box<dyn Fn(&str) -> bool + Send + Sync + 'a> {
         Box::new(self.row_test(person))
     }
@@ -210,6 +223,14 @@ impl Circuit for ViewCircuit {
         Ok(self.rows.row(self.result_space(), entries, progress, key)?)
     }
 
+    fn stored_answer(&self, entries: &Committed, signature: &ModelSignature, input: &str) -> Option<String> {
+        self.nodes.iter().enumerate().find_map(|(index, node)| {
+            let operator =
+                node.operator::<Inference>().filter(|operator| *operator.call.model == *signature)?;
+            operator.stored_answer(entries, index, input)
+        })
+    }
+
     fn index(&self, columns: &[String]) -> Result<Arc<dyn SortKeys>, Failure> {
         Ok(Arc::new(RowIndex::new(self, columns)?))
     }
@@ -218,9 +239,10 @@ impl Circuit for ViewCircuit {
         &self,
         entries: &Committed,
         scan: &Scan,
+        memory: &Arc<VectorMemory>,
         each: &mut dyn FnMut(&[u8], Vec<u8>) -> bool,
     ) -> Result<bool, Failure> {
-        Ok(index::scan(self, entries, scan, each)?)
+        Ok(index::scan(self, entries, scan, memory, each)?)
     }
 
     fn each_row(

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ottla_service::ServiceClient;
-use ottla_sql_state::views::{Definition, Scan, Shape};
+use ottla_sql_state::views::{Answer, Definition, ModelSignature, ModelUse, Scan, Shape};
 use serde_json::{Value, json};
 
 use super::index_statement::IndexStatement;
@@ -14,6 +14,9 @@ use crate::topics::Cluster;
 
 /// For requests that wait for no view.
 const TIMEOUT: Duration = Duration::from_secs(45);
+
+/// For a request without which the query can still run.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The name and the columns of each index.
 pub(crate) type Indexes = Vec<(String, Vec<String>)>;
@@ -81,7 +84,9 @@ pub(super) async fn post(
     let asked = async {
         let target = format!("/views/{action}");
         let response = match action {
-            "list" | "describe" | "rows" | "scan" => server.post_pooled(&target, &body.to_string()).await?,
+            "list" | "describe" | "rows" | "scan" | "table" => {
+                server.post_pooled(&target, &body.to_string()).await?
+            }
             _ => server.post(&target, &body.to_string()).await?.text().await?.into_bytes(),
         };
         Ok::<_, std::io::Error>(serde_json::from_slice::<Value>(&response)?)
@@ -159,9 +164,29 @@ impl ViewClient<'_> {
         }
     }
 
+    pub(crate) async fn model(self, usage: &ModelUse) -> Result<ModelSignature> {
+        let answer =
+            self.post("callModel", json!({ "use": usage.to_json(), "refresh": true }), TIMEOUT).await?;
+        ModelSignature::from_json(&answer).ok_or_else(|| QueryError::unsupported("this kind of model"))
+    }
+
+    pub(crate) async fn call_model(self, usage: &ModelUse, inputs: &[String]) -> Result<Vec<Answer>> {
+        let mut answer =
+            self.post("callModel", json!({ "use": usage.to_json(), "inputs": inputs }), 3 * TIMEOUT).await?;
+        serde_json::from_value(answer["answers"].take())
+            .map_err(|error| QueryError::new(code::INTERNAL, error.to_string()))
+    }
+
+    pub(super) async fn models(self) -> Result<Vec<ListedView>> {
+        let answer = self.post("models", json!({}), TIMEOUT).await?;
+        Ok(answer["models"].as_array().into_iter().flatten().cloned().map(ListedView).collect())
+    }
+
     /// Runs a statement whose answer has only warnings.
     pub(crate) async fn change(self, action: &str, body: Value, notices: &Notices) -> Result<()> {
-        let answer = self.post(action, body, 3 * TIMEOUT).await?;
+        // The download of a model may take long.
+        let limit = if action == "changeModel" { Duration::from_hours(1) } else { 3 * TIMEOUT };
+        let answer = self.post(action, body, limit).await?;
         texts(&answer["warnings"]).into_iter().for_each(|warning| notices.add(warning));
         Ok(())
     }
@@ -171,6 +196,13 @@ impl ViewClient<'_> {
         self.post("snapshot", json!({ "topic": topic }), TIMEOUT)
             .await
             .is_ok_and(|answer| answer["requested"] == true)
+    }
+
+    /// Whether a connector reports that the records of this topic no longer follow their table.
+    pub(crate) async fn is_diverged(self, topic: &str) -> bool {
+        self.post("table", json!({ "topic": topic }), STATUS_TIMEOUT)
+            .await
+            .is_ok_and(|answer| answer["diverged"] == true)
     }
 
     /// Waits until the view has all records that its sources have now. It fails if the build `replaced` is still current then.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use datafusion::arrow::array::{RecordBatch, StringArray};
 use datafusion::common::DFSchema;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::datasource::provider_as_source;
@@ -14,7 +15,7 @@ use pgwire::api::Type;
 
 use super::change_filter::{ChangeFilter, RowCondition, Tested};
 use super::circuit::ViewCircuit;
-use super::client::{ViewClient, ViewDescription};
+use super::client::{ListedView, ViewClient, ViewDescription};
 use super::compile::{condition, session_json};
 use super::json::Fields;
 use super::selection::Selection;
@@ -39,6 +40,21 @@ const FILTER_SHARES: usize = 4;
 
 fn explained(circuit: &ViewCircuit) -> Result<Started> {
     circuit.explained().map(Started::of)
+}
+
+fn shown_models(models: &[ListedView]) -> Result<Started> {
+    let columns = [
+        ("name", "name"),
+        ("provider", "PROVIDER"),
+        ("model", "MODEL"),
+        ("features", "INPUT"),
+        ("tokens_today", "tokensToday"),
+        ("problem", "problem"),
+    ];
+    let column = |(name, member)| {
+        (name, Arc::new(StringArray::from_iter_values(models.iter().map(|model| model.text(member)))) as _)
+    };
+    Ok(Started::of(RecordBatch::try_from_iter(columns.map(column))?))
 }
 
 fn drop_unused_members(source: &mut ViewSource, definition: &Definition) {
@@ -118,6 +134,7 @@ impl Planner {
                 return Box::pin(self.relation_statement(statement, parameters, true)).await;
             }
             ViewStatement::ShowCreate(name) => return Box::pin(self.show_create(name)).await,
+            ViewStatement::ShowModels => return shown_models(&server.models().await?),
             ViewStatement::Index(statement) => server.change_index(statement, &notices).await?,
         }
         Ok(Started::default())
@@ -228,6 +245,9 @@ impl Planner {
                         Box::pin(self.moment.view_source(&name, records, extras, written)).await?;
                     drop_unused_members(&mut source, &definition);
                     definition.sources.push(source);
+                }
+                Err(Need::Model(usage)) => {
+                    definition.models.push(ViewClient(&self.cluster).model(&usage).await?)
                 }
                 Err(Need::Field(name, error)) => {
                     if searched.contains(&name) || !self.moment.search_field(&name).await? {

@@ -24,6 +24,7 @@ use super::delta::{Formula, batch, guarded, schema_of, types_of};
 use super::event_time::{EventTime, TimeColumns};
 use super::frontier::Frontier;
 use super::json::type_json;
+use super::model_calls::CallLifter;
 use super::operators::alert::{self, Alert};
 use super::operators::join::Join;
 use super::operators::latest::Latest;
@@ -37,7 +38,8 @@ use crate::cells::{JSONB, plain_type};
 use crate::dialect::{self, Bound, Known, Need, Request, plans, rules};
 use crate::error::{QueryError, Result, code};
 use crate::execution::view_optimizer;
-use crate::functions::Context;
+use crate::functions::{Context, Mark};
+use crate::models::ModelCall;
 use crate::settings::Settings;
 
 /// Each node of a circuit has a number of 16 bits, and the plan is walked many times.
@@ -103,6 +105,11 @@ pub(super) fn context_of(session: &Value) -> Result<Context> {
 fn bind(definition: &Definition, context: &Context) -> Result<Result<Bound, Need>> {
     let statement = dialect::parse(&definition.query)?;
     let mut known = Known { relations: definition.relations.clone(), ..Known::default() };
+    known.models = definition
+        .models
+        .iter()
+        .map(|model| ModelCall::new(model.clone(), context))
+        .collect::<Result<_>>()?;
     loop {
         let request =
             Request { statement: &statement, parameters: &[], is_described: false, context, known: &known };
@@ -122,11 +129,17 @@ fn bind(definition: &Definition, context: &Context) -> Result<Result<Bound, Need
                 let value = value.ok_or_else(not_constant)?.values(&batch(&schema_of([]), Vec::new(), 1)?)?;
                 known.values.insert(text, ScalarValue::try_from_array(&value, 0)?);
             }
+            Err(Need::Kept(name)) if !known.models.is_empty() => {
+                return Err(refusal(
+                    format_args!("two uses of {name}"),
+                    "its model would be called twice; make a view of it first",
+                ));
+            }
             Err(Need::Kept(_)) => return Err(not_repeatable("random")),
             Err(Need::TableNames) => {
                 return Err(refusal("regclass", "it follows only topics and other views"));
             }
-            Err(field @ Need::Field(..)) => return Ok(Err(field)),
+            Err(need @ (Need::Field(..) | Need::Model(_))) => return Ok(Err(need)),
         }
     }
 }
@@ -150,13 +163,16 @@ impl ViewCircuit {
     pub(super) fn planned(definition: &Definition) -> Result<Result<Self, Need>> {
         guarded(|| {
             let context = &context_of(&definition.session)?;
-            let Bound { plan, columns, arrays, .. } = match bind(definition, context)? {
+            let Bound { plan, columns, marks, .. } = match bind(definition, context)? {
                 Ok(bound) => bound,
                 Err(need) => return Ok(Err(need)),
             };
             let mut names =
                 column_names(columns.into_iter().map(|column| column.name).collect(), definition)?;
-            let plan = view_optimizer(context.zone()).optimize(&subqueries::flattened(plan)?)?;
+            let mut lifter = CallLifter::default();
+            let mut lifted = |plan| if definition.models.is_empty() { Ok(plan) } else { lifter.lifted(plan) };
+            let plan = view_optimizer(context.zone()).optimize(&lifted(subqueries::flattened(plan)?)?)?;
+            let plan = lifted(plan)?;
             let mut compiler = Compiler {
                 context,
                 nodes: Vec::new(),
@@ -176,13 +192,15 @@ impl ViewCircuit {
                 names = alert::COLUMNS.map(str::to_owned).into();
             }
 
-            let arrays = names
-                .iter()
-                .zip(arrays)
-                .filter_map(|(name, items)| Some((name.clone(), items?.to_json())))
-                .collect();
-            let mut circuit = compiler.finish(rows, names, sources, definition)?;
-            circuit.definition.shape.arrays = arrays;
+            let mut circuit = compiler.finish(rows, names.clone(), sources, definition)?;
+            let Shape { arrays, vectors, .. } = &mut circuit.definition.shape;
+            for (name, mark) in names.into_iter().zip(marks) {
+                match mark {
+                    Mark::Array(items) => _ = arrays.insert(name, items.to_json()),
+                    Mark::Vector(space) => _ = vectors.insert(name, (*space).into()),
+                    _ => {}
+                }
+            }
             Ok(Ok(circuit))
         })
     }
@@ -441,6 +459,12 @@ impl Compiler<'_> {
                     false => self.add(Work::Union, Vec::new(), Rows { types, ..unit }),
                 }
             }
+            LogicalPlan::Projection(projection)
+                if let Some(Expr::Alias(last)) = projection.expr.last()
+                    && let Some((call, argument)) = ModelCall::of(&last.expr) =>
+            {
+                self.inference(&projection.input, call, argument)
+            }
             LogicalPlan::Projection(projection) => {
                 let input = self.plan(&projection.input)?;
                 let mut exprs = projection.expr.clone();
@@ -624,6 +648,9 @@ impl Compiler<'_> {
         definition: &Definition,
     ) -> Result<ViewCircuit> {
         self.check_event_time(&rows, definition)?;
+        if definition.is_distributed && !definition.models.is_empty() {
+            return Err(refusal("distributed = true with a model", "its calls need the epochs of one node"));
+        }
         for (index, source) in sources.iter_mut().enumerate() {
             source.watermark.take_if(|_| !self.timed_sources.contains(&index));
         }

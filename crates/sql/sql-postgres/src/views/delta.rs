@@ -31,7 +31,7 @@ pub(super) struct Formula {
 pub(super) struct Delta {
     pub(super) rows: RecordBatch,
     pub(super) weights: Vec<i64>,
-    /// The record of each row. It is empty behind the first operator.
+    /// The record of each row. It is empty behind the first operator, unless that calls a model.
     pub(super) records: Vec<RecordId>,
 }
 
@@ -45,6 +45,16 @@ pub(crate) struct RecordId {
 impl RecordId {
     pub(super) fn of(record: &ConsumerRecord<'_>) -> Self {
         Self { offset: record.offset().0, key_hash: record.key().map(|key| xxh3_64(key) as u8) }
+    }
+
+    /// An operator that keeps the records of its rows passes these bytes as their order.
+    pub(super) fn to_bytes(self) -> Vec<u8> {
+        self.offset.to_be_bytes().into_iter().chain(self.key_hash).collect()
+    }
+
+    fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let (offset, hash) = bytes.split_first_chunk()?;
+        Some(Self { offset: i64::from_be_bytes(*offset), key_hash: hash.first().copied() })
     }
 }
 
@@ -128,7 +138,8 @@ impl Delta {
             }
             rows => rows?,
         };
-        Ok(Self::new(rows, all.iter().map(|change| change.weight).collect()))
+        let records = all.iter().map_while(|change| RecordId::from_bytes(change.order())).collect();
+        Ok(Self { rows, weights: all.iter().map(|change| change.weight).collect(), records })
     }
 
     /// The values of formulas. A row for which one of them fails gets the weight 0.

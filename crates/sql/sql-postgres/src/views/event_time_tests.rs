@@ -8,6 +8,7 @@ use ottla_sql_state::views::{Definition, Emit, Relation, RelationKind, ViewSourc
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::operator_tests::Erased;
 use super::simulation::SimulatedView;
 use crate::times::SECOND;
 use crate::topics::sources::stored_layout;
@@ -15,7 +16,7 @@ use crate::topics::sources::stored_layout;
 const PLAIN: &str = "(k int, data struct<v int, at timestamptz>, v as data.v, t as data.at)";
 const TIMED: &str = "(k int, data struct<v int, at timestamptz>, v as data.v, t as data.at, watermark for t as t - interval '5 seconds')";
 
-const QUERIES: [&str; 11] = [
+const QUERIES: [&str; 14] = [
     "select window_end, k, count(distinct v), max(v) from tumble(a, t, interval '10 seconds') group by 1, 2",
     "select window_start, sum(v) from hop(a, t, interval '4 seconds', interval '10 seconds') group by 1",
     "select k, window_start, window_end, count(*) from session(a, t, interval '3 seconds', k) group by 1, 2, 3",
@@ -27,15 +28,19 @@ const QUERIES: [&str; 11] = [
     "select a.v, b.v w from a asof left join b on a.k = b.k and a.t >= b.t",
     "select v, lag(v, 2) over w, sum(v) over w, rank() over w from a window w as (partition by k order by t, v)",
     "select v, count(*) over (partition by k order by t range between interval '6 seconds' preceding and interval '3 seconds' following) from a",
+    "select k, tumble_end(t, interval '10 seconds'), sum(v) from a group by k, tumble(t, interval '10 seconds')",
+    "select hop_start(t, interval '4 seconds', interval '8 seconds'), sum(v) from a group by hop(t, interval '4 seconds', interval '8 seconds')",
+    "select k, session_end(t, interval '3 seconds'), count(*) from a group by k, session(t, interval '3 seconds')",
 ];
 
-fn definition(query: &str, columns: &str, emit: Emit) -> Definition {
+pub(super) fn definition(query: &str, columns: &str, emit: Emit) -> Definition {
     let relation = |name: &str| Relation {
         name: name.to_owned(),
         kind: RelationKind::Source,
         text: columns.to_owned(),
         inputs: vec![name.to_owned()],
         shape: Default::default(),
+        extended: Vec::new(),
     };
     let source = |(kind, name): (&str, &str)| ViewSource {
         written: json!([kind, name]),
@@ -55,7 +60,7 @@ fn definition(query: &str, columns: &str, emit: Emit) -> Definition {
 }
 
 /// The record has the view's time as its timestamp and offset.
-fn produce(view: &mut SimulatedView, topic: &str, key: i64, value: Option<Value>) {
+pub(super) fn produce(view: &mut SimulatedView, topic: &str, key: i64, value: Option<Value>) {
     let value = value.map(|value| value.to_string().into_bytes());
     let record = PartitionRecords::single(
         TopicPartition::new(topic, key as i32 % 2),
@@ -78,7 +83,7 @@ fn event(view: &mut SimulatedView, topic: &str, second: i64, delay: i64) {
     );
 }
 
-fn sorted_rows(view: &mut SimulatedView) -> Vec<String> {
+pub(super) fn sorted_rows(view: &mut SimulatedView) -> Vec<String> {
     let mut rows = Vec::from_iter(view.rows().unwrap().into_iter().map(str::to_owned));
     rows.sort();
     rows
@@ -110,7 +115,7 @@ fn closed_windows_equal_a_view_without_a_watermark() {
         event(closed, "b", 5100, 0);
         closed.now += 60 * SECOND;
         assert_eq!(sorted_rows(closed), sorted_rows(plain), "{query}");
-        assert!(closed.state_bytes() < 700, "{query} keeps {} bytes", closed.state_bytes());
+        assert!(closed.state().len() < 700, "{query} keeps {} bytes", closed.state().len());
     }
 }
 
@@ -181,4 +186,77 @@ fn alert_fires_after_its_hold_time_and_resolves_once() {
         [json!(["firing", 1, 125]), json!(["resolved", 1, 140])]
     );
     assert_eq!(events[0]["id"], events[1]["id"]);
+}
+
+#[test]
+fn ties_of_proctime_have_the_order_of_the_log() {
+    for query in [
+        "select distinct on (k) v from a order by k, p desc",
+        "select v from a qualify row_number() over (order by p desc) = 1",
+    ] {
+        let mut view =
+            SimulatedView::new(&definition(query, "(k int, v int, p as proctime())", Emit::Changes), 1, 2, 1)
+                .unwrap();
+        for value in [2, 9, 5] {
+            view.now += 1;
+            produce(&mut view, "a", 1, Some(json!({ "k": 1, "v": value })));
+        }
+        assert_eq!(sorted_rows(&mut view), [r#"{"v":5}"#], "{query}");
+    }
+}
+
+#[test]
+fn erasure_keeps_the_open_windows_of_other_people() {
+    let send = |view: &mut SimulatedView, people: &[&str], seconds: std::ops::Range<i64>| {
+        for second in seconds.step_by(2) {
+            view.now = second * SECOND;
+            for (topic, person) in people.iter().flat_map(|person| [("a", person), ("b", person)]) {
+                produce(
+                    view,
+                    topic,
+                    0,
+                    Some(json!({ "k": person, "data": { "v": second, "at": second * 1000 } })),
+                );
+            }
+        }
+        sorted_rows(view)
+    };
+    let has_person = |view: &SimulatedView| view.state().windows(3).any(|bytes| bytes == b"\x01x\0");
+
+    for query in [
+        QUERIES[0],
+        QUERIES[2],
+        &QUERIES[6].replace("select", "select a.k,"),
+        &QUERIES[9].replace("select", "select k,"),
+    ] {
+        let mut definition = definition(query, TIMED, Emit::OnWindowClose);
+        let columns = TIMED.replace("k int", "k text");
+        definition.relations.iter_mut().for_each(|relation| relation.text.clone_from(&columns));
+        definition.sources.iter_mut().for_each(|source| source.layout = stored_layout(&columns));
+        let [mut old, mut others] = [1, 2].map(|seed| SimulatedView::new(&definition, 2, 2, seed).unwrap());
+        let mut rows = send(&mut old, &["x", "y"], 1000..1026);
+        send(&mut others, &["y"], 1000..1026);
+
+        definition.sources.iter_mut().for_each(|source| source.is_inherited = true);
+        let mut heir = SimulatedView::new(&definition, 2, 2, 3).unwrap();
+        heir.inherit(&old, Some(&Erased)).expect(query);
+        assert!(has_person(&old) && !has_person(&heir), "{query}");
+
+        let circuit = super::compile(&definition).unwrap();
+        assert!(circuit.traces(&Erased), "{query}");
+        assert!(
+            !circuit.rows_of(&Erased)(
+                &json!({ &circuit.definition().shape.columns[2].0: "about x" }).to_string()
+            ),
+            "{query}"
+        );
+        rows.retain(|row| !circuit.rows_of(&Erased)(row));
+        let [later, expected] = [&mut heir, &mut others].map(|view| {
+            send(view, &["y"], 1026..1030);
+            send(view, &["z"], 2000..2030)
+        });
+        rows.extend(later);
+        rows.sort();
+        assert_eq!(rows, expected, "{query}");
+    }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use datafusion::arrow::array::ArrayRef;
-use ottla_sql_state::state::{Committed, SortKeys, StoreError};
+use ottla_sql_state::state::{Committed, SortKeys, StoreError, VectorMemory};
 use ottla_sql_state::views::{Circuit, Scan};
 
 use super::circuit::ViewCircuit;
@@ -96,9 +96,14 @@ pub(super) fn scan(
     circuit: &ViewCircuit,
     entries: &Committed,
     scan: &Scan,
+    memory: &Arc<VectorMemory>,
     each: &mut dyn FnMut(&[u8], Vec<u8>) -> bool,
 ) -> Result<bool> {
     require_rows(circuit)?;
+    if let (Some(search), Some([column])) = (&scan.search, scan.index.as_deref()) {
+        return super::nearest::scan(circuit, entries, (column, search, scan.count), memory, each);
+    }
+
     let space = circuit.result_space();
     let bound = |bound: &[u8]| if scan.index.is_some() { bound.to_vec() } else { space.key(bound) };
     let ranges: Vec<_> = scan.ranges.iter().map(|range| bound(&range.start)..bound(&range.end)).collect();

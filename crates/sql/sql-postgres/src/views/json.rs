@@ -32,7 +32,7 @@ pub(crate) fn type_json(data_type: &DataType) -> Value {
     }
 }
 
-fn read_type(json: &Value, context: &Context) -> Option<DataType> {
+pub(crate) fn read_type(json: &Value, context: &Context) -> Option<DataType> {
     if let Some(name) = json.as_str() {
         return context.type_named(name);
     }
@@ -102,7 +102,7 @@ fn write_text(out: &mut String, text: &str) {
     out.push('"');
 }
 
-fn write_cell(out: &mut String, cell: &Cell<'_>, zone: &Zone) {
+pub(crate) fn write_cell(out: &mut String, cell: &Cell<'_>, zone: &Zone) {
     match cell {
         Cell::Null => out.push_str("null"),
         Cell::Bool(value) => out.push_str(if *value { "true" } else { "false" }),
@@ -198,7 +198,7 @@ pub(super) fn read_objects<'a>(
     Ok((columns.into_iter().map(Builder::finish).collect::<Result<_>>()?, misfits))
 }
 
-fn read_cell<'a>(json: &'a str, data_type: &DataType) -> Option<Cell<'a>> {
+pub(crate) fn read_cell<'a>(json: &'a str, data_type: &DataType) -> Option<Cell<'a>> {
     let text = || if json.starts_with('"') { text_of(json) } else { None };
     let time = || IsoTime::parse(&text()?).map(IsoTime::micros);
     Some(match data_type {

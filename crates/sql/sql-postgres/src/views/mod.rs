@@ -26,6 +26,10 @@ pub(crate) mod index_statement;
 pub(crate) mod json;
 pub(crate) mod lookup;
 pub(crate) mod lookup_plan;
+mod model_calls;
+#[cfg(test)]
+mod model_tests;
+mod nearest;
 pub(crate) mod now;
 #[cfg(test)]
 mod operator_tests;

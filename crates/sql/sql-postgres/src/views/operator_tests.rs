@@ -228,7 +228,7 @@ fn state_that_lacks_rows_is_not_inherited() {
 
 /// The person `x` in the column `k`.
 #[derive(Debug)]
-struct Erased;
+pub(super) struct Erased;
 
 impl Person for Erased {
     fn identifier(&self, _: &ViewSource) -> Option<Identifier<'_>> {

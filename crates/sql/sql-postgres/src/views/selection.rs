@@ -83,15 +83,20 @@ impl Selection {
         condition(all, &DFSchema::try_from(schema(&self.table.fields)).ok()?).ok()
     }
 
-    /// The column of the view by which a key sorts.
-    fn sorted_column(&self, key: &SortExpr, plan: &LogicalPlan) -> Option<(String, SortOptions)> {
-        let value = self.resolve(&key.expr, plan)?;
-        let column = match &value {
+    /// The value by which a key sorts.
+    fn sorted_value(&self, key: &SortExpr, plan: &LogicalPlan) -> Option<Expr> {
+        match self.resolve(&key.expr, plan)? {
             // A double is sorted by such a key, in the same order as in an index.
-            Expr::ScalarFunction(call) if call.name() == "key" => call.args.first()?,
-            other => other,
-        };
-        Some((column.try_as_col()?.name.clone(), SortOptions::new(!key.asc, key.nulls_first)))
+            Expr::ScalarFunction(mut call) if call.name() == "key" => call.args.pop(),
+            other => Some(other),
+        }
+    }
+
+    fn sorted_column(&self, key: &SortExpr, plan: &LogicalPlan) -> Option<(String, SortOptions)> {
+        Some((
+            self.sorted_value(key, plan)?.try_as_col()?.name.clone(),
+            SortOptions::new(!key.asc, key.nulls_first),
+        ))
     }
 }
 
@@ -139,7 +144,9 @@ fn limited_view(plan: &LogicalPlan) -> Option<ViewTable> {
 
     let selection = Selection::of(input)?;
     let order = keys.iter().map(|key| selection.sorted_column(key, input)).collect();
-    let demand = Demand { count, order, condition: Some(selection.condition()?) };
+    let first = keys.first().filter(|key| key.asc && !key.nulls_first);
+    let search = first.and_then(|key| super::nearest::search_of(&selection.sorted_value(key, input)?));
+    let demand = Demand { count, search, order, condition: Some(selection.condition()?) };
     Some(selection.table.with_demand(demand))
 }
 

@@ -33,6 +33,8 @@ pub struct SimulatedView {
     rows: BTreeMap<Vec<u8>, String>,
     problems: Vec<String>,
     random: u64,
+    #[cfg(test)]
+    pub(super) model_inputs: Vec<String>,
     event_time: EventTime,
     /// The value of `now()`, in microseconds.
     pub now: i64,
@@ -95,6 +97,8 @@ impl SimulatedView {
             rows: BTreeMap::new(),
             problems: Vec::new(),
             random: seed,
+            #[cfg(test)]
+            model_inputs: Vec::new(),
             event_time,
             now: 0,
         })
@@ -180,6 +184,11 @@ impl SimulatedView {
             let mut output = view.step(state, self.now, usize::MAX).map_err(|failure| failure.0)?;
             self.in_flight.append(&mut output.exchanged);
             self.problems.append(&mut output.problems);
+            #[cfg(test)]
+            while let Some(request) = view.circuit.take_request() {
+                let answers = super::model_tests::answers(&request.inputs, &mut self.model_inputs);
+                view.circuit.answer(request, answers);
+            }
 
             if self.below(8) == 0 {
                 self.restart(number)?;
@@ -217,16 +226,21 @@ impl SimulatedView {
         Ok(())
     }
 
-    /// The size of the committed state.
     #[cfg(test)]
-    pub(super) fn state_bytes(&self) -> usize {
-        let mut bytes = 0;
-        for task in &self.tasks {
+    pub(super) fn stores(&self) -> Vec<ottla_sql_state::state::Committed> {
+        self.tasks.iter().map(|task| task.state.committed()).collect()
+    }
+
+    /// All keys and entries of the committed state.
+    #[cfg(test)]
+    pub(super) fn state(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        for entries in self.stores() {
             let add = &mut |key: &[u8], stored| {
-                bytes += key.len() + super::tree::content(stored).map_or(0, |content| content.len());
+                bytes.extend([key, &super::tree::content(stored).unwrap_or_default()].concat());
                 true
             };
-            task.state.committed().with_prefix(0, &[], add).unwrap();
+            entries.with_prefix(0, &[], add).unwrap();
         }
         bytes
     }

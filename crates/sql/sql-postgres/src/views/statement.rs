@@ -43,6 +43,7 @@ pub(crate) enum ViewStatement {
     /// Only checks the statement.
     ExplainRelation(RelationStatement),
     ShowCreate(String),
+    ShowModels,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -154,6 +155,7 @@ impl ViewStatement {
                 whole_name(rest).map(Self::Explain).ok_or_else(|| usage("EXPLAIN MATERIALIZED VIEW name"))
             }
             _ if is_explained => return None,
+["show", "models"] => Ok(Self::ShowModels),
             ["show", "create", "materialized", "view", ref rest @ ..]
             | ["show", "create", "source" | "table" | "view" | "alert", ref rest @ ..] => {
                 whole_name(rest).map(Self::ShowCreate).ok_or_else(|| usage("SHOW CREATE kind name"))
@@ -172,6 +174,9 @@ impl ViewStatement {
             ["subscribe", ref rest @ ..] => Self::subscribe(rest, &|range| text(range.start + 1..range.end + 1)).ok_or_else(|| {
                 usage("SUBSCRIBE name [WHERE condition] [WITH (snapshot = false, progress = true)], with the name of a materialized view")
             }),
+            ["create", "index", ..] if words.windows(2).any(|pair| matches!(pair, ["using", "hnsw" | "ivfflat"])) => {
+                Err(QueryError::new(code::UNSUPPORTED, "vectors need no index; a materialized view with a key searches them in memory"))
+            }
             _ => IndexStatement::read(words)?.map(Self::Index),
         })
     }
@@ -247,6 +252,7 @@ impl ViewStatement {
             | Self::Explain(_)
             | Self::ExplainRelation(_)
             | Self::ShowCreate(_)
+            | Self::ShowModels
             | Self::Subscribe { .. } => None,
         }
     }

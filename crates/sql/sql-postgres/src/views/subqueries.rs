@@ -210,6 +210,13 @@ impl Rewriter {
         let (summary, value) = self.summary(subplan, &call.get_type(rows.schema())?)?;
         let (mut summary, mut terms) = (self.without_limits(summary)?, Vec::new());
         if !arguments.is_empty() {
+            if crate::models::is_called_in(rows) || arguments.iter().any(crate::models::has_call) {
+                return Err(refusal(
+                    "a subquery that depends on the answers of a model",
+                    "the model would be called twice; make a view of its answers first",
+                ));
+            }
+
             let is_of_base = call.column_refs().iter().all(|column| base.schema().has_column(column));
             let (values, columns) = self.renamed(if is_of_base { base } else { rows }, arguments)?;
             let domain = Domain {

@@ -14,10 +14,13 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, LogicalPlan, LogicalPlanBuilder, TableProviderFilterPushDown, TableType, ident,
 };
 use datafusion::physical_plan::ExecutionPlan;
+use ottla_sql_state::state::Order;
+use ottla_sql_state::views::Scan;
 
 use super::access::{self, Access, Demand};
 use super::client::{ViewClient, ViewDescription};
 use super::json::{Fields, fields_named, fields_of, read_objects};
+use super::nearest::distance_of;
 use crate::dialect::plans;
 use crate::error::Result;
 use crate::functions::call::of_arrays;
@@ -103,6 +106,34 @@ impl ViewTable {
                 let source = access.scan.index.map(|columns| format!("view_index[{}]", columns.join(", ")));
                 return Some((source.unwrap_or_else(|| "view_store".to_owned()), rows));
             }
+        }
+        Some(("view_nearest".to_owned(), self.nearest_rows(demand?).await?))
+    }
+
+    /// `None` if the rows with a distance are too few, or those that the query must test are too many.
+    async fn nearest_rows(&self, demand: &Demand) -> Option<Vec<String>> {
+        let (column, search) = demand.search.as_ref()?;
+        let mut scan = Scan {
+            index: Some(vec![column.clone()]),
+            ranges: Vec::new(),
+            order: Order::LowestFirst,
+            count: demand.count.saturating_add(1),
+            search: Some(search.clone()),
+        };
+        while scan.count <= SCANNED_ROWS_MAX {
+            let mut rows = ViewClient(&self.cluster).scan(&self.view, &scan).await.ok()??;
+            let is_all = rows.len() < scan.count;
+
+            // The other keys order the rows that tie with the last one, and the scan may lack some of those.
+            let distance = |row: &String| distance_of(row.as_bytes(), column, search);
+            let last = distance(rows.last()?).filter(|_| !is_all && demand.order.len() > 1);
+            while rows.pop_if(|row| distance(row) == last).is_some() {}
+
+            let is_enough = demand.is_met(&rows, &self.fields, demand.order.len()).ok()?;
+            if is_enough || is_all {
+                return is_enough.then_some(rows);
+            }
+            scan.count *= SCAN_GROWTH / 2;
         }
         None
     }
@@ -211,6 +242,7 @@ impl TableProvider for ViewTable {
             count,
             order: Vec::new(),
             condition: None,
+            search: None,
         });
         let mut source = "view_row".to_owned();
         let mut records = Arc::clone(&self.records);

@@ -14,8 +14,8 @@ use ottla_service::ServiceClient;
 use ottla_sql_state::Failure;
 use ottla_sql_state::state::State;
 use ottla_sql_state::views::{
-    CLOCK_TOLERANCE, Circuit as _, CircuitTask, Event, LEFT_OUT, Progress, Staleness, Step, Stepped,
-    ViewSource,
+    Answer, CLOCK_TOLERANCE, Circuit as _, CircuitTask, Event, LEFT_OUT, ModelRequest, Progress, Staleness,
+    Step, Stepped, ViewSource,
 };
 
 use super::changes::Changes;
@@ -23,8 +23,9 @@ use super::circuit::{Node, ViewCircuit, Work};
 use super::codec::{Reader, damaged, write_integer, write_part};
 use super::delta::{Delta, Failures, batch, guarded};
 use super::frontier::Watermarks;
+use super::operators::inference::Inference;
 use super::operators::latest::MARKERS;
-use super::operators::{Context, Inbox, Place, Router};
+use super::operators::{Context, Inbox, Place, Router, state_copy};
 use super::source::{Decoded, SourceReader};
 use super::tree::{Entries as _, Space, Store};
 use crate::error::Result;
@@ -180,7 +181,8 @@ impl ViewTask {
     }
 
     fn take_step(&mut self, step: &mut Step<'_>) -> Result<Stepped> {
-        let (store, staleness) = (Store::new(step.state), step.progress.staleness);
+        let mut store = Store::new(step.state);
+        let staleness = step.progress.staleness;
         if self.backlog_entries.is_none() {
             self.load(&store, step.progress)?;
         }
@@ -188,7 +190,8 @@ impl ViewTask {
         let input = resumed.is_none().then(|| self.queue.pop_front()).flatten();
         let starts = !step.progress.has_started;
         let was_set_back = self.next_tick != i64::MAX && step.now + CLOCK_TOLERANCE < self.next_tick;
-        let ticks = resumed.is_none() && (step.now >= self.next_tick || was_set_back);
+        let is_copying = step.progress.is_inheriting && self.circuit.has_watermark();
+        let ticks = resumed.is_none() && !is_copying && (step.now >= self.next_tick || was_set_back);
         let mut stepped = match &input {
             Some(_) => Stepped::Input,
             None if starts || resumed.is_some() || staleness != step.progress.staleness => Stepped::Work,
@@ -206,12 +209,27 @@ impl ViewTask {
                 }
                 read = self.accept(decoded, step.progress, &mut step.problems)?
             }
-            Some(Input::Exchanged(chunks)) => chunks.iter().try_for_each(|chunk| self.deliver(chunk))?,
+            Some(Input::Exchanged(chunks)) => {
+                chunks.iter().try_for_each(|chunk| match chunk.strip_prefix(&[state_copy::COPIED]) {
+                    Some(message) => state_copy::apply(&mut store, message),
+                    None => self.deliver(chunk),
+                })?
+            }
             None => {}
         }
         let (progress, records, now) = (&mut *step.progress, &mut step.records, step.now);
-        let mut pass =
-            Pass { store, progress, records, now, starts, ticks, failures: Failures::default(), outgoing };
+        // A copy of the state has the rows that need no input.
+        let is_fresh = starts && !(self.circuit.has_watermark() && self.circuit.definition.inherits());
+        let mut pass = Pass {
+            store,
+            progress,
+            records,
+            now,
+            starts: is_fresh,
+            ticks,
+            failures: Failures::default(),
+            outgoing,
+        };
         let circuit = Arc::clone(&self.circuit);
         let topic = read
             .first()
@@ -239,7 +257,7 @@ impl ViewTask {
         pass.progress.has_started = true;
         pass.progress.inputs += i64::from(stepped == Stepped::Input);
         pass.progress.left_out = pass.progress.left_out.wrapping_add(pass.failures.weight);
-        let record = pass.failures.record.map(|record| {
+        let record = pass.failures.record.filter(|_| !topic.is_empty()).map(|record| {
             format!(", in partition {} of {topic} at offset {}", self.place.number, record.offset)
         });
         step.problems.extend(
@@ -412,6 +430,16 @@ impl CircuitTask for ViewTask {
 
     fn receive(&mut self, values: &mut dyn Iterator<Item = &[u8]>) {
         self.queue.push_back(Input::Exchanged(values.map(<[u8]>::to_vec).collect()));
+    }
+
+    fn take_request(&mut self) -> Option<ModelRequest> {
+        let node = self.inboxes.iter().position(|inbox| !inbox.requests.is_empty())?;
+        let signature = (*self.circuit.nodes[node].operator::<Inference>()?.call.model).clone();
+        Some(ModelRequest { node, signature, inputs: self.inboxes[node].requests.drain(..).collect() })
+    }
+
+    fn answer(&mut self, request: ModelRequest, answers: Vec<Answer>) {
+        self.inboxes[request.node].answers.extend(request.inputs.into_iter().zip(answers));
     }
 
     fn step(&mut self, step: &mut Step<'_>) -> Result<Stepped, Failure> {

@@ -123,6 +123,12 @@ impl PendingViews {
         })
     }
 
+    pub(crate) fn creates_model(&self) -> bool {
+        self.statements.iter().any(|statement| {
+            matches!(statement, ViewStatement::Relation(RelationStatement::Model { drops: false, .. }))
+        })
+    }
+
     pub(crate) const fn has_records(&self) -> bool {
         self.record_bytes > 0
     }
@@ -170,6 +176,7 @@ impl PendingViews {
             | ViewStatement::Relation(RelationStatement::Create(CreateRelation { replaces, .. })) => {
                 !replaces
             }
+            ViewStatement::Relation(RelationStatement::Model { drops, .. }) => !drops,
             other => matches!(other, ViewStatement::Index(IndexStatement::Create(_))),
         };
         self.statements

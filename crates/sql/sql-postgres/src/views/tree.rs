@@ -82,6 +82,12 @@ pub(super) fn content(mut stored: Stored) -> Result<Arc<[u8]>> {
 pub(super) struct Space(pub(super) usize, pub(super) usize);
 
 impl Space {
+    /// The collection of a key in the store.
+    pub(super) fn of(key: &[u8]) -> Option<Self> {
+        let [node, collection] = key.as_chunks().0.first_chunk()?.map(u16::from_be_bytes);
+        Some(Self(node.into(), collection.into()))
+    }
+
     /// The key in the store. Its fifth byte has the bit 1 for a hash, and the bit 2 for a page below a root.
     pub(super) fn key(self, key: &[u8]) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(8 + key.len().min(KEY_BYTES_MAX));
@@ -131,8 +137,7 @@ impl Space {
         mut visit: impl FnMut(&[u8], &[u8]) -> Result<()>,
     ) -> Result<()> {
         self.each_entry(entries, |_, bytes| {
-            let page = Page::read(bytes)?;
-            page.items.iter().filter(|_| page.level == 0).try_for_each(|(item, value)| visit(item, value))
+            leaf_items(bytes)?.into_iter().try_for_each(|(item, value)| visit(item, value))
         })
     }
 
@@ -157,7 +162,8 @@ type Take<'a> = dyn FnMut(&[u8], &[u8]) -> Result<()> + 'a;
 type Edit<'a> = dyn FnMut(usize, &[u8], &mut Vec<u8>) -> Result<()> + 'a;
 
 pub(super) struct Tree {
-    root: Vec<u8>,
+    /// Its key in the store.
+    pub(super) root: Vec<u8>,
 }
 
 struct Page<'a> {
@@ -387,6 +393,11 @@ impl Tree {
         }
         Ok(new)
     }
+}
+
+/// The items of a page with their values; none if it only has other pages below it.
+pub(super) fn leaf_items(page: &[u8]) -> Result<Vec<(&[u8], &[u8])>> {
+    Page::read(page).map(|page| if page.level == 0 { page.items } else { Vec::new() })
 }
 
 /// The first number of a value, or 0 if there is no value.

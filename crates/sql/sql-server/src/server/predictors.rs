@@ -53,7 +53,8 @@ pub(super) fn check_replacement(
             )
         }
         (Some(old), Some(new)) => {
-            let users = users(engine, &name.text, |_| true);
+            let mut users = users(engine, &name.text, |_| true);
+            users.extend(super::views::models::users(engine, &name.text).into_iter().map(|(view, _)| view));
             if users.is_empty() {
                 return Ok(());
             }

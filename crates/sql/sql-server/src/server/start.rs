@@ -158,6 +158,9 @@ impl PlannedQuery {
     /// The rights that the owner must have.
     pub(super) fn needs(&self, catalogue: &Catalogue) -> Needs {
         let mut needs = Needs::of(&self.planned.plan, catalogue);
+        needs.models.extend(
+            self.view.iter().flat_map(|view| &view.definition.models).map(|model| model.name.clone()),
+        );
         let topic = &self.sink.source.topic;
         if !self.sink.source.is_source {
             needs.writes.push(topic.clone());

@@ -14,7 +14,7 @@ use super::checks::{check_result, result_warnings, source_warnings};
 use super::commands::Command;
 use super::engine::{Engine, Running};
 use super::start::{PlannedQuery, plan_query};
-use super::{embeddings, inference, predictors};
+use super::{embeddings, inference, predictors, views};
 use crate::rights::Rights;
 
 /// A statement that can be written to the command topic.
@@ -187,6 +187,8 @@ fn validate_create_model(
             predictors::check_replacement(engine, catalogue, name, predictors::file_of(command).as_ref())?;
             let mut valid = catalogue_command(format!("model/`{}`/create", name.text));
             let Some(definition) = definition else { return Ok(Some(valid)) };
+            views::models::check_replacement(engine, &definition)
+                .map_err(|message| StatementError::new(name.at, message))?;
             for (id, query) in engine.running.lock().iter() {
                 let checked = engine.models.check_replacement(&definition, id, &query.plan.models);
                 checked.map_err(|message| StatementError::new(name.at, message))?;
@@ -212,6 +214,13 @@ fn validate_drop_model(
         let message = format!("the model {} does not exist; SHOW MODELS lists them", name.text);
         return if if_exists { Ok(None) } else { Err(StatementError::new(name.at, message)) };
     }
+    if let Some((view, _)) = views::models::users(engine, &name.text).first() {
+        return Err(StatementError::new(
+            name.at,
+            format!("{} is in use by the view {view}: drop or replace that first", name.text),
+        ));
+    }
+
     let running = engine.running.lock();
     let uses_it = |query: &Running| {
         query.plan.models.iter().any(|call| engine.models.uses(call, &name.text))

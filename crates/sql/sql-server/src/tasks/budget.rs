@@ -14,7 +14,7 @@ pub(crate) struct Budget {
     runners: AtomicU64,
     /// What pull queries have reserved.
     pulled: AtomicU64,
-    pub(super) vectors: Arc<VectorMemory>,
+    pub(crate) vectors: Arc<VectorMemory>,
 }
 
 /// With less, a runner would spend its time on commits and pauses.

@@ -146,7 +146,13 @@ impl Push {
             problems: PushProblems::default(),
         };
         let topic = Some(self.planned.from.topic.clone()).filter(|_| inputs == 1);
-        let asker = Arc::new(Asker { service: self.service, query: self.id, topic, partition: 0 });
+        let asker = Arc::new(Asker {
+            service: self.service,
+            query: self.id,
+            topic,
+            partition: 0,
+            hides_texts: false,
+        });
         while !rows.is_closed() {
             if self.ends_at_latest && ends.is_empty() {
                 break;

@@ -653,6 +653,7 @@ impl RunnerTasks {
             query: job.query_id.clone(),
             topic: Some(job.topics[0].clone()).filter(|_| job.topics.len() == 1),
             partition: number,
+            hides_texts: false,
         });
         let answered = job.models.answer(&asker, &job.recent, &job.plan.models, rows);
         tokio::pin!(answered);

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize};
 use std::sync::{Arc, OnceLock, Weak};
 
 use ottla_service::ServiceClient;
+use ottla_sql::models::BoundModel;
 use ottla_sql_state::views::{Circuit, Compile, Definition, Person, RowCodec, ViewSource};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OnceCell, RwLock, oneshot};
@@ -19,6 +20,9 @@ pub(crate) const STUCK: &str = "the view cannot go on: ";
 /// The records of one poll.
 pub(super) const RECORDS_MAX: usize = 8192;
 
+/// The records of a step with a language model. Each commit stores those that still wait for it.
+const MODEL_RECORDS_MAX: usize = 256;
+
 #[derive(Debug)]
 pub(crate) struct ViewJob {
     pub(crate) definition: Definition,
@@ -26,6 +30,9 @@ pub(crate) struct ViewJob {
     pub(crate) tasks: i32,
     /// Has the rights of the owner.
     pub(super) registry: Option<ServiceClient>,
+    pub(super) models: Vec<BoundModel>,
+    /// The job with its stores, in which a replacement finds the answers of models.
+    pub(super) running: Mutex<Weak<super::Job>>,
     codec: OnceLock<RowCodec>,
     compile: Option<Compile>,
     circuit: OnceCell<Result<Arc<dyn Circuit>, String>>,
@@ -49,6 +56,8 @@ pub(crate) struct ViewJob {
     /// The person whom a build that inherits its state must leave out, and whether this build has done so.
     pub(crate) erased: Mutex<Option<Arc<dyn Person>>>,
     pub(crate) has_erased: AtomicBool,
+    /// Whether an erasure rebuilds it. The rows that wait for a model may then be those of the person.
+    pub(crate) is_being_erased: AtomicBool,
     /// By partition, the end of the view's topic before the build wrote its rows in this process.
     pub(crate) published_from: Mutex<BTreeMap<i32, i64>>,
     /// Why a conversion of state has failed, to this build or from it.
@@ -95,11 +104,13 @@ pub(crate) async fn compiled(
 impl ViewJob {
     pub(crate) fn new(
         definition: Definition,
+        models: Vec<BoundModel>,
         tasks: i32,
         compile: Option<Compile>,
         registry: Option<ServiceClient>,
         runners: usize,
     ) -> Self {
+        let records = if definition.has_language_model() { MODEL_RECORDS_MAX } else { RECORDS_MAX };
         let commits = (0..runners).map(|_| RwLock::default()).collect();
         Self {
             definition,
@@ -107,7 +118,9 @@ impl ViewJob {
             registry,
             compile,
             circuit: OnceCell::new(),
-            records_at_once: RECORDS_MAX.into(),
+            records_at_once: records.into(),
+            models,
+            running: Mutex::default(),
             turn: Mutex::new(Turn::Later),
             rebuild: Mutex::default(),
             is_irreplaceable: AtomicBool::new(false),
@@ -122,6 +135,7 @@ impl ViewJob {
             published_from: Mutex::default(),
             conversion_error: Mutex::default(),
             has_erased: AtomicBool::new(false),
+            is_being_erased: AtomicBool::new(false),
             codec: OnceLock::new(),
             commits,
             requests: Requests::default(),

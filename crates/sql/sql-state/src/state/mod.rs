@@ -26,7 +26,7 @@ pub use self::disk::StateDirectory;
 pub use self::memory::Memory;
 pub use self::sorted_indexes::{SORT_KEY_BYTES_MAX, SortKeys, VisitRow, prefix_range};
 pub use self::task_state::{Change, TaskState};
-pub use self::vector_index::{VectorIndex, VectorMemory};
+pub use self::vector_index::{Nearest, VectorIndex, VectorMemory};
 use crate::Value;
 
 /// The number of a store in its task.

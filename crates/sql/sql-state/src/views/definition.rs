@@ -3,7 +3,7 @@
 use ottla_view_formats::{Format, RowSchema};
 use serde_json::{Map, Value, json};
 
-use super::Relation;
+use super::{ModelSignature, Relation};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Definition {
@@ -23,6 +23,7 @@ pub struct Definition {
     pub sources: Vec<ViewSource>,
     /// The declared sources and plain views that it reads, as they were at its creation.
     pub relations: Vec<Relation>,
+    pub models: Vec<ModelSignature>,
     pub emit: Emit,
     pub rules: BuildRules,
     /// The rest follows from the fields above.
@@ -117,6 +118,8 @@ pub struct Shape {
     pub schemas: Vec<RowSchema>,
     /// The `jsonb` columns that are arrays of a captured table, each with the type of its items.
     pub arrays: Map<String, Value>,
+    /// The columns of embeddings, each with its [space](ModelSignature::space).
+    pub vectors: Map<String, Value>,
 }
 
 impl Definition {
@@ -129,6 +132,10 @@ impl Definition {
             }
         }
         topics
+    }
+
+    pub fn has_language_model(&self) -> bool {
+        self.models.iter().any(|model| model.usage.function.is_expensive())
     }
 
     /// Whether the build takes over any state of its predecessor.
@@ -172,6 +179,7 @@ impl Definition {
             "hops": self.hops,
             "relations": self.relations.iter().map(Relation::to_json).collect::<Value>(),
             "emit": self.emit.to_json(),
+            "models": self.models.iter().map(ModelSignature::to_json).collect::<Value>(),
             "writesDifferences": self.rules.writes_differences,
             "needsSnapshots": self.rules.needs_snapshots,
             "keepsNullKeys": self.rules.keeps_null_keys,
@@ -212,6 +220,12 @@ impl Definition {
             value_format: json["valueFormat"].as_str().and_then(Format::named),
             session: json["session"].clone(),
             relations: Relation::list_from_json(&json["relations"]),
+            models: json["models"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .map(ModelSignature::from_json)
+                .collect::<Option<_>>()?,
             emit: Emit::from_json(&json["emit"])?,
             rules: BuildRules {
                 writes_differences: json["writesDifferences"] == true,
@@ -257,9 +271,12 @@ impl ViewSource {
 impl Shape {
     pub fn to_json(&self) -> Value {
         let mut json = json!({ "columns": self.columns, "key": self.key });
-        // The text without these two is part of a fingerprint.
+        // The text without these members is part of a fingerprint.
         if !self.arrays.is_empty() {
             json["arrays"] = self.arrays.clone().into();
+        }
+        if !self.vectors.is_empty() {
+            json["vectors"] = self.vectors.clone().into();
         }
         if !self.schemas.is_empty() {
             json["schemas"] = self.schemas.iter().map(RowSchema::to_json).collect();
@@ -273,6 +290,7 @@ impl Shape {
             columns,
             key: serde_json::from_value(json["key"].clone()).ok()?,
             schemas: RowSchema::of_shape(json)?,
+            vectors: json["vectors"].as_object().cloned().unwrap_or_default(),
             arrays: json["arrays"].as_object().cloned().unwrap_or_default(),
         })
     }
@@ -281,6 +299,7 @@ impl Shape {
     pub fn extends(&self, older: &Self) -> bool {
         self.key == older.key
             && self.schemas == older.schemas
+            && older.vectors.iter().all(|(column, space)| self.vectors.get(column) == Some(space))
             && older.columns.iter().all(|column| self.columns.contains(column))
     }
 

@@ -41,6 +41,11 @@ impl EventTime {
         })
     }
 
+    /// The start of the keys under which it is stored.
+    pub fn prefix() -> Vec<u8> {
+        Collection::Watermarks.key(&[])
+    }
+
     pub fn store(&self, state: &mut dyn State) {
         for (source, watermark) in &self.sources {
             let bytes = watermark.to_json().to_string().into_bytes();

@@ -7,6 +7,7 @@ mod definition;
 mod epoch;
 mod event_time;
 mod local;
+mod model;
 mod outbox;
 mod person;
 mod progress;
@@ -29,14 +30,15 @@ pub use self::definition::{BuildRules, Definition, Emit, Shape, Truncation, View
 pub use self::epoch::{TaskOutput, ViewTask};
 pub use self::event_time::{EventTime, TimedSource};
 pub use self::local::{FoundRow, LocalViews, RowKey, RowSource};
+pub use self::model::{Answer, ModelFunction, ModelRequest, ModelSignature, ModelUse};
 pub use self::outbox::published_row;
 pub use self::person::{Identifier, Person};
 pub use self::progress::{EpochPhase, Progress, Staleness};
 pub use self::relation::{Relation, RelationKind};
-pub use self::scan::Scan;
+pub use self::scan::{Scan, VectorSearch};
 pub use self::watermark::{Event, NO_TIME, WatermarkRule};
 use crate::Failure;
-use crate::state::{Committed, SortKeys, State};
+use crate::state::{Committed, SortKeys, State, VectorMemory};
 
 /// How the id of a view's query begins. The name of the view and a random part follow.
 pub const QUERY_PREFIX: &str = "MV_";
@@ -115,6 +117,9 @@ pub trait Circuit: Any + Debug + Send + Sync {
     /// Whether the searched field tells all that it inherits of a person from the rest.
     fn traces(&self, person: &dyn Person) -> bool;
 
+    /// Whether one of its columns is the searched field.
+    fn shows(&self, person: &dyn Person) -> bool;
+
     /// A test whether a row in the view's topic is a person's.
     fn rows_of<'a>(&'a self, person: &'a dyn Person) -> Box<dyn Fn(&str) -> bool + Send + Sync + 'a>;
 
@@ -128,6 +133,9 @@ pub trait Circuit: Any + Debug + Send + Sync {
     /// The row with this key of a record, among the entries of a task.
     fn row(&self, entries: &Committed, progress: &Progress, key: &[u8]) -> Result<StoredRow, Failure>;
 
+    /// The result that a task has stored for this input of a model.
+    fn stored_answer(&self, entries: &Committed, signature: &ModelSignature, input: &str) -> Option<String>;
+
     /// The definition of an index on these columns. The error says why there can be none.
     fn index(&self, columns: &[String]) -> Result<Arc<dyn SortKeys>, Failure>;
 
@@ -137,6 +145,7 @@ pub trait Circuit: Any + Debug + Send + Sync {
         &self,
         entries: &Committed,
         scan: &Scan,
+        memory: &Arc<VectorMemory>,
         each: &mut dyn FnMut(&[u8], Vec<u8>) -> bool,
     ) -> Result<bool, Failure>;
 
@@ -187,6 +196,11 @@ pub trait CircuitTask: Debug + Send + Sync {
 
     /// Queues the values of records in the repartition topic as one input.
     fn receive(&mut self, values: &mut dyn Iterator<Item = &[u8]>);
+
+    /// What its backlog waits for. The steps continue when it has the [answers](Self::answer).
+    fn take_request(&mut self) -> Option<ModelRequest>;
+
+    fn answer(&mut self, request: ModelRequest, answers: Vec<Answer>);
 
     /// Does a limited amount of work.
     fn step(&mut self, step: &mut Step<'_>) -> Result<Stepped, Failure>;

@@ -22,6 +22,11 @@ pub trait Person: Debug + Send + Sync {
     /// Whether a whole key or field is the person's.
     fn is(&self, text: &str) -> bool;
 
+    /// Whether a column of integers would show the person's value as it is searched.
+    fn fits_integers(&self) -> bool {
+        true
+    }
+
     /// Whether a text certainly names the person.
     fn is_named_in(&self, text: &str) -> bool;
 }

@@ -14,6 +14,8 @@ pub struct Relation {
     pub inputs: Vec<String>,
     /// Its columns at its creation, for the catalogs.
     pub shape: Shape,
+    /// The earlier texts of a source to which it only adds columns.
+    pub extended: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,8 +46,16 @@ impl Relation {
         self.inputs.first().filter(|_| self.kind != RelationKind::View).map(String::as_str)
     }
 
+    /// Whether a view that was planned with the older definition is still right.
+    pub fn extends(&self, older: &Self) -> bool {
+        self.name == older.name && (self.text == older.text || self.extended.contains(&older.text))
+    }
+
     pub fn to_json(&self) -> Value {
-        json!({ "name": self.name, "kind": self.kind.name(), "text": self.text, "inputs": self.inputs, "shape": self.shape.to_json() })
+        json!({
+            "name": self.name, "kind": self.kind.name(), "text": self.text, "inputs": self.inputs, "shape": self.shape.to_json(),
+            "extended": self.extended,
+        })
     }
 
     pub fn from_json(json: &Value) -> Option<Self> {
@@ -54,6 +64,7 @@ impl Relation {
             kind: RelationKind::named(json["kind"].as_str()?)?,
             text: json["text"].as_str()?.to_owned(),
             inputs: serde_json::from_value(json["inputs"].clone()).ok()?,
+            extended: serde_json::from_value(json["extended"].clone()).unwrap_or_default(),
             shape: Shape::from_json(&json["shape"])?,
         })
     }

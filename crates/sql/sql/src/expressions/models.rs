@@ -1,5 +1,7 @@
 //! Columns that a model fills: `AI_COMPLETE`, `AI_CLASSIFY` and `AI_EMBEDDING`.
 
+use ottla_sql_state::views::ModelFunction;
+
 use super::compile::{Compiled, compile};
 use super::scope::Scope;
 use crate::parser::ast::{ColumnDefinition, ColumnRole};
@@ -27,6 +29,60 @@ pub struct ModelCall {
     pub task: ModelTask,
     /// The name of the model; `None` if it comes from the records.
     pub model: Option<String>,
+}
+
+impl ModelTask {
+    /// The task of a function of PostgreSQL's dialect.
+    pub(crate) fn of(function: &ModelFunction) -> Result<Self> {
+        let text = |text: &String| Expr::new(ExprKind::Text(text.clone()), 0);
+        match function {
+            ModelFunction::Complete => Ok(Self::Complete),
+            ModelFunction::Embed => Ok(Self::Embed),
+            ModelFunction::Extract(result) => answer_type(&text(&respelled(result))).map(Self::Extract),
+            ModelFunction::Classify(labels) => {
+                labels_of(&Expr::new(ExprKind::Array(labels.iter().map(text).collect()), 0))
+                    .map(Self::Classify)
+            }
+            ModelFunction::Predict => {
+                Err(StatementError::new(0, "ml_predict needs a model with provider = 'onnx'"))
+            }
+        }
+    }
+
+    pub(crate) fn result_type(&self) -> SqlType {
+        match self {
+            Self::Complete | Self::Classify(_) => SqlType::Varchar,
+            Self::Extract(answer) => answer.clone(),
+            Self::Embed => SqlType::Array(Box::new(SqlType::Double)),
+        }
+    }
+}
+
+/// Replaces PostgreSQL's names in the text of a type. Each stands just before a comma or a bracket.
+fn respelled(written: &str) -> String {
+    const ENDS: [char; 3] = [',', '>', '('];
+    const NAMES: [(&str, &str); 8] = [
+        ("text", "VARCHAR"),
+        ("bool", "BOOLEAN"),
+        ("int4", "INT"),
+        ("int8", "BIGINT"),
+        ("float", "DOUBLE"),
+        ("float8", "DOUBLE"),
+        ("precision", ""),
+        ("numeric", "DECIMAL"),
+    ];
+
+    let respell = |part: &str| {
+        let (words, end) = part.split_at(part.trim_end_matches(ENDS).trim_end().len());
+        let (start, last) = words.split_at(words.trim_end_matches(char::is_alphanumeric).len());
+        [
+            start,
+            NAMES.iter().find(|(name, _)| name.eq_ignore_ascii_case(last)).map_or(last, |(_, own)| own),
+            end,
+        ]
+        .concat()
+    };
+    written.split_inclusive(ENDS).map(respell).collect()
 }
 
 /// The task of the function with this name; `None` if it calls no model.
@@ -67,11 +123,7 @@ pub(crate) fn model_request(
     let name = if let ExprKind::Text(name) = &model.kind { Some(name.clone()) } else { None };
     let (model, text) =
         (compile(model, scope)?.cast_to(&SqlType::Varchar), compile(text, scope)?.cast_to(&SqlType::Varchar));
-    let answer = match &task {
-        ModelTask::Complete | ModelTask::Classify(_) => SqlType::Varchar,
-        ModelTask::Extract(answer) => answer.clone(),
-        ModelTask::Embed => SqlType::Array(Box::new(SqlType::Double)),
-    };
+    let answer = task.result_type();
     let request =
         Compiled::new(answer, move |cells| Ok(Value::Struct(vec![model.eval(cells)?, text.eval(cells)?])));
     Ok(Some((request, ModelCall { column, task, model: name })))

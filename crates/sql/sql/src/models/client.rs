@@ -256,7 +256,10 @@ impl Models {
             }
         }
         let give_up = Instant::now() + ROWS_LIMIT;
-        let asked = groups.into_iter().map(|group| {
+        let asked = groups.into_iter().map(|mut group| {
+            if asker.partition < 0 {
+                group.priority = Priority::Interactive;
+            }
             let (models, asker, recent) = (Arc::clone(self), Arc::clone(asker), Arc::clone(recent));
             let questions = Arc::clone(&questions);
             self.runtime.spawn(async move { models.ask(group, &asker, &recent, &questions, give_up).await })
@@ -298,6 +301,7 @@ impl Models {
                 query: PULL_QUERY.to_owned(),
                 topic: None,
                 partition: -1,
+                hides_texts: false,
             };
             let _ = sender.send(models.ask(group, &asker, &Recent::default(), &[question], give_up).await);
         });

@@ -8,6 +8,7 @@
 
 mod apis;
 mod audit;
+mod bound;
 mod client;
 mod config;
 mod definition;
@@ -22,6 +23,7 @@ mod server;
 mod spending;
 
 pub use self::audit::AuditTopic;
+pub use self::bound::BoundModel;
 pub use self::client::Models;
 pub use self::config::ModelConfig;
 pub use self::definition::{Audit, Definition};

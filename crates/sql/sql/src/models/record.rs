@@ -15,7 +15,10 @@ pub struct Asker {
     pub query: String,
     /// The topic of the row; `None` if the query reads several.
     pub topic: Option<String>,
+    /// It is -1 for a query whose user waits.
     pub partition: i32,
+    /// Whether the audit topic gets only hashes, since an erasure could not tell whose record a text comes from.
+    pub hides_texts: bool,
 }
 
 /// The final answer to a question.
@@ -48,7 +51,7 @@ pub(crate) fn hash_of(request: &Request) -> String {
 
 /// What the audit topic has for a call.
 pub(crate) fn to_json(definition: &Definition, asker: &Asker, call: &Call, time: &str) -> Json {
-    let keeps_text = definition.audit == Audit::Full;
+    let keeps_text = definition.audit == Audit::Full && !asker.hides_texts;
     let (answer, error) = match &call.outcome {
         Outcome::Answer(answer) if keeps_text => (to_answer(answer), Json::Null),
         Outcome::Answer(_) => (Json::Null, Json::Null),
@@ -103,7 +106,13 @@ mod tests {
 
     fn asker() -> Asker {
         let topic = Some("notes".to_owned());
-        Asker { service: "default_".to_owned(), query: "CSAS_SHORT_3".to_owned(), topic, partition: 2 }
+        Asker {
+            service: "default_".to_owned(),
+            query: "CSAS_SHORT_3".to_owned(),
+            topic,
+            partition: 2,
+            hides_texts: false,
+        }
     }
 
     fn call(outcome: Outcome) -> Call {

@@ -177,7 +177,7 @@ impl Predictor {
         Ok(())
     }
 
-    pub(super) fn predict(&self, row: Vec<Value>) -> std::result::Result<Value, String> {
+    pub(crate) fn predict(&self, row: Vec<Value>) -> std::result::Result<Value, String> {
         let loaded = self.loaded.read().as_ref().map(|(_, loaded)| Arc::clone(loaded));
         loaded.ok_or("the model is not loaded")?.predict(row)
     }

@@ -176,7 +176,7 @@ async fn forget(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), 
     if preview["hasExpiredSources"] == true {
         writeln!(
             console.out(),
-            "Materialized views have rows of expired records. Their state is searched during the erasure."
+            "Some materialized views are not rebuilt from their sources. Their state is searched during the erasure."
         )?;
     } else if order.count() + derived == 0 {
         let hint = "Nothing matches. Check the spelling of topics and paths; the items of a list need [*], as in items[*].id=42.";

@@ -15,7 +15,8 @@ use super::accumulator::{Accumulated, Call};
 use super::aggregate::{Aggregate, INHERITED};
 use super::alert::{self, Alert, Episode};
 use super::clock::Clock;
-use super::erasure::{Role, Trace};
+use super::erasure::{Purpose, Role, Trace};
+use super::inference::Inference;
 use super::join::Join;
 use super::latest::{Latest, MARKERS, ROWS};
 use super::result::{Keys, ViewRows};
@@ -33,7 +34,7 @@ use crate::views::task::Chunks;
 use crate::views::tree::{Direction, Space, stored, weight_of};
 
 /// This much is converted and sent at once.
-const PART_BYTES: usize = 1 << 20;
+pub(super) const PART_BYTES: usize = 1 << 20;
 
 /// An input of an operator that gets rows straight from topics.
 struct Entrance<'a> {
@@ -69,7 +70,7 @@ struct Sender<'a> {
     lacks_rows: &'a mut bool,
 }
 
-fn obstacle(cause: &str) -> QueryError {
+pub(super) fn obstacle(cause: &str) -> QueryError {
     QueryError::new(code::UNSUPPORTED, format!("its state cannot be converted, since {cause}"))
 }
 
@@ -245,7 +246,7 @@ impl<'a> Entrance<'a> {
         let mut origins = vec![(BTreeSet::new(), false); self.types.len()];
         let input = self.circuit.nodes[self.node].inputs[self.side];
         for name in self.circuit.sources.iter().flat_map(|source| &source.names) {
-            let trace = self.circuit.trace_columns(input, &|_, column, _| {
+            let trace = self.circuit.trace_columns(Purpose::State, input, &|_, column, _| {
                 if column == name { Role::Copy } else { Role::Unrelated }
             });
             for ((names, is_copy), role) in origins.iter_mut().zip(trace.roles) {
@@ -444,7 +445,10 @@ impl ViewCircuit {
                     ([&*self.definition.sources[self.sources[*source].index].topic].into(), false)
                 }
                 Work::Unit => (BTreeSet::new(), true),
-                Work::Run(operator) if !(&**operator as &dyn Any).is::<Unnest>() => {
+                Work::Run(operator)
+                    if node.operator::<Unnest>().is_none()
+                        && node.operator::<Inference>().is_none_or(|inference| !inference.is_append_only) =>
+                {
                     for (side, &input) in
                         node.inputs.iter().enumerate().filter(|(_, input)| !feeds[**input].0.is_empty())
                     {
@@ -504,7 +508,7 @@ impl ViewCircuit {
         entrances.try_fold(0, |longest, entrance| {
             // Another column, such as the end of a contract, says nothing about the age of its record.
             let input = self.nodes[entrance.node].inputs[entrance.side];
-            let times = self.trace_columns(input, &|_, column, _| {
+            let times = self.trace_columns(Purpose::State, input, &|_, column, _| {
                 if column == "_time" { Role::Copy } else { Role::Unrelated }
             });
             let clock =
@@ -519,8 +523,10 @@ impl ViewCircuit {
         topics: &mut BTreeSet<String>,
         after_clock_step: bool,
     ) -> Result<()> {
-        if [old, self].iter().flat_map(|circuit| &circuit.sources).any(|source| source.watermark.is_some()) {
-            return Err(obstacle("its watermark has freed a part of that"));
+        if old.has_watermark() || self.has_watermark() {
+            topics.extend(self.definition.topics().into_iter().map(str::to_owned));
+            let is_same = old.definition.fingerprint == self.definition.fingerprint && !after_clock_step;
+            return is_same.then_some(()).ok_or_else(|| obstacle("its watermark has freed a part of that"));
         }
         if self.rows.keys == Keys::Numbers || old.rows.keys == Keys::Numbers {
             let follows_clock = self
@@ -556,6 +562,10 @@ impl ViewCircuit {
     }
 
     pub(in crate::views) fn is_traced(&self, person: &dyn Person) -> bool {
+        if self.has_watermark() {
+            return self.is_traced_throughout(person) && !self.stores_answers();
+        }
+
         let is_searched = |topic: &&str| {
             self.definition.sources.iter().any(|source| {
                 source.is_inherited && source.topic == *topic && person.identifier(source).is_some()
@@ -580,10 +590,19 @@ impl ViewCircuit {
         without: Option<&dyn Person>,
         receive: &mut Receive<'_>,
     ) -> Result<Inherited> {
+        if self.has_watermark() {
+            return old
+                .copy_state(entries, without, &mut |part| receive(place.number, part))
+                .map(|()| Inherited { failed: 0, lacks_rows: false });
+        }
+
         let mut lacks_rows = false;
         let mut failures = Failures::default();
         for (entrance, new) in self.pairs(old, &|topic| self.definition.inherits_topic(topic))? {
-            let erased = old.trace_of(&entrance, without);
+            let mut erased = old.trace_of(&entrance, without);
+            if without.is_some_and(|person| self.is_traced(person)) && erased.is_exact() {
+                erased = erased.only_copies();
+            }
             let router =
                 Router { place, own: &mut Changes::default(), others: Vec::new(), failures: &mut failures };
             entrance.send(

@@ -108,7 +108,7 @@ impl Join {
         in_order(side, self.row_of(own), self.row_of(other))
     }
 
-    const fn has_pairs(&self) -> bool {
+    pub(super) const fn has_pairs(&self) -> bool {
         matches!(self.kind, JoinType::Inner | JoinType::Left | JoinType::Right | JoinType::Full)
     }
 

@@ -10,20 +10,24 @@ pub(super) mod clock;
 mod erasure;
 pub(super) mod expiry;
 pub(super) mod hold;
+pub(super) mod inference;
 pub(super) mod inheritance;
 pub(super) mod join;
 pub(super) mod latest;
 pub(super) mod over;
 pub(super) mod result;
+pub(super) mod state_copy;
 mod timers;
 pub(super) mod top;
 pub(super) mod unnest;
 
 use std::any::Any;
+use std::collections::HashMap;
 use std::fmt::Debug;
 
 use datafusion::arrow::compute::SortOptions;
-use ottla_sql_state::views::{Progress, ViewRecord};
+use indexmap::IndexSet;
+use ottla_sql_state::views::{Answer, Progress, ViewRecord};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::changes::Changes;
@@ -90,6 +94,9 @@ pub(super) struct Inbox {
     pub(super) cursor: Vec<u8>,
     /// They come only while no changes wait.
     pub(super) watermarks: Option<Watermarks>,
+    /// The inputs for which the changes need a model, and its answers so far. Neither is stored.
+    pub(super) requests: IndexSet<String>,
+    pub(super) answers: HashMap<String, Answer>,
 }
 
 impl Inbox {

@@ -15,7 +15,7 @@ use crate::views::changes::{Change, by_key};
 use crate::views::codec::{Columns, Reader, write_integer, write_part};
 use crate::views::delta::{Delta, WORK_BYTES_MAX};
 use crate::views::json::ObjectWriter;
-use crate::views::tree::{Direction, Entries, KEY_BYTES_MAX, Space, Store, content, weight_of};
+use crate::views::tree::{Direction, Entries, KEY_BYTES_MAX, Space, Store, content, leaf_items, weight_of};
 
 /// Below what brokers and clients take by default.
 const RECORD_BYTES_MAX: usize = 1_000_000;
@@ -114,6 +114,17 @@ impl ViewRows {
         let mut reader = Reader(&entry);
         let copies = reader.long()?;
         Ok((copies > 0).then(|| (reader.0.to_vec(), copies)))
+    }
+
+    /// The first row in one entry of the store. The row of a key is that of one of its pages.
+    pub(in crate::views) fn first_in<'a>(&self, entry: &'a [u8]) -> Option<&'a [u8]> {
+        let counts = |value| weight_of(value).is_ok_and(|weight| weight > 0);
+        if let Keys::Columns(_) = self.keys {
+            return leaf_items(entry).ok()?.into_iter().find_map(|(row, value)| counts(value).then_some(row));
+        }
+
+        let mut reader = Reader(entry);
+        (reader.long().ok()? > 0).then_some(reader.0)
     }
 
     pub(in crate::views) fn each_row(

@@ -8,7 +8,7 @@ use crate::views::codec::{Reader, integer_bytes};
 use crate::views::tree::{Direction, Store, Tree};
 
 /// Operators number their own collections from 0.
-const FIRST_COLLECTION: usize = 0xff00;
+pub(super) const FIRST_COLLECTION: usize = 0xff00;
 
 pub(super) struct Timers(Tree);
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ottla_forget_client::{PathStep, Search};
 use ottla_io::now_ms;
 use ottla_service::Caller;
-use ottla_sql_state::views::{Identifier, Person, ViewSource};
+use ottla_sql_state::views::{Circuit, Identifier, Person, ViewSource};
 use ottla_wire::Uuid;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
@@ -46,6 +46,10 @@ impl Subject {
 }
 
 impl Person for Subject {
+    fn fits_integers(&self) -> bool {
+        !self.search.wanted().is_respelled_integer()
+    }
+
     fn identifier(&self, source: &ViewSource) -> Option<Identifier<'_>> {
         self.topics.contains(&source.topic).then(|| identifier(&self.search, source))
     }
@@ -56,6 +60,74 @@ impl Person for Subject {
 
     fn is_named_in(&self, text: &str) -> bool {
         self.search.is_distinctive() && self.search.is_mentioned(text.as_bytes())
+    }
+}
+
+/// The person in the events of an alert, which have the keys and the rows of the view that it watches.
+#[derive(Debug)]
+struct InAlert {
+    subject: Arc<Subject>,
+    watched: Arc<dyn Circuit>,
+    is_exact: bool,
+}
+
+impl Person for InAlert {
+    fn identifier(&self, _: &ViewSource) -> Option<Identifier<'_>> {
+        Some(Identifier::Anywhere)
+    }
+
+    fn is(&self, text: &str) -> bool {
+        self.subject.is(text)
+    }
+
+    fn is_named_in(&self, text: &str) -> bool {
+        let Ok(Value::Object(mut row)) = serde_json::from_str(text) else { return false };
+        let definition = self.watched.definition();
+        let is_searched = |name: &str| {
+            definition
+                .sources
+                .iter()
+                .any(|source| self.subject.identifier(source) == Some(Identifier::Field(name)))
+        };
+
+        // An event outlives the columns of its view.
+        let mut is_in_former_column = false;
+        row.retain(|name, value| {
+            let is_current = definition.shape.columns.iter().any(|(own, _)| own == name);
+            is_in_former_column |= !is_current
+                && is_searched(name)
+                && self.is(&value.as_str().map_or_else(|| value.to_string(), str::to_owned));
+            is_current
+        });
+        is_in_former_column
+            || !self.is_exact && self.subject.is_named_in(text)
+            || self.watched.rows_of(&*self.subject)(&Value::Object(row).to_string())
+    }
+}
+
+/// Whether the event of an alert has the columns that its view has now. A `jsonb` column is missing where it is null.
+pub(super) fn has_current_columns(event: &str, watched: &dyn Circuit) -> bool {
+    let event: Value = serde_json::from_str(event).unwrap_or_default();
+    let columns = &watched.definition().shape.columns;
+    event["data"].as_object().is_some_and(|row| {
+        columns.iter().all(|(name, kind)| kind == "jsonb" || row.contains_key(name))
+            && row.keys().all(|name| columns.iter().any(|(own, _)| own == name))
+    })
+}
+
+/// `None` if the view is no alert.
+pub(super) async fn watched_by(engine: &Engine, view: &View) -> Option<Arc<dyn Circuit>> {
+    let definition = view.current.definition();
+    let watched =
+        engine.views.get(&definition.sources.first().filter(|_| definition.emit.is_alert())?.topic)?;
+    watched.current.job.circuit().await.ok().cloned()
+}
+
+pub(super) async fn person_in(engine: &Engine, view: &View, subject: &Arc<Subject>) -> Arc<dyn Person> {
+    let subject = Arc::clone(subject);
+    match watched_by(engine, view).await {
+        Some(watched) => Arc::new(InAlert { is_exact: watched.shows(&*subject), subject, watched }),
+        None => subject,
     }
 }
 
@@ -94,7 +166,7 @@ pub(super) async fn rebuild(
     subject: &Arc<Subject>,
 ) -> Result<BTreeMap<i32, i64>, ApiError> {
     let Some(server) = engine.views.placement.remote_server(&view.current.id) else {
-        return views::rebuild_without(engine, view, Arc::clone(subject) as _).await;
+        return views::rebuild_without(engine, view, person_in(engine, view, subject).await).await;
     };
 
     let body = json!({ "order": order.to_string(), "view": view.name(), "search": subject.search.to_json(), "topics": subject.topics });
@@ -131,9 +203,8 @@ pub(in crate::server) async fn respond(
             && view.topics().all(|topic| rights.may_read(topic))
     };
     let view = engine.views.get(name).filter(is_allowed).ok_or_else(refused)?;
-    views::rebuild_without(engine, &view, Subject::new(&Request::read(body)?, rights))
-        .await
-        .map(|ends| json!(ends))
+    let person = person_in(engine, &view, &Subject::new(&Request::read(body)?, rights)).await;
+    views::rebuild_without(engine, &view, person).await.map(|ends| json!(ends))
 }
 
 /// Makes all servers remove the state of replaced builds from their files. One that is down does so at its start.

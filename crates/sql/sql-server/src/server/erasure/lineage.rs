@@ -124,6 +124,15 @@ impl Lineage {
             }
             self.views.push(view);
         }
+
+        // The other views must not wait for a model.
+        let has_model = |name: &str| {
+            engine.views.get(name).is_some_and(|view| view.current.definition().has_language_model())
+        };
+        let readers = engine.views.readers(&has_model);
+        self.views.sort_by_cached_key(|view| {
+            has_model(view.name()) || readers.iter().any(|reader| reader.name() == view.name())
+        });
     }
 
     /// Whether it concerns the query with this id. A view has had another id for each build.

@@ -3,14 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ottla_client::admin::{GroupFilter, TopicDescription};
 use ottla_client::{ClientError, TopicPartition};
 use ottla_forget::{Offsets, Order, PartitionId, Run};
-use ottla_forget_client::{ReadBatch, ReadRecord, Reader, store_order};
+use ottla_forget_client::{ReadBatch, ReadRecord, Reader, Search, store_order};
 use ottla_record::{Offset, Timestamp};
 use ottla_sql::plan::QueryNames;
+use ottla_sql_state::views::Circuit;
 use ottla_wire::Uuid;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
@@ -57,24 +59,17 @@ impl Plan {
         };
         let mut plan = Self { subject, inherited: BTreeSet::new(), notes: Vec::new(), obstacles: Vec::new() };
         for view in lineage.views.iter().filter(|view| view.next.is_none()) {
-            let heir = views::heir_for_erasure(engine, view)
-                .await
-                .inspect_err(|error| plan.obstacles.push(note(view, error)));
+            let heir = views::heir_for_erasure(
+                engine,
+                view,
+                (!plan.subject.has_any_depth()).then_some(&*plan.subject as _),
+            )
+            .await
+            .inspect_err(|error| plan.obstacles.push(note(view, error)));
             let Ok(Some(heir)) = heir else { continue };
 
             plan.inherited.insert(view.current.id.clone());
-            if plan.subject.has_any_depth()
-                || !heir.traces(&*plan.subject)
-                || heir
-                    .definition()
-                    .sources
-                    .iter()
-                    .any(|source| source.is_inherited && is_derived(&source.topic))
-            {
-                plan.notes.push(format!(
-"totals and rows of the view {} that lack the searched field (retention prevents a rebuild; search by a field that it keeps, \
-                     or replace it WITH (discard_history = true))", view.name()));
-            }
+            plan.notes.extend(remains(engine, view, &*heir, &plan.subject, &is_derived).await);
         }
         plan
     }
@@ -86,6 +81,44 @@ impl Plan {
     pub(super) fn has_heirs(&self) -> bool {
         !self.inherited.is_empty()
     }
+}
+
+/// The note about what an heir may keep of the person.
+async fn remains(
+    engine: &Engine,
+    view: &View,
+    heir: &dyn Circuit,
+    subject: &Subject,
+    is_derived: &(dyn Fn(&str) -> bool + Sync),
+) -> Option<String> {
+    let name = view.name();
+    if let Some(watched) = inheritance::watched_by(engine, view).await {
+        let is_exact = !subject.has_any_depth()
+            && watched.shows(subject)
+            && !watched.definition().topics().into_iter().any(is_derived);
+        return (!is_exact).then(|| format!("the events of the alert {name} (its view does not have the searched field in each row; search the topic {name} by their fields)"));
+    }
+
+    let definition = Some(heir.definition()).filter(|definition| definition.inherits())?;
+    if subject.has_any_depth()
+        || !heir.traces(subject)
+        || definition.sources.iter().any(|source| source.is_inherited && is_derived(&source.topic))
+    {
+        let what = match heir.timed_sources().is_empty() {
+            true => format!("totals and rows of the view {name} that lack the searched field"),
+            false => format!(
+                "the state and the rows of the view {name}, since the searched field is not a key of all its steps"
+            ),
+        };
+        return Some(format!(
+            "{what} (retention prevents a rebuild; search by a field that it keeps, or replace it WITH (discard_history = true))"
+        ));
+    }
+
+    // The tool erases all records with the person's keys from a compacted topic.
+    let lacks_keys =
+        !matches!(subject.search, Search::Key(_)) && views::inherits_compacted(engine, definition).await;
+    lacks_keys.then(|| format!("rows of the view {name} from versions of the person's keys with another value in that field (search these values, too)"))
 }
 
 pub(super) fn not_emptied(server: &str) -> ApiError {
@@ -164,16 +197,30 @@ pub(super) async fn erase(
         // An heir does not write appended rows again, so these are searched.
         let circuit =
             view.current.job.circuit().await.ok().filter(|circuit| inherits && !circuit.keeps_rows());
-        let is_persons = circuit.map(|circuit| circuit.rows_of(&*plan.subject));
+        let person = inheritance::person_in(engine, view, &plan.subject).await;
+        let is_persons = circuit.map(|circuit| circuit.rows_of(&*person));
 
+        let watched = inheritance::watched_by(engine, view).await;
+        let has_older_events = AtomicBool::new(false);
         let is_found = |key: Option<&[u8]>, value: Option<&[u8]>| match (value, &is_persons) {
-            (Some(value), Some(is_persons)) => {
-                view.current.job.codec().decode(value).is_some_and(|row| is_persons(&row))
-            }
+            (Some(value), Some(is_persons)) => view.current.job.codec().decode(value).is_some_and(|row| {
+                let is_found = is_persons(&row);
+                if !is_found
+                    && watched
+                        .as_ref()
+                        .is_some_and(|watched| !inheritance::has_current_columns(&row, &**watched))
+                {
+                    has_older_events.store(true, Ordering::Relaxed);
+                }
+                is_found
+            }),
             (value, _) => value.is_none() && key.is_some_and(|key| plan.subject.search.is_mentioned(key)),
         };
         let OldRecords { partitions, count, tombstones } =
             old_records(engine, &topic, &ends, is_found).await?;
+        if has_older_events.into_inner() {
+            report.notes.push(format!("the events of the alert {name} from before its view got other columns (search that topic by their fields)"));
+        }
         if partitions.is_empty() {
             continue;
         }

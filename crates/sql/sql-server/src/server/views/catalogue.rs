@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 
 use ottla_service::HostNode;
 use ottla_service::{Caller, ServiceClient};
+use ottla_sql::models::BoundModel;
 use ottla_sql::plan::{Origin, QueryNames, Rules};
 use ottla_sql_state::views::{Compile, Definition};
 use parking_lot::Mutex;
@@ -250,6 +251,11 @@ impl Build {
         starts: BTreeMap<String, i64>,
     ) -> Self {
         let config = engine.config();
+        let models = definition
+            .models
+            .iter()
+            .filter_map(|model| BoundModel::new(&engine.catalogue.lock(), &model.usage).ok())
+            .collect();
         let registry =
             engine.clients.context().registry.as_ref().map(|peer| ServiceClient::of_peer(peer, owner));
         Self {
@@ -262,6 +268,7 @@ impl Build {
             },
             job: Arc::new(ViewJob::new(
                 definition,
+                models,
                 tasks,
                 engine.views.compile,
                 registry,
@@ -371,6 +378,11 @@ impl ViewCommand {
                 *build.job.turn.lock() = if old.is_some() { Turn::Later } else { Turn::Now };
                 *build.job.predecessor.lock() =
                     old.as_ref().map(|old| Arc::downgrade(&old.current.job)).unwrap_or_default();
+                if let Some(old) = &old {
+                    let is_erasure =
+                        !build.definition().rules.writes_differences && !build.definition().inherits();
+                    old.current.job.is_being_erased.store(is_erasure, Ordering::Relaxed);
+                }
                 if let Err(error) = build.start(engine).await {
                     tracing::warn!(view = name, error, "a materialized view cannot start");
                 }
@@ -403,9 +415,10 @@ impl ViewCommand {
             },
             Self::Abandon { name, id } => Vec::from_iter(views.all.lock().get_mut(&name).and_then(|view| {
                 *view.current.next_id.lock() = super::statements::new_id(&name);
-                view.next
-                    .take_if(|next| next.id == id)
-                    .inspect(|_| view.current.has_lost_successor.store(true, Ordering::Relaxed))
+                view.next.take_if(|next| next.id == id).inspect(|_| {
+                    view.current.has_lost_successor.store(true, Ordering::Relaxed);
+                    view.current.job.is_being_erased.store(false, Ordering::Relaxed);
+                })
             })),
             Self::Drop { name } => {
                 views.all.lock().remove(&name).iter().flat_map(View::builds).cloned().collect()

@@ -92,15 +92,28 @@ pub(super) async fn compacted_histories<'a>(
 ) -> BTreeSet<&'a str> {
     let mut topics = BTreeSet::new();
     for source in definition.sources.iter().filter(|source| !source.is_latest) {
-        if topic_settings(engine.admin(), &source.topic)
-            .await
-            .get("cleanup.policy")
-            .is_some_and(|policy| policy.contains("compact"))
-        {
+        if has_compaction(engine, &source.topic).await {
             topics.insert(&*source.topic);
         }
     }
     topics
+}
+
+/// Whether a build inherits the state for a compacted topic that is no view.
+pub(in crate::server) async fn inherits_compacted(engine: &Engine, definition: &Definition) -> bool {
+    for source in definition.sources.iter().filter(|source| source.is_inherited && source.view.is_none()) {
+        if has_compaction(engine, &source.topic).await {
+            return true;
+        }
+    }
+    false
+}
+
+async fn has_compaction(engine: &Engine, topic: &str) -> bool {
+    topic_settings(engine.admin(), topic)
+        .await
+        .get("cleanup.policy")
+        .is_some_and(|policy| policy.contains("compact"))
 }
 
 /// How many appended rows have expired from the topic of a view.

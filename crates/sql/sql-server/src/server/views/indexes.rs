@@ -146,8 +146,13 @@ pub(super) async fn create(
 
 /// Returns `false` if it gives up.
 async fn until_built(engine: &Engine, rights: &Rights, view: &str, index: &Index) -> bool {
-    let scan =
-        Scan { index: Some(index.columns.clone()), ranges: Vec::new(), order: Order::LowestFirst, count: 0 };
+    let scan = Scan {
+        index: Some(index.columns.clone()),
+        ranges: Vec::new(),
+        search: None,
+        order: Order::LowestFirst,
+        count: 0,
+    };
     let request = json!({ "scan": scan.to_json() });
     let start = Instant::now();
     let mut deadline = start + TASK_TIMEOUT;

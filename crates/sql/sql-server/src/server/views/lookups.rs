@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use ottla_service::Caller;
-use ottla_sql::state::Committed;
+use ottla_sql::state::{Committed, VectorMemory};
 use ottla_sql_state::views::{
     Circuit, FoundRow, Progress, QUERY_CLIENT_ID, RowKey, RowSource, Scan, StoredRow, published_row,
 };
@@ -158,7 +158,8 @@ pub(super) async fn scan(
     let scan =
         Scan::from_json(&body["scan"]).ok_or_else(|| ApiError::bad_request("the body has no valid scan"))?;
     // `CREATE INDEX` only asks whether the index is built, and an owner need not be allowed to read.
-    if !scan.ranges.is_empty() {
+    let reads_rows = !scan.ranges.is_empty() || scan.search.is_some();
+    if reads_rows {
         rights.require_rows(&build.definition().name)?;
         let node = engine.clients.context().cluster.node();
         if node.is_some_and(|node| node.has_fetch_quota(rights.caller(), QUERY_CLIENT_ID)) {
@@ -177,14 +178,15 @@ pub(super) async fn scan(
     let circuit = Arc::clone(build.job.circuit().await.map_err(ApiError::failed)?);
     let turn = Arc::clone(&engine.views.scans).acquire_owned().await;
     let locked = LocalStores::lock(build, &job).await?;
-    let needed = if scan.ranges.is_empty() { Visibility::Nothing } else { Visibility::All };
+    let needed = if reads_rows { Visibility::All } else { Visibility::Nothing };
     let stores: Vec<_> =
         (0..build.job.tasks).filter_map(|task| Some((task as usize, locked.get(task, needed)?.0))).collect();
 
     let local = scan.clone();
+    let memory = Arc::clone(&job.budget.vectors);
     let read = tokio::task::spawn_blocking(move || {
         let _turn = turn;
-        scan_stores(&*circuit, &stores, &local)
+        scan_stores(&*circuit, &stores, &local, &memory)
     });
     let mut found = read.await.map_err(|error| ApiError::failed(error.to_string()))??;
     drop(locked);
@@ -200,12 +202,17 @@ pub(super) async fn scan(
 }
 
 /// The rows of each task with their positions, or null if it lacks the index.
-fn scan_stores(circuit: &dyn Circuit, stores: &[(usize, Committed)], scan: &Scan) -> Result<Found, ApiError> {
+fn scan_stores(
+    circuit: &dyn Circuit,
+    stores: &[(usize, Committed)],
+    scan: &Scan,
+    memory: &Arc<VectorMemory>,
+) -> Result<Found, ApiError> {
     let mut found = Found::new();
     let mut bytes = 0;
     for (task, entries) in stores {
         let mut rows = Vec::new();
-        let is_built = circuit.scan(entries, scan, &mut |position, row| {
+        let is_built = circuit.scan(entries, scan, memory, &mut |position, row| {
             bytes += 2 * position.len() + row.len() + ROW_OVERHEAD;
             rows.push(json!([hex::encode(position), String::from_utf8_lossy(&row)]));
             rows.len() < scan.count && bytes <= SCAN_BYTES_MAX

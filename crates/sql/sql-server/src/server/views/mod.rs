@@ -8,6 +8,7 @@
 //! - [`supervisor`] swaps a build in that has caught up, and starts a new one for a view that has gone stale.
 //! - [`history`] decides how a new build keeps the rows of records that its sources have lost.
 //! - [`relations`] has the statements about declared sources and plain views.
+//! - [`models`] has the statements about models, and answers the calls of queries.
 //! - [`formats`] registers the schema of its values.
 //! - [`lookups`] reads rows from the stores.
 //! - [`indexes`] has the statements about indexes, which the [`index_builder`] carries out.
@@ -18,6 +19,7 @@ mod history;
 mod index_builder;
 mod indexes;
 mod lookups;
+pub(super) mod models;
 mod progress;
 mod relations;
 mod statements;
@@ -29,6 +31,7 @@ use std::sync::atomic::Ordering;
 use serde_json::{Value, json};
 
 pub(super) use self::catalogue::{Build, View, ViewCommand, Views};
+pub(super) use self::history::inherits_compacted;
 use self::progress::until_caught_up;
 pub(super) use self::progress::until_swapped;
 pub(super) use self::supervisor::{heir_for_erasure, rebuild_for_erasure, rebuild_without, supervise};
@@ -55,13 +58,16 @@ pub(super) async fn respond(
 ) -> Result<Value, ApiError> {
     let name = body["name"].as_str().unwrap_or_default();
     // The first request of a query is a `list`, or asks for a refresh.
-    if !["describe", "health", "rows", "scan"].contains(&action) || body["refresh"] == true {
+    if !["describe", "health", "rows", "scan", "callModel", "table"].contains(&action)
+        || body["refresh"] == true
+    {
         engine.refresh().await;
     }
     match action {
         "list" => Ok(list(engine, rights, body["states"] == true).await),
         "describe" => describe(engine, rights, &seen(engine, rights, name)?).await,
-        "create" | "drop" | "createIndex" | "dropIndex" | "declare" | "undeclare" | "rename" => {
+        "create" | "drop" | "createIndex" | "dropIndex" | "declare" | "undeclare" | "rename"
+        | "changeModel" => {
             // A connection that closes must not end it half way.
             let engine = Arc::clone(engine);
             let rights = rights.clone();
@@ -70,11 +76,17 @@ pub(super) async fn respond(
             let task = tokio::spawn(async move { change(&engine, &rights, &action, &body).await });
             task.await.map_err(|_| ApiError::failed("the statement has met a bug"))?
         }
+        "callModel" => Box::pin(models::call(engine, rights, body)).await,
+        "models" => Ok(Box::pin(models::list(engine, rights)).await),
         "snapshot" => {
             let topic = body["topic"].as_str().unwrap_or_default();
             Ok(
                 json!({ "requested": super::connectors::snapshot(engine, rights.caller(), topic, true).await }),
             )
+        }
+        "table" => {
+            let topic = body["topic"].as_str().unwrap_or_default();
+            Ok(json!({ "diverged": super::connectors::is_diverged(engine, rights.caller(), topic).await }))
         }
         "health" => Ok(health(engine, rights, body["build"].as_str().unwrap_or_default())),
         "wait" => {
@@ -105,6 +117,7 @@ async fn change(engine: &Engine, rights: &Rights, action: &str, body: &Value) ->
     match action {
         "create" => Box::pin(statements::create(engine, rights, body)).await,
         "drop" => Box::pin(statements::remove(engine, rights, body)).await,
+        "changeModel" => Box::pin(models::change(engine, rights, body)).await,
         "declare" => Box::pin(relations::declare(engine, rights, body)).await,
         "undeclare" => Box::pin(relations::remove(engine, rights, body)).await,
         "rename" => Box::pin(relations::rename(engine, rights, body)).await,

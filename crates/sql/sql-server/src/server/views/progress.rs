@@ -67,7 +67,7 @@ pub(super) struct State {
     /// Whether it has read records whose changes it has not published yet.
     is_in_long_epoch: bool,
     pub(super) staleness: Staleness,
-    health: Health,
+    pub(super) health: Health,
 }
 
 pub(super) fn unreadable(error: ClientError) -> ApiError {

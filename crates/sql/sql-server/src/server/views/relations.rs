@@ -209,7 +209,7 @@ async fn provide_topic(engine: &Engine, rights: &Rights, name: &str, body: &Valu
 pub(super) fn outdated(engine: &Engine, rights: &Rights, view: &View) -> Option<String> {
     let all = engine.views.relations.lock();
     let has_changed =
-        |known: &&Relation| all.get(&known.name).is_some_and(|now| now.relation.text != known.text);
+        |known: &&Relation| all.get(&known.name).is_some_and(|now| !now.relation.extends(known));
     let name = &view.latest().definition().relations.iter().find(has_changed)?.name;
     let name = if rights.may_describe(name) { name } else { "a source" };
     Some(format!(
@@ -364,6 +364,7 @@ mod tests {
 
     fn declared(name: &str, kind: RelationKind, input: &str) -> Declared {
         let relation = Relation {
+            extended: Vec::new(),
             name: name.to_owned(),
             kind,
             text: String::new(),

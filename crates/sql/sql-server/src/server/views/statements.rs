@@ -100,7 +100,7 @@ pub(super) async fn create(engine: &Engine, rights: &Rights, body: &Value) -> Re
     let needs = Needs {
         reads: definition.topics().into_iter().map(str::to_owned).collect(),
         writes: vec![name.clone()],
-        ..Needs::default()
+        models: definition.models.iter().map(|model| model.name.clone()).collect(),
     };
     rights.require_needs(&needs)?;
     let (old, asked) = (
@@ -251,10 +251,18 @@ async fn keeps(
             own.value_format.map(Format::name),
             own.session["zone"],
             own.topics(),
-            Vec::from_iter(own.relations.iter().map(|relation| (&relation.name, &relation.text)))
+            own.relations.len()
         ])
     };
-    if !circuit.has_query(&old.query) || options(old) != options(new) || old.emit != new.emit {
+    // A new column of a source can change a query that has `*`, and then changes its operators.
+    let has_same_relations = new.relations.iter().zip(&old.relations).all(|(now, known)| {
+        now.extends(known) && (now.text == known.text || new.fingerprint == old.fingerprint)
+    });
+    if !circuit.has_query(&old.query)
+        || !has_same_relations
+        || options(old) != options(new)
+        || old.emit != new.emit
+    {
         return Ok(None);
     }
 
@@ -499,7 +507,9 @@ pub(super) async fn submit(
         }
         let has_gone =
             |source: &&ViewSource| source.view.is_some() && engine.views.get(&source.topic).is_none();
+        let models = super::models::check_definition(&engine.catalogue.lock(), build.definition());
         let error = match build.definition().sources.iter().find(has_gone) {
+            _ if let Err(error) = models => error,
             Some(source) => {
                 ApiError::new(NO_VIEW, format!("materialized view \"{}\" does not exist", source.topic))
             }

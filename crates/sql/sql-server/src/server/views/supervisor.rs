@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use ottla_sql_state::views::{Circuit, Definition, Person, Progress, ViewSource};
+use ottla_sql_state::views::{Circuit, Definition, Person, Progress, Staleness, ViewSource};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
@@ -338,11 +338,51 @@ pub(in crate::server) async fn rebuild_for_erasure(engine: &Engine, view: &View)
     begin_build(engine, view, definition).await
 }
 
+/// A build that repeats neither closed windows nor the calls of a model, and still has nothing of the person.
+async fn exact_heir(engine: &Engine, view: &View, person: &dyn Person) -> Option<Arc<dyn Circuit>> {
+    let build = &view.current;
+    let old = build.job.circuit().await.ok()?;
+    let has_model = build.definition().has_language_model();
+    if !has_model && old.timed_sources().is_empty() || view.next.is_some() {
+        return None;
+    }
+    // A build that waits for its model must be stopped, or it would still send the person's rows.
+    state(engine, build, true)
+        .await
+        .ok()
+        .filter(|state| state.staleness == Staleness::None && state.health.error().is_none())?;
+
+    let mut definition = for_new_build(build.definition().clone());
+    definition.rules.writes_differences = false;
+    definition.rules.keeps_history = true;
+    if definition.sources.iter().any(|source| source.is_latest) {
+        // It reads its sources again, and takes only the answers from the running build.
+        history::check_erasure(engine, build).await.ok().filter(|()| has_model && old.keeps_rows())?;
+        history::compacted_histories(engine, &definition).await.is_empty().then_some(())?;
+        return compiled(engine.views.compile, definition).await.ok();
+    }
+
+    for source in &mut definition.sources {
+        person.identifier(source).filter(|_| source.view.is_none())?;
+        source.is_inherited = true;
+    }
+    let mut topics = definition.topics().into_iter().map(str::to_owned).collect();
+    let heir = compiled(engine.views.compile, definition).await.ok()?;
+    (heir.plan_inheritance(&**old, &mut topics, false).is_ok() && heir.traces(person)).then_some(heir)
+}
+
 /// The build that inherits the state of a view in an erasure; `None` if a rebuild loses nothing.
 pub(in crate::server) async fn heir_for_erasure(
     engine: &Engine,
     view: &View,
+    person: Option<&dyn Person>,
 ) -> Result<Option<Arc<dyn Circuit>>, ApiError> {
+    if let Some(person) = person
+        && let Some(heir) = Box::pin(exact_heir(engine, view, person)).await
+    {
+        return Ok(Some(heir));
+    }
+
     let checked = history::check_erasure(engine, &view.current).await;
     if checked.is_ok() && history::compacted_histories(engine, view.current.definition()).await.is_empty() {
         return Ok(None);
@@ -374,19 +414,31 @@ pub(in crate::server) async fn rebuild_without(
                 .unwrap_or_else(|| "it was moved or replaced meanwhile".to_owned()),
         )
     };
-    let heir = heir_for_erasure(engine, view).await?.ok_or_else(changed)?;
+    let heir = heir_for_erasure(engine, view, Some(&*person)).await?.ok_or_else(changed)?;
 
     *view.current.job.erased.lock() = Some(person);
     let swapped = Box::pin(async {
         begin_build(engine, view, heir.definition().clone()).await?;
         until_swapped(engine, view).await
     });
-    let swapped = swapped.await;
+    let stalled = async {
+        while view.current.running(engine).is_none_or(|job| job.status.health().error().is_none()) {
+            sleep(RETRY).await;
+        }
+    };
+    let swapped = tokio::select! {
+        biased;
+        () = stalled, if !heir.definition().models.is_empty() => Err(invalid("it stands still, and SHOW MATERIALIZED VIEWS says why".to_owned())),
+        swapped = swapped => swapped,
+    };
     *view.current.job.erased.lock() = None;
     swapped?;
 
-    let has_erased =
-        |now: &View| now.current.id != view.current.id && now.current.job.has_erased.load(Ordering::Relaxed);
+    let has_erased = |now: &View| {
+        now.current.id != view.current.id
+            && (now.current.job.has_erased.load(Ordering::Relaxed)
+                || !now.current.definition().inherits() && !now.current.definition().rules.writes_differences)
+    };
     let ends = engine
         .views
         .get(view.name())

@@ -2,6 +2,7 @@
 
 mod event_order;
 mod handover;
+mod models;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::Ordering;
@@ -157,8 +158,9 @@ impl<'a> Epochs<'a> {
         self.has_transactions = self.phase() != EpochPhase::Closed;
         self.appended_before = self.appended();
 
-        self.event_time = EventTime::open(self.circuit, &self.runner.tasks[&0].state).map_err(stuck)?;
+        *self.view.running.lock() = std::sync::Arc::downgrade(&self.runner.job);
         Box::pin(self.inherit()).await?;
+        self.event_time = EventTime::open(self.circuit, &self.runner.tasks[&0].state).map_err(stuck)?;
         // Otherwise it would store all rows of its first epoch.
         if !self.circuit.keeps_rows() && self.appended_before == 0 {
             self.runner.publish(self.view, &self.group).await?;
@@ -369,6 +371,9 @@ impl<'a> Epochs<'a> {
             }
             if !self.runner.views.values().any(ViewTask::has_work) {
                 return Ok(());
+            }
+            if !self.view.definition.models.is_empty() {
+                Box::pin(self.call_models()).await?;
             }
             tokio::task::yield_now().await;
         }

@@ -133,10 +133,13 @@ impl RunnerTasks {
     /// Adds the circuits of newly assigned partitions.
     pub(super) async fn open_views(&mut self, view: &ViewJob, starts: &mut Starts) -> Result<(), RunError> {
         let circuit = view.circuit().await.map_err(RunError::Query)?;
-        if self.job.host.is_none() && (view.definition.emit.is_alert() || !circuit.timed_sources().is_empty())
+        if self.job.host.is_none()
+            && (view.definition.emit.is_alert()
+                || !circuit.timed_sources().is_empty()
+                || !view.models.is_empty())
         {
             return Err(stuck(Failure(
-                "watermarks and alerts do not work with ottla.legacy=distributed-views".to_owned(),
+                "watermarks, alerts and models do not work with ottla.legacy=distributed-views".to_owned(),
             )));
         }
 

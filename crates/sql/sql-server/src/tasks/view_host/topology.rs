@@ -116,7 +116,11 @@ pub(super) mod tests {
         };
         let definition =
             Definition { name: id.clone(), sources: words.map(source).collect(), ..Definition::default() };
-        ViewBuild { id, job: Arc::new(ViewJob::new(definition, 1, None, None, 1)), is_current: true }
+        ViewBuild {
+            id,
+            job: Arc::new(ViewJob::new(definition, Vec::new(), 1, None, None, 1)),
+            is_current: true,
+        }
     }
 
     #[test]

@@ -148,6 +148,12 @@ impl Epochs<'_> {
         for (ViewTask { progress, .. }, (_, old)) in self.runner.views.values_mut().zip(tasks.into_values()) {
             progress.left_out += std::mem::take(&mut failed);
             progress.misfits += old.misfits;
+            progress.late += old.late;
+            progress.overtaken += old.overtaken;
+            progress.has_late_versions |= old.has_late_versions;
+            if !self.circuit.timed_sources().is_empty() {
+                progress.latest_misfits = old.latest_misfits;
+            }
             progress.has_gap |= old.has_gap || old.staleness == Staleness::Diverged;
             progress.has_overlap |= old.has_overlap;
             progress.lacks_displaced |= old.lacks_displaced;
