@@ -50,6 +50,17 @@ def problem(ours: psycopg.Connection, view: str) -> str:
     return text or ""
 
 
+def forget(topic: str, condition: str) -> str:
+    """Returns the receipt."""
+    servers = ["-b", BOOTSTRAP, "--sql-server", os.environ["SQL_SERVER"]]
+    said = output(OTTLA, "forget", "--topics", topic, "--where", condition, "--yes", *servers)
+    return output(OTTLA, "forget", "status", re.findall(r"The order (\S+) is stored", said)[0], "--wait", *servers)
+
+
+def until_no_file_has(name: str) -> None:
+    until(lambda: not subprocess.run(["grep", "-rls", "--exclude=*index", name, WORK], capture_output=True).stdout, "the end of all files with the name", 90)
+
+
 def erasure_keeps_other_totals(node: Node, ours: psycopg.Connection) -> None:
     node.create_topic("purchases")
     sell(node, "purchases", ("ann", 10), ("secretname", 7), ("bob", 20))
@@ -67,13 +78,43 @@ def erasure_keeps_other_totals(node: Node, ours: psycopg.Connection) -> None:
     for name in views:
         rows(ours, name)
 
-    servers = ["-b", BOOTSTRAP, "--sql-server", os.environ["SQL_SERVER"]]
-    said = output(OTTLA, "forget", "--topics", "purchases", "--where", "customer=secretname", "--yes", *servers)
-    receipt = output(OTTLA, "forget", "status", re.findall(r"The order (\S+) is stored", said)[0], "--wait", *servers)
+    receipt = forget("purchases", "customer=secretname")
     assert [name for name in views if f"the view {name}" in receipt] == ["turnover"], receipt
     for name, (_, expected) in views.items():
         assert rows(ours, name) == expected, (name, rows(ours, name))
-    until(lambda: not subprocess.run(["grep", "-rls", "--exclude=*index", "secretname", WORK], capture_output=True).stdout, "the end of all files with the name", 90)
+    until_no_file_has("secretname")
+
+
+def erasure_keeps_windows_and_alerts(node: Node, ours: psycopg.Connection) -> None:
+    def visit(minute: int, *people: str) -> None:
+        for person in people:
+            ours.execute("insert into visits values (%s, %s)", [person, datetime(2026, 3, 2, 10, minute, tzinfo=UTC)])
+
+    source = "create or replace source visits (who text, at timestamptz, {} watermark for at as at) with (partitions = 1)"
+    view = "create or replace materialized view {} as select who, window_start, count(*) from tumble(visits, at, interval '1 minute') group by 1, 2 {}"
+    ours.execute(source.format("").encode())
+    ours.execute(view.format("open", "").encode())
+    ours.execute(view.format("closed", "emit on window close").encode())
+    ours.execute("create alert visited on open")
+    visit(0, "ann", "hiddenname")
+    visit(1, "ann", "hiddenname")
+    until(lambda: len(rows(ours, "closed")) == 2 and len(rows(ours, "visited")) == 4, "the first window", 60)
+    expire(node, "visits")
+
+    receipt = forget("visits", "who=hiddenname")
+    assert "the view" not in receipt, receipt
+    ours.execute(source.format("page text,").encode())
+    ours.execute(view.format("open", "").encode())
+    for minute in (0, 1, 2):
+        visit(minute, "ann")
+
+    def counts(name: str) -> list[tuple[str, int]]:
+        return [(who, count) for who, _, count in sorted(rows(ours, name))]
+
+    until(lambda: counts("closed") == [("ann", 1), ("ann", 2)], "the second window", 60)
+    assert counts("open") == [("ann", 1), ("ann", 2), ("ann", 1)], counts("open")
+    assert [event[2] for event in rows(ours, "visited")] == ["firing"] * 3, rows(ours, "visited")
+    until_no_file_has("hiddenname")
 
 
 def first_value(node: Node, view: str, deserializer: Any) -> Any:
@@ -182,6 +223,11 @@ def captured_table_may_be_empty_or_compacted(node: Node, ours: psycopg.Connectio
         assert problem(ours, "refunds") == ""
         database.execute("drop table returns")
         until(lambda: "table was dropped" in problem(ours, "refunds") and "table was dropped" in problem(ours, "firsts"), "the warning", 90)
+        notices: list[str] = []
+        ours.add_notice_handler(lambda notice: notices.append(str(notice.message_primary)))
+        [[topic]] = ours.execute("select sources from pg_stat_views where name = 'refunds'")
+        ours.execute(f"select * from latest('{topic}')".encode())
+        assert any("was dropped" in notice for notice in notices), notices
 
 
 def replacement_fails_if_retention_overtakes_it(node: Node, ours: psycopg.Connection) -> None:
@@ -204,7 +250,8 @@ def replacement_fails_if_retention_overtakes_it(node: Node, ours: psycopg.Connec
 
 def run() -> None:
     node = Node()
-    cases = [erasure_keeps_other_totals, captured_table_may_be_empty_or_compacted, sink_without_types_takes_an_average, replacement_fails_if_retention_overtakes_it]
+    cases = [erasure_keeps_other_totals, erasure_keeps_windows_and_alerts]
+    cases += [captured_table_may_be_empty_or_compacted, sink_without_types_takes_an_average, replacement_fails_if_retention_overtakes_it]
     # A cluster of three has no registry.
     for case in cases + [values_are_avro_or_protobuf, refused_schema_loses_no_value, appended_rows_can_expire] * ("REGISTRY" in os.environ):
         with check(case.__name__.replace("_", " ")), node.connect() as ours:

@@ -76,7 +76,7 @@ pub(super) const VIEW_LIFETIME: Scenario = Scenario {
 
 pub(super) const VIEW_EVENT_TIME: Scenario = Scenario {
     name: "views-event-time",
-    about: "declared sources and plain views work, windows close with PostgreSQL's rows, and alerts fire once",
+    about: "declared sources and plain views work, windows close with PostgreSQL's rows, alerts fire once, and views call models",
     is_of_our_tools: true,
     run: |bed, report| run(bed, report, EVENT_TIME_PARTS),
 };
@@ -89,6 +89,9 @@ const EVENT_TIME_PARTS: &[&[Part]] = &[
     &[
         Part { name: "relations", program: "relations", node: NodeKind::WithViews },
         Part { name: "secured", program: "relations.secured", node: NodeKind::Secured },
+        Part { name: "models", program: "models", node: NodeKind::WithViews },
+        Part { name: "model-permissions", program: "models.secured", node: NodeKind::Secured },
+        Part { name: "model-kills", program: "models.failover", node: NodeKind::Three("") },
     ],
 ];
 
