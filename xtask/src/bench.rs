@@ -31,6 +31,7 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
         "questions",
         "nexmark",
         "view-reads",
+        "event-time",
         "idle-views",
         "connectors",
         "mirror",

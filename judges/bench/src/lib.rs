@@ -23,6 +23,7 @@ pub mod compaction;
 mod connection;
 pub mod connectors;
 pub mod console;
+pub mod event_time;
 mod figures;
 pub mod hostile;
 pub mod idle_views;

@@ -9,6 +9,7 @@ use ottla_bench::commits::{self, CommitsOptions};
 use ottla_bench::compaction::{self, CompactionOptions};
 use ottla_bench::connectors::{self, ConnectorsOptions};
 use ottla_bench::console::{self, ConsoleOptions};
+use ottla_bench::event_time::{self, EventTimeOptions};
 use ottla_bench::hostile::{self, HostileOptions};
 use ottla_bench::idle_views::{self, IdleViewsOptions};
 use ottla_bench::isolation::{self, IsolationOptions};
@@ -95,6 +96,8 @@ enum SideBySide {
     ViewReads(ViewReadsOptions),
     /// What a node needs for materialized views that get no records
     IdleViews(IdleViewsOptions),
+    /// How the CPU time and the state of views with a watermark grow with their events
+    EventTime(EventTimeOptions),
     /// The built-in connector for PostgreSQL, compared with Debezium
     Connectors(ConnectorsOptions),
     /// The mirror of another cluster, compared with `MirrorMaker` 2
@@ -134,6 +137,7 @@ fn main() -> anyhow::Result<()> {
             SideBySide::Sql(options) => sql::run(options),
             SideBySide::Questions(options) => questions::run(options),
             SideBySide::Nexmark(options) => nexmark::run(options),
+            SideBySide::EventTime(options) => event_time::run(options),
             SideBySide::IdleViews(options) => idle_views::run(options),
             SideBySide::ViewReads(options) => view_reads::run(options),
             SideBySide::Connectors(options) => connectors::run(options),
