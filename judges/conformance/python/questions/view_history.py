@@ -54,7 +54,7 @@ def forget(topic: str, condition: str) -> str:
     """Returns the receipt."""
     servers = ["-b", BOOTSTRAP, "--sql-server", os.environ["SQL_SERVER"]]
     said = output(OTTLA, "forget", "--topics", topic, "--where", condition, "--yes", *servers)
-    return output(OTTLA, "forget", "status", re.findall(r"The order (\S+) is stored", said)[0], "--wait", *servers)
+    return str(output(OTTLA, "forget", "status", re.findall(r"The order (\S+) is stored", said)[0], "--wait", *servers))
 
 
 def until_no_file_has(name: str) -> None:

@@ -20,10 +20,11 @@ pub(super) const SCENARIO: Scenario = Scenario {
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/python");
 
 /// A new program is added here.
-const PROGRAMS: [&str; 9] = [
+const PROGRAMS: [&str; 10] = [
     "growth",
     "growth_story.py",
     "questions/event_time.py",
+    "questions/models.py",
     "questions/relations.py",
     "questions/view_epochs.py",
     "questions/view_history.py",
