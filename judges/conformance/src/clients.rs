@@ -120,7 +120,7 @@ fn unpack(packages: &[&str], root: &Path) -> anyhow::Result<()> {
     let _lock = install::lock("apt")?;
     eprintln!("fetching {}", packages[0]);
     renew(root)?;
-    run(Command::new("apt-get")
+    run(install::online("apt-get")
         .args(["-qq", "download"])
         .args(packages)
         .current_dir(root)
