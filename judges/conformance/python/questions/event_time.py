@@ -52,6 +52,8 @@ def generate(random: Random, form: int, a: str, b: str) -> tuple[str, str]:
             f"session({a}, t, {slide}, k)",
             f"(select *, min(t) over w window_start, max(t) over w + {slide} window_end from ({numbered}) s window w as (partition by k, n))",
         ),
+        "group_end": (f"tumble_end(t, {size})", f"date_bin({size}, t, 'epoch') + {size}"),
+        "group": (f"tumble(t, {size})", "1"),
         "as_of": (
             f"asof {kind} join {b} b on a.k = b.k and a.t {before} b.t",
             f"{kind} join lateral (select * from {b} b where a.k = b.k and a.t {before} b.t order by t desc limit 1) b on true",
@@ -69,6 +71,7 @@ def generate(random: Random, form: int, a: str, b: str) -> tuple[str, str]:
         "select * from (select k, window_end, rank() over (partition by window_end order by count(*) desc) from {tumble} w group by 1, 2) s where rank < 3",
         f"select a.id, b.id other from {{tumble}} a {kind} join {{other}} b using (window_start, v)",
         f"select date_bin({size}, t, 'epoch'), {aggregates} from (select * from {a} union all select * from {b}) s group by 1",
+        f"select {{group_end}} w, k, {aggregates} from {a} group by {{group}}, k",
     ]
     ours, theirs = (forms[form % len(forms)].format(**{name: texts[side] for name, texts in parts.items()}) for side in (0, 1))
     return ours, theirs
@@ -182,7 +185,7 @@ def run() -> None:
     node = Node()
     for seed in range(SEED, SEED + int(os.environ.get("EVENT_TIME_SEEDS", 1 if QUICK else 6))):
         with check(f"seed {seed}"):
-            round = Round(seed, node, timeout=4, count=11)
+            round = Round(seed, node, timeout=4, count=12)
             round.play(20)
             round.finish(node)
 
