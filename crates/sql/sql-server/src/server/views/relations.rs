@@ -43,6 +43,8 @@ impl Declared {
     fn is_visible(&self, rights: &Rights) -> bool {
         rights.may_describe(&self.relation.name)
             && self.relation.topic().is_none_or(|topic| rights.may_describe(topic))
+            // The text of a view names what it reads.
+            && (self.owner == *rights.caller() || self.relation.inputs.iter().all(|input| rights.may_describe(input)))
     }
 
     fn require_owner(&self, rights: &Rights) -> Result<(), ApiError> {

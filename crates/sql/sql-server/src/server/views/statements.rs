@@ -545,7 +545,7 @@ pub(super) fn depends(rights: &Rights, reader: &str) -> ApiError {
         name if rights.may_describe(name) => {
             format!("the view {name} depends on it; DROP … CASCADE drops that one, too")
         }
-        _ => "a view of another user depends on it".to_owned(),
+        _ => "a view of another user depends on it; an administrator can see and drop that view".to_owned(),
     };
     ApiError::new(DEPENDENTS, message)
 }

@@ -428,7 +428,7 @@ pub(in crate::server) async fn rebuild_without(
     };
     let swapped = tokio::select! {
         biased;
-        () = stalled, if !heir.definition().models.is_empty() => Err(invalid("it stands still, and SHOW MATERIALIZED VIEWS says why".to_owned())),
+        () = stalled, if !heir.definition().models.is_empty() => Err(invalid("the view is stalled; SHOW MATERIALIZED VIEWS shows the cause".to_owned())),
         swapped = swapped => swapped,
     };
     *view.current.job.erased.lock() = None;
