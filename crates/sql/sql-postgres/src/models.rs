@@ -25,6 +25,7 @@ use crate::dialect::plans;
 use crate::error::{QueryError, Result, code};
 use crate::functions::builder::Builder;
 use crate::functions::{Context, Mark, Typed};
+use crate::subplan::{Subplan, has_parameter};
 use crate::topics::Cluster;
 use crate::views::client::ViewClient;
 use crate::views::json::{read_cell, read_type};
@@ -54,8 +55,24 @@ struct ModelClient {
     answers: Mutex<HashMap<String, Answer>>,
 }
 
+/// Whether a model is called for each row, also within a subquery.
 pub(crate) fn has_call(expr: &Expr) -> bool {
-    plans::contains(expr, &|part| ModelCall::of(part).is_some())
+    plans::contains(expr, &|part| match Subplan::of(part) {
+        Some((subplan, arguments)) => !arguments.is_empty() && takes_outer_values(&subplan.plan),
+        None => ModelCall::of(part).is_some(),
+    })
+}
+
+/// Whether a subquery sends values of the outer row to a model.
+fn takes_outer_values(subquery: &LogicalPlan) -> bool {
+    let is_outer_call = |part: &Expr| {
+        (ModelCall::of(part).is_some() || Subplan::of(part).is_some())
+            && has_parameter(part)
+            && has_call(part)
+    };
+    subquery
+        .exists(|node| Ok(node.expressions().iter().any(|expr| plans::contains(expr, &is_outer_call))))
+        .unwrap_or(false)
 }
 
 pub(crate) fn is_called_in(plan: &LogicalPlan) -> bool {

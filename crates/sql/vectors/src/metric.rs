@@ -86,7 +86,9 @@ impl Metric {
         check(other)?;
         Ok(match self {
             Self::Cosine => {
-                let lengths = length(one) * length(other);
+                // With one root, parallel vectors have the distance 0.
+                let squares = dot(one, one) * dot(other, other);
+                let lengths = if squares.is_normal() { squares.sqrt() } else { length(one) * length(other) };
                 if lengths == 0.0 {
                     return Err(Unfit::Zero);
                 }

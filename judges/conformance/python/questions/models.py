@@ -124,12 +124,19 @@ def query_has_a_limit(_node: Node, ours: psycopg.Connection, vendor: Vendor) -> 
 def query_sends_only_the_needed_rows(_node: Node, ours: psycopg.Connection, vendor: Vendor) -> None:
     ours.execute("create table t (id int, b text, c text, v vector(2))")
     ours.execute("insert into t values (1, 'se', 'nt', '[1, 2]'), (2, 'private', '', array[3, 1])")
+    vectors = "select '[1, 2]'::vector || '[3]', cosine_distance('[1, 2]'::vector, '[2, 4]')"
+    assert list(ours.execute(vectors.encode())) == [([1, 2, 3], 0)]
     assert "2 dimensions" in str(refusal(ours, "insert into t (v) values ('[1]')"))
+    correlated = "select id from t o where id = 1 and exists (select from t where id = o.id and ai_complete('m', b) <> '')"
+    assert "correlated subquery" in str(refusal(ours, correlated)) and not vendor.texts
     for query in [
         "select id from t where id + 1 in (select id from t) and {} <> ''",
         "select id from t join (select id - 1 other from t) s on id = other and {} <> ''",
         "select b from t group by b, c having max(id) = 1 and {} <> ''",
         "select id = 1 and {} <> '' from t",
+        "select case when id = 1 then (select {}) end from t",
+        "select id from t where (select {}) <> '' and id + 1 in (select id from t)",
+        "select x from t, lateral (select n x from generate_series(1, 2) n order by n || {} limit 1) s where id = 1",
         "select id, {} from t order by id limit 1",
         "select {} from t where 0.01 > v <=> '[1, 2]'",
     ]:

@@ -95,6 +95,16 @@ def join_takes_the_version_of_its_time(node: Node, ours: psycopg.Connection) -> 
     right = [(1, None), (2, 10), (3, 20), (4, None), (5, None)]
     assert rows(ours, "priced") == sorted(ours.execute(query.encode())) == right, rows(ours, "priced")
 
+    # The deletion has a later timestamp than the version that follows it.
+    ours.execute("insert into rates values ('a', 40, '2026-02-01')")
+    right[3] = (4, 40)
+    assert rows(ours, "priced") == sorted(ours.execute(query.encode())) == right, rows(ours, "priced")
+
+    ours.execute("create source quotes (currency text, seen as proctime())")
+    ours.execute("insert into quotes values ('b')")
+    ours.execute("insert into rates values ('b', 2, '2026-07-01')")
+    assert list(ours.execute("select rate from quotes q join rates for system_time as of q.seen r using (currency)")) == [(1,)]
+
 
 def dbt_builds_ordinary_views(node: Node, ours: psycopg.Connection) -> None:
     project = WORK / "dbt"
@@ -135,3 +145,6 @@ def secured() -> None:
             assert refusal(ann, statement).sqlstate == "42501", statement
         assert "0 of 1" in str(refusal(ann, "insert into mine values (2)"))
         assert list(admin.execute("select * from wages")) == [(1,)]
+
+        admin.execute("create table bonuses (amount int); create or replace view open_wages as select * from bonuses")
+        assert "bonuses" not in f"{refusal(ann, 'show create view open_wages')} {list(ann.execute('select * from pg_views'))}"

@@ -68,13 +68,23 @@ impl Binder<'_> {
     ) -> Result<(Relation, Versions)> {
         let spec = self.source(name, "FOR SYSTEM_TIME AS OF")?;
         let rows = self.source_rows(TableName::Source(name.to_owned(), Records::Of(View::History)), &spec)?;
-        let since = self.version_time(&spec, &rows.columns)?;
+
         if spec.watermark.is_none() && !spec.has_changes {
             self.context.notices.add(format!("{name} has no WATERMARK, so its topic may be compacted; a query or a rebuild then lacks its earlier versions"));
         }
 
+        let is_call = super::time_windows::unwrapped(time, "proctime").is_some();
         let time =
             self.within(Level::of_clause(left.scope.clone(), "FOR SYSTEM_TIME"), |binder| binder.expr(time))?;
+        let since = if is_call || self.is_proctime(&time.expr, &left.plan) {
+            self.context.notices.add(format!(
+                "AS OF proctime() takes the version that {name} had when each record was written, so older records find none; a plain JOIN takes the current one"
+            ));
+            value_of(&rows.columns, "_time")?
+        } else {
+            self.version_time(&spec, &rows.columns)?
+        };
+
         let versions = Versions {
             condition: self.context.compare(time, Operator::GtEq, since)?.expr,
             offset: value_of(&rows.columns, "_offset")?,
@@ -179,12 +189,21 @@ impl Binder<'_> {
 
         // A record around each value tells a null of the right side from a left row.
         let mut records = Vec::new();
-        for (name, mut value) in columns_of(&right) {
+        for (name, value) in columns_of(&right) {
+            let mut record = arrays::record(vec![("value".to_owned(), value)]);
             if let Some(versions) = &versions {
-                value.expr = plans::when(versions.exists.clone(), value.expr, None);
+                record.expr = plans::when(versions.exists.clone(), record.expr, None);
             }
-            let record = arrays::record(vec![("value".to_owned(), value)]);
             records.push((add(&name, [Typed::null(&record.data_type)?, record]), name));
+        }
+
+        // A deletion has no event time, so it ends only the versions that precede it in the log.
+        let mut offsets = Vec::new();
+        if let Some(Versions { exists, offset, .. }) = &versions {
+            for condition in [exists.clone(), exists.clone().is_not_true()] {
+                let own = offset.with_expr(plans::when(condition, offset.expr.clone(), None));
+                offsets.push(add("offset", [Typed::null(&own.data_type)?, own]));
+            }
         }
 
         let is_known = keys
@@ -197,7 +216,7 @@ impl Binder<'_> {
             sides.map(|(plan, exprs)| plans::project(plan, exprs).map(Arc::new)).collect::<Result<_>>()?,
         )?;
 
-        let call = |(record, _): &(Typed, String)| {
+        let call = |record: &Typed| {
             (
                 WindowUDF::new_from_impl(Sequence::new(SequenceKind::LastKnown, record.data_type.clone())),
                 vec![record.expr.clone()],
@@ -205,14 +224,21 @@ impl Binder<'_> {
         };
         let (plan, found) = self.over_partitions(
             LogicalPlan::Union(both),
-            records.iter().map(call).collect(),
+            records.iter().map(|(record, _)| record).chain(&offsets).map(call).collect(),
             &partition,
             &order,
         )?;
+        let is_current = match &found[records.len()..] {
+            [written, deleted] => Some(deleted.clone().gt(written.clone()).is_not_true()),
+            _ => None,
+        };
         for ((record, name), found) in records.iter().zip(found) {
-            shown.extend(
-                arrays::fields(&record.with_expr(found)).into_iter().map(|(_, value)| value.expr.alias(name)),
-            );
+            for (_, value) in arrays::fields(&record.with_expr(found)) {
+                let value = is_current
+                    .iter()
+                    .fold(value.expr, |value, is_current| plans::when(is_current.clone(), value, None));
+                shown.push(value.alias(name));
+            }
         }
         plans::project(plans::filter(plan, vec![is_left.expr.eq(lit(true))])?, shown)
     }

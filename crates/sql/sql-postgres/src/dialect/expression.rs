@@ -403,6 +403,9 @@ impl Binder<'_> {
                     Ok(Typed::condition(Expr::Like(like)))
                 })
             }
+            "||" if crate::functions::vectors::has_vector_literal([&left, &right]) => {
+                context.apply("||", vec![context.vector(left)?, context.vector(right)?])
+            }
             "||" => {
                 // A literal has the type of the other side, if that has this operator. Beside a text, any value is one.
                 let types =

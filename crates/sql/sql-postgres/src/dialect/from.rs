@@ -233,6 +233,7 @@ impl Binder<'_> {
                     | FunctionArg::Named { arg: FunctionArgExpr::Expr(value), .. } => Ok(value.clone()),
                     other => Err(QueryError::unsupported(other)),
                 };
+                super::time_windows::check_names(&last_name(name), args)?;
                 let arguments = args.iter().map(plain).collect::<Result<Vec<_>>>()?;
                 self.table_function(&last_name(name), &arguments, *with_ordinality, alias.as_ref())
             }

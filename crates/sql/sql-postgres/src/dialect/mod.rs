@@ -4,6 +4,7 @@
 //! has a name of its own, such as `id#7`, each operand has the type that its operator needs, and no subquery is left.
 
 mod aggregates;
+mod arrival;
 mod as_of;
 mod calls;
 mod expression;
@@ -151,8 +152,7 @@ struct Binder<'a> {
     fields: HashMap<String, String>,
     ordered_fields: HashSet<String>,
     marks: Vec<Mark>,
-    /// The columns of `proctime()`, each with the offset that orders its ties.
-    arrivals: Vec<(Expr, Expr)>,
+    arrivals: Vec<arrival::TimeColumn>,
     /// The keys of tables, each with all columns of its table.
     keys: Vec<(Vec<Expr>, Vec<Expr>)>,
     /// The statement and the plain views around the current expression, each with its name and text.

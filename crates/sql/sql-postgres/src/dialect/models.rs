@@ -1,19 +1,22 @@
 //! `ai_complete`, `ai_classify`, `ai_embedding` and `ml_predict`.
 
 use datafusion::arrow::datatypes::DataType;
+use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::sql::sqlparser::ast;
 use ottla_sql_state::views::{ModelFunction, ModelSignature, ModelUse};
 
 use super::names::{bare, column_name};
 use super::query::SortKey;
+use super::scope::Capture;
 use super::{Binder, Need, plans};
 use crate::cells::{Cell, Cells};
 use crate::error::{QueryError, Result, code};
 use crate::functions::Typed;
 use crate::functions::call::{strict, with_nulls};
 use crate::functions::types::{item_of, list_of, shown};
-use crate::models::has_call;
+use crate::models::{ModelCall, has_call};
+use crate::subplan::Subplan;
 use crate::times::Zone;
 use crate::views::json::{read_type, write_cell};
 
@@ -55,6 +58,28 @@ pub(super) fn defer_calls(plan: LogicalPlan, order: &[SortKey]) -> Result<(Logic
 }
 
 impl Binder<'_> {
+    /// Refuses a correlated subquery that would send rows to a model although the conditions on the outer row exclude them.
+    ///
+    /// A query reads the subquery's own rows before it knows an outer row. A view also computes the subquery for all outer rows.
+    pub(super) fn check_correlated_calls(&self, subquery: &LogicalPlan, capture: &Capture) -> Result<()> {
+        let sends_too_much = |part: &Expr| {
+            (ModelCall::of(part).is_some() || Subplan::of(part).is_some() && has_call(part))
+                && (self.context.is_view || part.any_column_refs())
+        };
+        let has_such_call = |node: &LogicalPlan| {
+            Ok(node.expressions().iter().any(|expr| plans::contains(expr, &sends_too_much)))
+        };
+        if capture.values.is_empty() || !subquery.exists(has_such_call)? {
+            return Ok(());
+        }
+
+        Err(QueryError::new(
+            code::UNSUPPORTED,
+            "a model in this correlated subquery would also get the rows that the outer conditions exclude; \
+             call the model outside the subquery, or write a join",
+        ))
+    }
+
     pub(super) fn model_call(&mut self, name: &str, written: &[&ast::Expr]) -> Result<Typed> {
         let wrong = || {
             QueryError::new(

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, Field, Schema};
-use datafusion::logical_expr::{EmptyRelation, Expr, LogicalPlan, WindowFrameUnits, ident};
+use datafusion::logical_expr::{EmptyRelation, Expr, LogicalPlan, ident};
 use datafusion::sql::sqlparser::ast::{Ident, Query};
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::parser::IsOptional;
 use ottla_sql_state::views::{Relation, RelationKind, WatermarkRule};
 
+use super::arrival::TimeColumn;
 use super::from::RECORD_COLUMNS;
 use super::grammar::parse_with;
 use super::names::folded;
@@ -206,32 +207,13 @@ impl<'a> Binder<'a> {
         self.note_keys(&rows.columns, &Vec::from_iter(keys.map(|_| spec.key.clone())));
 
         for (declared, column) in spec.columns.iter().zip(&rows.columns) {
-            if matches!(&declared.content, Content::Generated(expr, _) if super::time_windows::unwrapped(expr, "proctime").is_some())
-            {
-                self.arrivals.push((column.value.expr.clone(), value_of(&rows.columns, "_offset")?.expr));
+            let is_proctime = matches!(&declared.content, Content::Generated(expr, _) if super::time_windows::unwrapped(expr, "proctime").is_some());
+            if is_proctime || spec.watermark.as_ref().is_some_and(|(name, _)| *name == declared.name) {
+                let offset = value_of(&rows.columns, "_offset")?.expr;
+                self.arrivals.push(TimeColumn { time: column.value.expr.clone(), offset, is_proctime });
             }
         }
         Ok(rows)
-    }
-
-    /// The offset of the record, if `time` is a column `AS proctime()` and the rows are those of its source.
-    pub(super) fn offset_for(&self, time: &Expr, rows: &LogicalPlan) -> Option<Expr> {
-        let (_, offset) = self.arrivals.iter().find(|(own, _)| own == time)?;
-        rows.schema().has_column(offset.try_as_col()?).then(|| offset.clone())
-    }
-
-    /// Lets a window function that counts rows see the records of one millisecond in the order of the log.
-    pub(super) fn order_by_arrival(&self, call: &mut Expr, rows: &LogicalPlan) {
-        if let Expr::WindowFunction(call) = call
-            && (["row_number", "lag", "lead"].contains(&call.fun.name())
-                && call.params.window_frame.can_accept_multi_orderby()
-                || call.params.window_frame.units == WindowFrameUnits::Rows
-                    && !call.fun.name().ends_with("rank"))
-            && let Some(last) = call.params.order_by.last()
-            && let Some(offset) = self.offset_for(&last.expr, rows)
-        {
-            call.params.order_by.push(last.with_expr(offset));
-        }
     }
 
     /// The declared columns, and then those of all topics.

@@ -86,7 +86,7 @@ impl Binder<'_> {
         if order.is_empty() && !is_distinct && sets.is_empty() {
             order.clone_from(&input_order);
         }
-        windows.iter_mut().for_each(|(_, call)| self.order_by_arrival(call, &plan));
+        windows.iter_mut().try_for_each(|(_, call)| self.order_by_arrival(call, &mut plan))?;
         plan = self.windowed(plan, windows)?;
         plan = self.filtered(plan, qualify)?;
         let all: Vec<Expr> = sets.iter().map(|(name, _)| ident(name)).collect();
@@ -104,13 +104,12 @@ impl Binder<'_> {
                 ));
             }
             let mut choice = [&order[leading.len()..], &input_order].concat();
-            choice.extend(choice.last().and_then(|key| {
-                let value = Typed::new(
-                    self.offset_for(&key.value.expr, &plan)?,
-                    datafusion::arrow::datatypes::DataType::Int64,
-                );
-                Some(SortKey { value, ..key.clone() })
-            }));
+            if let Some(key) = choice.last()
+                && let Some(offset) = self.offset_for(&key.value.expr, &mut plan)?
+            {
+                let value = Typed::new(offset, datafusion::arrow::datatypes::DataType::Int64);
+                choice.push(SortKey { value, ..key.clone() });
+            }
             let (numbered, number) = self.numbered(plan, "row_number", &distinct_on, &choice)?;
             plan = plans::filter(numbered, vec![number.eq(lit(1u64))])?;
         } else if is_distinct {

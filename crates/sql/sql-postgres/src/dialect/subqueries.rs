@@ -23,14 +23,21 @@ use crate::subplan::{Shape, Slot, Subplan, equality, has_parameter, is_fixed};
 const NULL_IF_EMPTY: [&str; 6] = ["sum", "min", "max", "array_agg", "bool_and", "bool_or"];
 
 impl Binder<'_> {
-    pub(super) fn exists(&mut self, query: &Query) -> Result<Typed> {
+    /// The rows of a subquery, and the values that it takes from outside.
+    fn correlated(&mut self, query: &Query) -> Result<(Rows, Capture)> {
         let (rows, capture) = self.capturing(|binder| binder.query(query))?;
+        self.check_correlated_calls(&rows.plan, &capture)?;
+        Ok((rows, capture))
+    }
+
+    pub(super) fn exists(&mut self, query: &Query) -> Result<Typed> {
+        let (rows, capture) = self.correlated(query)?;
         Ok(self.subplan(rows.plan, capture, Shape::Exists, DataType::Boolean))
     }
 
     /// `(SELECT …)`, or with [`Shape::List`] `ARRAY(SELECT …)`.
     pub(super) fn subquery(&mut self, query: &Query, shape: Shape) -> Result<Typed> {
-        let (rows, capture) = self.capturing(|binder| binder.query(query))?;
+        let (rows, capture) = self.correlated(query)?;
         check_width(&rows, 1)?;
         let value = &rows.columns[0].value;
         let order = if shape == Shape::List { &rows.order[..] } else { &[] };
@@ -54,7 +61,7 @@ impl Binder<'_> {
         is_term: bool,
     ) -> Result<Typed> {
         let left = self.row(left)?;
-        let (rows, mut capture) = self.capturing(|binder| binder.query(query))?;
+        let (rows, mut capture) = self.correlated(query)?;
         check_width(&rows, left.len())?;
         if left.len() == 1 && capture.values.is_empty() && !is_term && !self.context.is_view {
             let mut both = self.context.comparable([left, rows.values()].concat(), operator)?;
@@ -188,7 +195,10 @@ impl Binder<'_> {
 
     /// The groups of such a subquery, the terms that choose one, and the value for its columns.
     fn as_groups(&mut self, subplan: &Subplan) -> Result<Option<(LogicalPlan, Vec<Expr>, Expr)>> {
-        if subplan.shape != Shape::Value || subplan.slots.is_empty() {
+        if subplan.shape != Shape::Value
+            || subplan.slots.is_empty()
+            || crate::models::is_called_in(&subplan.plan)
+        {
             return Ok(None);
         }
         let (mut node, mut value) =
@@ -252,6 +262,8 @@ impl Binder<'_> {
         {
             return self.filtered(plan, terms);
         }
+
+        self.check_correlated_calls(&right, &capture)?;
         if let Some((rows, pulled)) = pull_up(&right)? {
             return plans::join(left, rows, kind, [substituted(pulled, &slots, &arguments)?, terms].concat());
         }

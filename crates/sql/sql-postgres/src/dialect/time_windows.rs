@@ -27,6 +27,29 @@ const USAGE: &str =
 
 const KINDS: [&str; 3] = ["tumble", "hop", "session"];
 
+/// Arguments count by their positions, so names in another order would swap two intervals.
+pub(super) fn check_names(function: &str, arguments: &[ast::FunctionArg]) -> Result<()> {
+    let names: &[&str] = match function {
+        "tumble" => &["size", "offset"],
+        "hop" => &["slide", "size", "offset"],
+        _ => return Ok(()),
+    };
+
+    for (index, argument) in arguments.iter().enumerate() {
+        if let ast::FunctionArg::Named { name, .. } = argument
+            && names
+                .iter()
+                .position(|known| name.value.eq_ignore_ascii_case(known))
+                .is_some_and(|place| place + 2 != index)
+        {
+            let message =
+                format!("write the arguments in this order: {function}(source, time, {})", names.join(", "));
+            return Err(QueryError::new(code::INVALID, message));
+        }
+    }
+    Ok(())
+}
+
 /// A window in `GROUP BY`, as Flink's SQL has it.
 pub(super) struct GroupWindow {
     kind: &'static str,

@@ -43,6 +43,14 @@ fn distance(metric: Metric, one: &Cell<'_>, other: &Cell<'_>) -> Result<f64> {
     }
 }
 
+/// Whether one value is a vector, and the other a literal such as `'[1, 2]'`.
+pub(crate) fn has_vector_literal(values: [&Typed; 2]) -> bool {
+    values.iter().any(|value| item_of(&value.data_type) == Some(&DataType::Float64))
+        && values
+            .iter()
+            .any(|value| value.is_untyped() && value.literal_text().is_some_and(|text| text.starts_with('[')))
+}
+
 impl Context {
     /// Converts an array, a JSON array, or the text of either.
     pub(crate) fn vector(&self, value: Typed) -> Result<Typed> {
@@ -91,6 +99,7 @@ impl Context {
             ("<=>" | "vector_distance", [_, _]) => Metric::Cosine,
             ("<->" | "l2_distance", [_, _]) => Metric::L2,
             ("<#>", [_, _]) => Metric::Dot,
+            ("cosine_distance", [one, other]) if has_vector_literal([one, other]) => Metric::Cosine,
             ("vector_distance", [_, _, metric]) => metric
                 .literal_text()
                 .and_then(Metric::named)

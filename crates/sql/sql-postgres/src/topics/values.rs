@@ -20,6 +20,9 @@ use ottla_schema::Logical;
 use crate::cells::{JSONB, UNSCALED, convert};
 use crate::times::{DAY, LOCAL, Zone};
 
+/// In microseconds. A number without a schema that lands beyond it does not count milliseconds.
+const YEAR_10000: i64 = 253_402_300_800_000_000;
+
 /// Nanoseconds in one step of a time that is written as a number.
 pub(super) const MILLIS: i64 = 1_000_000;
 
@@ -304,7 +307,8 @@ impl ColumnBuilder {
             let steps =
                 whole(text).map(Decimal::from).or_else(|| Decimal::parse(text).filter(|_| has_schema))?;
             let nanos = steps.digits.checked_mul(unit.into())?;
-            i64::try_from(nanos.div_euclid(10_i128.checked_pow(steps.scale + 3)?)).ok()
+            let micros = i64::try_from(nanos.div_euclid(10_i128.checked_pow(steps.scale + 3)?)).ok()?;
+            (has_schema || unit != MILLIS || micros < YEAR_10000).then_some(micros)
         };
         match (&mut self.values, kind) {
             (Values::Text(values), _) => values.append_value(text),

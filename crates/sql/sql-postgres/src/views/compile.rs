@@ -467,18 +467,22 @@ impl Compiler<'_> {
             }
             LogicalPlan::Projection(projection) => {
                 let input = self.plan(&projection.input)?;
-                let mut exprs = projection.expr.clone();
-                let (input, schema) =
-                    self.with_clock_columns(input, &mut exprs, projection.input.schema())?;
-                let rows = self.map(&input, formulas(&exprs, &schema)?)?;
-                self.times.insert(rows.node, self.times_of(&input, &exprs, &schema));
-                Ok(rows)
+                self.projected(input, projection)
             }
             LogicalPlan::SubqueryAlias(alias) => self.plan(&alias.input),
             LogicalPlan::Filter(filter) => {
                 let terms = split_conjunction(&filter.predicate);
                 let input = match &*filter.input {
                     LogicalPlan::Window(window) => self.window(window, &terms)?,
+                    // The optimizer drops the columns that only the window needs. Views of earlier rules keep their state.
+                    LogicalPlan::Projection(list)
+                        if let LogicalPlan::Window(window) = &*list.input
+                            && self.has_interval_joins
+                            && list.expr.iter().all(|expr| expr.try_as_col().is_some()) =>
+                    {
+                        let input = self.window(window, &terms)?;
+                        self.projected(input, list)?
+                    }
                     other => self.plan(other)?,
                 };
                 self.filter(input, &terms, filter.input.schema())
@@ -511,6 +515,14 @@ impl Compiler<'_> {
             }
             other => Err(QueryError::unsupported(format!("{} in a materialized view", other.display()))),
         }
+    }
+
+    fn projected(&mut self, input: Rows, projection: &logical::Projection) -> Result<Rows> {
+        let mut exprs = projection.expr.clone();
+        let (input, schema) = self.with_clock_columns(input, &mut exprs, projection.input.schema())?;
+        let rows = self.map(&input, formulas(&exprs, &schema)?)?;
+        self.times.insert(rows.node, self.times_of(&input, &exprs, &schema));
+        Ok(rows)
     }
 
     fn converted(&mut self, input: &Rows, types: &[DataType]) -> Result<Rows> {

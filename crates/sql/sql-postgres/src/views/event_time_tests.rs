@@ -192,6 +192,9 @@ fn alert_fires_after_its_hold_time_and_resolves_once() {
 fn ties_of_proctime_have_the_order_of_the_log() {
     for query in [
         "select distinct on (k) v from a order by k, p desc",
+        "select distinct on (k) v from (select k, v, p q from (select * from a where v > 0) s) t order by k, q desc",
+        "with s as (select v, p, rank() over (order by v) from a) select v from s qualify row_number() over (order by p desc) = 1",
+        "select distinct on (k) v from (select a.* from a left join b using (k)) s order by k, p desc",
         "select v from a qualify row_number() over (order by p desc) = 1",
     ] {
         let mut view =
@@ -203,6 +206,39 @@ fn ties_of_proctime_have_the_order_of_the_log() {
         }
         assert_eq!(sorted_rows(&mut view), [r#"{"v":5}"#], "{query}");
     }
+}
+
+#[test]
+fn deduplication_keeps_one_row_for_each_key() {
+    for (order, expected) in [("asc", 5), ("desc", 6)] {
+        let query =
+            format!("select k, v from a qualify row_number() over (partition by k order by t {order}) = 1");
+        let definition = definition(&query, TIMED, Emit::Changes);
+        let circuit = super::ViewCircuit::new(&definition).unwrap();
+        assert!(circuit.nodes.iter().any(|node| node.operator::<super::operators::top::Top>().is_some()));
+
+        let mut view = SimulatedView::new(&definition, 1, 2, 1).unwrap();
+        for value in [5, 1, 9, 6] {
+            view.now += 1;
+            produce(&mut view, "a", 1, Some(json!({ "k": 1, "data": { "v": value, "at": 0 } })));
+        }
+        assert_eq!(sorted_rows(&mut view), [format!(r#"{{"k":1,"v":{expected}}}"#)]);
+    }
+}
+
+#[test]
+fn microseconds_without_a_schema_are_null() {
+    let mut view =
+        SimulatedView::new(&definition("select t is null n from a", "(t timestamp)", Emit::Changes), 1, 2, 1)
+            .unwrap();
+    produce(&mut view, "a", 1, Some(json!({ "t": 1_772_442_000_000_000_i64 })));
+    assert_eq!(sorted_rows(&mut view), [r#"{"n":true}"#]);
+}
+
+#[test]
+fn named_intervals_in_another_order_are_refused() {
+    let query = "select k from hop(a, t, size => interval '2 min', slide => interval '1 min')";
+    assert!(super::compile(&definition(query, TIMED, Emit::Changes)).unwrap_err().contains("in this order"));
 }
 
 #[test]

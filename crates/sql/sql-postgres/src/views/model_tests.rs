@@ -86,6 +86,8 @@ fn model_gets_only_the_rows_that_need_it() {
         "select k from a where (nullif(k, 2) = 1 and ask(t) <> '') or k = 3",
         "select k from a where k + 1 in (select k from a) and ask(t) <> ''",
         "select max(ask(t)) filter (where k = 1) from a",
+        "select x from a, lateral (select ask(t) x) s where k = 1",
+        "select k from a where k in (select k from a where k = 1 and ask(t) <> '')",
         "select x from (select k, ask(t) x, ask(upper(t)) unused from a) s where k = 1",
         "select l.k from a l join a r on l.k + 1 = r.k and ask(l.t) <> r.t",
         "select lag(k) over (order by ask(t)) from a where k = 1",
@@ -95,6 +97,18 @@ fn model_gets_only_the_rows_that_need_it() {
         send(&mut view, 2, "private");
         assert!(!view.rows().unwrap().is_empty(), "{query}");
         assert_eq!(BTreeSet::from_iter(view.model_inputs), ["sent".to_owned()].into(), "{query}");
+    }
+}
+
+#[test]
+fn call_in_a_correlated_subquery_is_refused() {
+    for query in [
+        "select case when k = 1 then (select ask(t)) end from a",
+        "select k from a where exists (select from b where b.k = a.k and ask(b.t) = 'x')",
+        "select (select max(ask(t)) from b where b.k = a.k) from a",
+        "select x from a, lateral (select ask(t) x from b where b.k = a.k) s",
+    ] {
+        assert!(super::compile(&with_model(query)).unwrap_err().contains("correlated subquery"), "{query}");
     }
 }
 
