@@ -48,8 +48,40 @@ pub enum Value {
 pub struct Struct {
     schema: Arc<Schema>,
     /// One for each field of the schema.
-    values: Vec<Value>,
+    values: Values,
 }
+
+#[derive(Clone)]
+enum Values {
+    Own(Vec<Value>),
+    Shared(Arc<[Value]>),
+}
+
+impl std::ops::Deref for Values {
+    type Target = [Value];
+
+    #[inline]
+    fn deref(&self) -> &[Value] {
+        match self {
+            Self::Own(values) => values,
+            Self::Shared(values) => values,
+        }
+    }
+}
+
+impl std::fmt::Debug for Values {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        (**self).fmt(out)
+    }
+}
+
+impl PartialEq for Values {
+    fn eq(&self, other: &Self) -> bool {
+        **self == **other
+    }
+}
+
+impl Eq for Values {}
 
 impl Value {
     /// Whether there is no value.
@@ -125,7 +157,21 @@ impl Struct {
     /// The schema has another number of fields.
     pub fn new(schema: Arc<Schema>, values: Vec<Value>) -> Self {
         assert_eq!(schema.fields().len(), values.len(), "a struct needs one value for each field");
-        Self { schema, values }
+        Self { schema, values: Values::Own(values) }
+    }
+
+    /// The same struct, whose clones share their values until one is changed. A converter may then encode them only once.
+    #[must_use]
+    pub fn shared(self) -> Self {
+        match self.values {
+            Values::Own(values) => Self { schema: self.schema, values: Values::Shared(values.into()) },
+            Values::Shared(_) => self,
+        }
+    }
+
+    /// Whether it is [shared](Self::shared).
+    pub const fn is_shared(&self) -> bool {
+        matches!(self.values, Values::Shared(_))
     }
 
     /// Its schema.
@@ -140,7 +186,10 @@ impl Struct {
 
     /// The values, to be used in another struct.
     pub fn into_values(self) -> Vec<Value> {
-        self.values
+        match self.values {
+            Values::Own(values) => values,
+            Values::Shared(values) => values.to_vec(),
+        }
     }
 
     /// The value of a field as it was set, without the default of the field's schema.
@@ -150,7 +199,11 @@ impl Struct {
 
     /// The value of a field, to be changed.
     pub fn get_mut(&mut self, name: &str) -> Option<&mut Value> {
-        self.schema.field(name).map(|(index, _)| &mut self.values[index])
+        let (index, _) = self.schema.field(name)?;
+        Some(match &mut self.values {
+            Values::Own(values) => &mut values[index],
+            Values::Shared(values) => &mut Arc::make_mut(values)[index],
+        })
     }
 }
 
@@ -204,5 +257,17 @@ mod tests {
         *row.get_mut("id").unwrap() = 2.into();
         assert_eq!(row.get("id"), Some(&Value::Int32(2)));
         assert_eq!(row.get("other"), None);
+    }
+
+    #[test]
+    fn change_of_a_shared_struct_leaves_its_clones() {
+        let schema = Schema::of_fields([crate::Field::new("n", Schema::new(crate::Kind::Int32))]).shared();
+        let own = Struct::new(schema, vec![1.into()]);
+        let shared = own.clone().shared();
+        let mut changed = shared.clone();
+
+        *changed.get_mut("n").unwrap() = 2.into();
+
+        assert_eq!((shared, changed.into_values()), (own, vec![2.into()]));
     }
 }

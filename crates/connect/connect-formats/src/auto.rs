@@ -114,8 +114,20 @@ impl AutoConverter {
         bytes: Option<&Bytes>,
     ) -> Result<SchemaAndValue, ConverterError> {
         let Some(bytes) = bytes else { return Ok(SchemaAndValue::null()) };
-        let id = unframe(bytes, header(self.avro.id_header())).ok().map(|framed| framed.schema);
+        let id_header = header(self.avro.id_header());
         let is_unparsed = self.part == Part::Value && self.form != Form::Value;
+        // A key of eight bytes may be a number.
+        let is_certain =
+            self.part == Part::Value || bytes.len() != 8 || self.key_subjects.get(topic) == Some(&true);
+        if !is_unparsed
+            && is_certain
+            && id_header.is_none()
+            && let Some(read) = self.avro.read_known(topic, bytes)
+        {
+            return Ok(read);
+        }
+
+        let id = unframe(bytes, id_header).ok().map(|framed| framed.schema);
         // No schema has the id 0, with which small numbers of 64 bits begin.
         if let Some(id) = id.filter(|id| *id != SchemaId::Id(0)) {
             match Box::pin(self.registered(topic, id, header, bytes)).await {

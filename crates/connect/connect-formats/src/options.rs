@@ -20,6 +20,8 @@ pub(super) struct Options {
     pub(super) registration: Registration,
     /// `normalize.schemas`
     pub(super) normalizes: bool,
+    /// `ottla.allow.incompatible`: whether a subject without a compatibility of its own gets `NONE` when a schema needs that.
+    pub(super) allows_incompatible: bool,
     /// `key.subject.name.strategy` or `value.subject.name.strategy`
     pub(super) strategy: SubjectStrategy,
     /// `schemas.cache.config`: how many schemas are remembered, for each direction.
@@ -133,6 +135,7 @@ impl Options {
         Ok(Self {
             registration,
             normalizes: is_true("normalize.schemas", false)?,
+            allows_incompatible: is_true("ottla.allow.incompatible", false)?,
             strategy: strategy.and_then(SubjectStrategy::of).unwrap_or_default(),
             cache_size: cache_size?,
         })

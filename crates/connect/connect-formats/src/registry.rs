@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use ottla_client::schema_registry::{
-    Part, RegistryError, SchemaId, SchemaRegistry, SchemaText, SubjectStrategy, frame, unframe_record,
+    Part, RegistryError, SchemaId, SchemaRegistry, SchemaText, SubjectStrategy, unframe_record,
 };
 use ottla_connect_data::{ByteString, Bytes, DataError, Recent, Schema, SchemaAndValue, Value};
 use ottla_registry::{FetchError, Schemas, registry_of};
@@ -13,6 +13,9 @@ use ottla_schema::{Schema as ParsedSchema, SchemaType};
 use super::ConverterError;
 use super::options::{Fixed, Options, Registration, keys_without_effect};
 use super::warnings::{ConverterWarnings, TopicWarnings};
+
+/// A converter keeps a buffer of at most this size between records.
+const BUFFER_BYTES_MAX: usize = 64 << 10;
 
 /// One of the registry's languages: how Connect's schemas and values are written in it, without IO.
 pub(crate) trait Format: Sized {
@@ -81,6 +84,7 @@ pub(crate) struct RegistryConverter<F: Format> {
     schemas: Schemas,
     written: Recent<Written<F::Writer>>,
     read: Recent<Read<F::Reader>>,
+    buffer: Vec<u8>,
     without_effect: Vec<&'static str>,
     warnings: ConverterWarnings,
 }
@@ -118,6 +122,7 @@ impl<F: Format> RegistryConverter<F> {
             schemas: Schemas::new(registry),
             written: Recent::new(options.cache_size),
             read: Recent::new(options.cache_size),
+            buffer: Vec::new(),
             without_effect: keys_without_effect(&setting),
             warnings: ConverterWarnings::default(),
         })
@@ -169,9 +174,12 @@ impl<F: Format> RegistryConverter<F> {
                 (id, writer)
             }
         };
-        let mut bytes = frame(id, &[]);
-        self.format.write(&writer, schema, value, &mut bytes)?;
-        Ok(Some(bytes.into()))
+        self.buffer.clear();
+        self.buffer.shrink_to(BUFFER_BYTES_MAX);
+        self.buffer.push(0);
+        self.buffer.extend(id.to_be_bytes());
+        self.format.write(&writer, schema, value, &mut self.buffer)?;
+        Ok(Some(Bytes::copy_from_slice(&self.buffer)))
     }
 
     fn known(&mut self, topic: &ByteString, schema: Option<&Arc<Schema>>) -> Option<(i32, Arc<F::Writer>)> {
@@ -206,7 +214,16 @@ impl<F: Format> RegistryConverter<F> {
         }
         let text = SchemaText::new(F::TYPE.name(), own.canonical());
         let registers = self.options.registration == Registration::New;
-        let id = registry.id(&subject, &text, registers, self.options.normalizes).await?;
+        let register = || registry.id(&subject, &text, registers, self.options.normalizes);
+        let id = match register().await {
+            Err(RegistryError::Refused { code: 409 | 40_900..41_000, .. })
+                if self.options.allows_incompatible =>
+            {
+                allow_incompatible(registry, &subject).await?;
+                register().await?
+            }
+            id => id?,
+        };
         Ok((id, Arc::new(self.format.writer(Arc::clone(&own), &own, schema, warnings)?)))
     }
 
@@ -252,6 +269,15 @@ impl<F: Format> RegistryConverter<F> {
         Ok(value?)
     }
 
+    /// The value of bytes that begin with the id of a schema which was read before. None for all others.
+    pub(super) fn read_known(&mut self, topic: &str, bytes: &Bytes) -> Option<SchemaAndValue> {
+        let [0, id @ ..] = *bytes.first_chunk::<5>()? else { return None };
+        let id = SchemaId::Id(i32::from_be_bytes(id));
+        let known =
+            self.read.find(|known| known.id == id && known.prefix.is_empty() && known.topic == topic)?;
+        self.format.read(&known.reader, &bytes.slice(5..)).ok()
+    }
+
     async fn schema(&self, id: SchemaId) -> Result<Arc<ParsedSchema>, ConverterError> {
         let schema = self.schemas.get(id).await?;
         if schema.schema_type() != F::TYPE {
@@ -273,6 +299,18 @@ impl<F: Format> RegistryConverter<F> {
             Err(error) => return Err(error.into()),
         };
         Ok(self.format.reader(schema, prefix, version, self.warnings.of_topic(topic))?)
+    }
+}
+
+/// Turns off the check of a subject's compatibility, unless a user has chosen one for it.
+async fn allow_incompatible(registry: &SchemaRegistry, subject: &str) -> Result<(), RegistryError> {
+    let target = format!("/config/{subject}");
+    match registry.request("GET", &target, None).await {
+        Err(RegistryError::Refused { code: 404 | 40_400..40_500, .. }) => registry
+            .request("PUT", &target, Some(&[("compatibility", "NONE")].into_iter().collect()))
+            .await
+            .map(drop),
+        found => found.map(drop),
     }
 }
 

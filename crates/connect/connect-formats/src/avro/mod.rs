@@ -13,9 +13,9 @@ mod read_value;
 mod write_schema;
 mod write_value;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
-use ottla_connect_data::{Bytes, DataError, Schema, SchemaAndValue, Value};
+use ottla_connect_data::{Bytes, DataError, Schema, SchemaAndValue, Struct, Value};
 use ottla_schema::avro::{Avro, Kind};
 use ottla_schema::{Schema as ParsedSchema, SchemaType};
 
@@ -38,12 +38,27 @@ pub(crate) struct AvroReader {
     avro: Arc<ParsedSchema>,
     /// None for values without a schema.
     schema: Option<Arc<Schema>>,
+    source: Mutex<Option<EncodedStruct>>,
+}
+
+/// How values are written with a schema.
+pub(crate) struct PreparedWriter {
+    avro: Arc<ParsedSchema>,
+    source: Mutex<Option<EncodedStruct>>,
+}
+
+/// The block `source` of the last change event. All rows of a snapshot's slice have the same.
+struct EncodedStruct {
+    /// The index of its type.
+    id: usize,
+    value: Struct,
+    bytes: Vec<u8>,
 }
 
 impl Format for AvroFormat {
     const TYPE: SchemaType = SchemaType::Avro;
     const FIXED: &'static Fixed = &[("discard.type.doc.default", "false")];
-    type Writer = Arc<ParsedSchema>;
+    type Writer = PreparedWriter;
     type Reader = AvroReader;
 
     fn new<'a>(setting: &dyn Fn(&str) -> Option<&'a str>) -> Result<Self, String> {
@@ -92,7 +107,7 @@ impl Format for AvroFormat {
                 ));
             }
         }
-        Ok(target)
+        Ok(PreparedWriter { avro: target, source: Mutex::default() })
     }
 
     fn write(
@@ -102,7 +117,15 @@ impl Format for AvroFormat {
         value: &Value,
         out: &mut Vec<u8>,
     ) -> Result<(), DataError> {
-        write_value::write_value(self.options, avro_of(writer)?, schema.map(|schema| &**schema), value, out)
+        let source = &mut writer.source.lock().unwrap_or_else(PoisonError::into_inner);
+        write_value::write_value(
+            self.options,
+            avro_of(&writer.avro)?,
+            schema.map(|schema| &**schema),
+            value,
+            source,
+            out,
+        )
     }
 
     fn reader(
@@ -113,11 +136,12 @@ impl Format for AvroFormat {
         _warnings: TopicWarnings,
     ) -> Result<AvroReader, DataError> {
         let schema = read_schema::connect_schema(self.options, avro_of(&avro)?, version)?;
-        Ok(AvroReader { avro, schema })
+        Ok(AvroReader { avro, schema, source: Mutex::default() })
     }
 
     fn read(&self, reader: &AvroReader, payload: &Bytes) -> Result<SchemaAndValue, DataError> {
-        let value = read_value::read_value(avro_of(&reader.avro)?, reader.schema.as_ref(), payload)?;
+        let source = &mut reader.source.lock().unwrap_or_else(PoisonError::into_inner);
+        let value = read_value::read_value(avro_of(&reader.avro)?, reader.schema.as_ref(), payload, source)?;
         Ok(SchemaAndValue { schema: reader.schema.clone(), value })
     }
 }

@@ -33,6 +33,13 @@ pub(super) const FIXED_SIZE: &str = "connect.fixed.size";
 /// The parameter with the precision of a decimal, unless it is 64.
 pub(super) const PRECISION: &str = "connect.decimal.precision";
 
+/// The attribute with the name that a field had before it was scrubbed.
+pub(super) const ORIGINAL_NAME: &str = "ottla.name";
+
+pub(super) fn original_name(field: &ottla_schema::avro::Field) -> Option<&str> {
+    field.own.get(ORIGINAL_NAME)?.as_str()
+}
+
 impl AvroOptions {
     /// A name without a dot, as Avro allows it if the settings say so.
     pub(super) fn name<'a>(&self, name: &'a str) -> Cow<'a, str> {
@@ -100,8 +107,13 @@ mod tests {
 
     #[test]
     fn names_are_made_valid() {
-        let mut options =
-            AvroOptions { has_meta_data: true, is_enhanced: false, scrubs_names: true, keeps_nulls: false };
+        let mut options = AvroOptions {
+            has_meta_data: true,
+            keeps_names: false,
+            is_enhanced: false,
+            scrubs_names: true,
+            keeps_nulls: false,
+        };
         for (name, expected) in [
             ("good_1", "good_1"),
             ("1x.my-db.tä ble.Value", "x1x.my_db.t_C3_A4_ble.Value"),

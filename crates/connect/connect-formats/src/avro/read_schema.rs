@@ -217,7 +217,10 @@ impl<'a> SchemaReader<'a> {
         for ty in types {
             parameters.extend(ty.doc.as_deref().map(|doc| (format!("{FIELD_DOC}{}", ty.name), doc)));
             let place = Place { default: ty.default.as_ref(), ..Place::default() };
-            fields.push(Field::new(ty.name.as_str(), self.read(ty.schema, place)?));
+            fields.push(Field::new(
+                super::names::original_name(ty).unwrap_or(&ty.name),
+                self.read(ty.schema, place)?,
+            ));
         }
         let parameters = parameters.into_iter().filter(|_| self.options.has_meta_data);
         Ok(parameters

@@ -10,6 +10,7 @@ use ottla_schema::avro::{Avro, Kind as AvroKind};
 use ottla_schema::{AvroReader, InvalidData};
 
 use super::super::integer;
+use super::EncodedStruct;
 use super::anything::read_anything;
 use super::names::is_union;
 
@@ -25,12 +26,13 @@ pub(super) fn read_value(
     avro: &Avro,
     schema: Option<&Arc<Schema>>,
     bytes: &Bytes,
+    last_source: &mut Option<EncodedStruct>,
 ) -> Result<Value, DataError> {
     // Confluent's serializers write them as they are, without their length.
     if matches!(avro.types[avro.root].kind, AvroKind::Bytes) {
         return Ok(as_number(schema, bytes.clone()));
     }
-    let mut input = Input { source: bytes, reader: AvroReader::new(bytes), values: 0 };
+    let mut input = Input { source: bytes, reader: AvroReader::new(bytes), values: 0, last_source };
     let value = match schema {
         None => read_anything(&mut input, 0)?,
         Some(schema) => read(avro, avro.root, schema, &mut input)?,
@@ -44,13 +46,20 @@ pub(super) struct Input<'a> {
     source: &'a Bytes,
     reader: AvroReader<'a>,
     values: usize,
+    last_source: &'a mut Option<EncodedStruct>,
 }
 
 fn invalid(error: InvalidData) -> DataError {
     DataError::new(error.to_string())
 }
 
-impl Input<'_> {
+impl<'a> Input<'a> {
+    /// The bytes that are not read yet.
+    fn rest(&mut self) -> Result<&'a [u8], DataError> {
+        let next = self.reader.take(0).map_err(invalid)?;
+        Ok(&self.source[next.as_ptr().addr() - self.source.as_ptr().addr()..])
+    }
+
     pub(super) fn count_value(&mut self) -> Result<(), DataError> {
         self.values += 1;
         let too_many = || DataError::new(format!("the record holds more than {VALUES_MAX} values"));
@@ -164,11 +173,44 @@ fn read(avro: &Avro, id: usize, schema: &Arc<Schema>, input: &mut Input<'_>) -> 
             let mut values = Vec::with_capacity(fields.len());
             for (ty, field) in fields.iter().zip(schema.fields()) {
                 let at = |error: DataError| DataError::new(format!("{}: {error}", field.name));
-                values.push(read(avro, ty.schema, &field.schema, input).map_err(at)?);
+                let value = match ty.name == "source"
+                    && id == avro.root
+                    && schema.name().is_some_and(|name| name.ends_with(".Envelope"))
+                {
+                    true => read_source(avro, ty.schema, &field.schema, input),
+                    false => read(avro, ty.schema, &field.schema, input),
+                };
+                values.push(value.map_err(at)?);
             }
             Struct::new(Arc::clone(schema), values).into()
         }
     })
+}
+
+/// Decodes the block `source` only if it differs from the last one.
+fn read_source(
+    avro: &Avro,
+    id: usize,
+    schema: &Arc<Schema>,
+    input: &mut Input<'_>,
+) -> Result<Value, DataError> {
+    let rest = input.rest()?;
+    if let Some(last) =
+        input.last_source.as_ref().filter(|last| last.id == id && rest.starts_with(&last.bytes))
+    {
+        input.reader.take(last.bytes.len()).map_err(invalid)?;
+        return Ok(last.value.clone().into());
+    }
+
+    // Its texts must not keep a whole fetch in memory.
+    let own = Bytes::copy_from_slice(rest);
+    let mut inner =
+        Input { source: &own, reader: AvroReader::new(&own), values: input.values, last_source: &mut None };
+    let value = read(avro, id, schema, &mut inner)?;
+    let bytes = input.reader.take(own.len() - inner.rest()?.len()).map_err(invalid)?.to_vec();
+
+    let Value::Struct(value) = value else { return Ok(value) };
+    Ok(input.last_source.insert(EncodedStruct { id, value: value.shared(), bytes }).value.clone().into())
 }
 
 type Entry = (Value, Value);

@@ -242,3 +242,30 @@ fn number_beyond_its_connect_type() {
     let error = format.read(&reader, &unhex("d804")).unwrap_err().to_string();
     assert!(error.starts_with("the number 300 does not fit into int8"), "{error}");
 }
+
+#[test]
+fn events_keep_their_names_and_their_sources() {
+    use ottla_connect_data::{Field, Kind, Schema, Struct, Value};
+
+    let format = AvroFormat::new(&|key| (key == "ottla.keep.names").then_some("true")).unwrap();
+    let names = ["a b", "a-b", "a_b", "größe"];
+    let source = Schema::of_fields(names.map(|name| Field::new(name, Schema::new(Kind::Int32))))
+        .named("Source")
+        .shared();
+    let envelope =
+        Schema::of_fields([Field::new("source", Arc::clone(&source))]).named("my-shop.Envelope").shared();
+    let avro = Arc::new(format.schema(Some(&envelope)).unwrap());
+    let writer = format.writer(Arc::clone(&avro), &avro, Some(&envelope), Default::default()).unwrap();
+    let reader = format.reader(avro, &[], None, Default::default()).unwrap();
+
+    let [one, other] =
+        [1, 2].map(|last| Struct::new(Arc::clone(&source), [7, 8, 9, last].map(Value::from).into()).shared());
+    for block in [&one, &one, &other, &one] {
+        let event = Value::from(Struct::new(Arc::clone(&envelope), vec![block.clone().into()]));
+        let mut bytes = Vec::new();
+        format.write(&writer, Some(&envelope), &event, &mut bytes).unwrap();
+
+        let read = format.read(&reader, &bytes.into()).unwrap().value;
+        assert_eq!(read.as_struct().unwrap().values(), event.as_struct().unwrap().values());
+    }
+}

@@ -182,9 +182,22 @@ impl<'a> SchemaWriter<'a> {
             set(&mut attributes, "doc", text(doc));
         }
         let mut fields = Vec::with_capacity(schema.fields().len());
+        let mut scrubbed = Vec::new();
         for field in schema.fields() {
             let doc = schema.parameter(&format!("{FIELD_DOC}{}", field.name));
-            fields.push(self.field(&self.options.name(&field.name), &field.schema, doc)?);
+            let mut name = self.options.name(&field.name);
+            let is_renamed = self.options.keeps_names && *name != *field.name;
+            // Scrubbing may give two fields one name.
+            while is_renamed && (schema.field(&name).is_some() || scrubbed.contains(&name)) {
+                name.to_mut().push('_');
+            }
+
+            let mut written = self.field(&name, &field.schema, doc)?;
+            if is_renamed && let Json::Object(attributes) = &mut written {
+                attributes.insert(super::names::ORIGINAL_NAME.to_owned(), text(&field.name));
+                scrubbed.push(name);
+            }
+            fields.push(written);
         }
         set(&mut attributes, "fields", Json::Array(fields));
         Ok(Definition::New(attributes))

@@ -8,8 +8,9 @@ use ottla_java::order::{CAPACITY, hash_code, sort_as_map};
 use ottla_schema::avro::{Avro, Field, Kind as AvroKind};
 use ottla_schema::{InvalidData, put_avro_bytes, put_avro_long};
 
+use super::EncodedStruct;
 use super::anything::write_anything;
-use super::names::{DEFAULT_NAME, ENUM, is_union};
+use super::names::{DEFAULT_NAME, ENUM, is_union, original_name};
 use super::options::AvroOptions;
 
 /// Appends a value, which is not null, in the encoding of an Avro schema. This may also be another one than the value's: then
@@ -23,6 +24,7 @@ pub(super) fn write_value(
     avro: &Avro,
     schema: Option<&Schema>,
     value: &Value,
+    shared: &mut Option<EncodedStruct>,
     out: &mut Vec<u8>,
 ) -> Result<(), DataError> {
     match (schema, value) {
@@ -31,7 +33,8 @@ pub(super) fn write_value(
             out.extend_from_slice(bytes);
             Ok(())
         }
-        _ => write_whole_value(options, avro, schema, value, out),
+        (Some(schema), _) => ValueWriter { options, avro, shared }.write(avro.root, schema, value, out),
+        (None, _) => write_anything(value, 0, out),
     }
 }
 
@@ -45,17 +48,25 @@ pub(super) fn write_whole_value(
 ) -> Result<(), DataError> {
     match schema {
         None => write_anything(value, 0, out),
-        Some(schema) => ValueWriter { options, avro }.write(avro.root, schema, value, out),
+        Some(schema) => ValueWriter { options, avro, shared: &mut None }.write(avro.root, schema, value, out),
     }
 }
 
 struct ValueWriter<'a> {
     options: AvroOptions,
     avro: &'a Avro,
+    /// The last shared struct.
+    shared: &'a mut Option<EncodedStruct>,
 }
 
 impl ValueWriter<'_> {
-    fn write(&self, id: usize, schema: &Schema, value: &Value, out: &mut Vec<u8>) -> Result<(), DataError> {
+    fn write(
+        &mut self,
+        id: usize,
+        schema: &Schema,
+        value: &Value,
+        out: &mut Vec<u8>,
+    ) -> Result<(), DataError> {
         if value.is_null() && !schema.is_optional() {
             return Err(DataError::new("Found null value for non-optional schema"));
         }
@@ -129,8 +140,21 @@ impl ValueWriter<'_> {
                 out.push(0);
             }
             (AvroKind::Record { fields, .. }, Kind::Struct(_), Value::Struct(row)) => {
+                let is_same = |known: &&EncodedStruct| {
+                    known.id == id && std::ptr::eq(known.value.values(), row.values())
+                };
+                if let Some(known) = self.shared.as_ref().filter(is_same) {
+                    out.extend_from_slice(&known.bytes);
+                    return Ok(());
+                }
+
+                let start = out.len();
                 for (place, field) in fields.iter().enumerate() {
                     self.write_field(place, field, row, out)?;
+                }
+                if row.is_shared() {
+                    *self.shared =
+                        Some(EncodedStruct { id, value: row.clone(), bytes: out[start..].to_vec() });
                 }
             }
             _ => return Err(mismatch()),
@@ -139,7 +163,7 @@ impl ValueWriter<'_> {
     }
 
     fn write_field(
-        &self,
+        &mut self,
         place: usize,
         field: &Field,
         row: &Struct,
@@ -147,9 +171,10 @@ impl ValueWriter<'_> {
     ) -> Result<(), DataError> {
         let fields = row.schema().fields();
         let has_name = |index: &usize| {
-            fields
-                .get(*index)
-                .is_some_and(|known| self.options.name(&known.name) == Cow::Borrowed(&*field.name))
+            fields.get(*index).is_some_and(|known| match original_name(field) {
+                Some(name) => known.name == name,
+                None => *known.name == *field.name || self.options.name(&known.name) == *field.name,
+            })
         };
         // Nearly always the field has the same place in both schemas.
         let found = Some(place).filter(has_name).or_else(|| (0..fields.len()).find(|index| has_name(index)));
@@ -174,7 +199,7 @@ impl ValueWriter<'_> {
     }
 
     fn write_union(
-        &self,
+        &mut self,
         types: &[usize],
         schema: &Schema,
         value: &Value,
