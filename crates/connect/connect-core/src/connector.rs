@@ -104,6 +104,8 @@ pub struct TaskContext {
     pub holds_tables: bool,
     /// For sources that also take records from Kafka, such as signals of users. None for sinks.
     pub topics: Option<Arc<dyn Topics>>,
+    /// Where a source may keep files that it can rebuild. The directory need not exist, and another worker has another one.
+    pub directory: Option<std::path::PathBuf>,
     /// Whether users may have the task connect to addresses that only the worker's network reaches.
     pub allows_private_addresses: bool,
     /// Where the task names what it cannot handle rightly. Users see it in the status.
@@ -181,6 +183,11 @@ pub trait Source: Send {
     /// Whether it has returned only some of the records of a transaction in the other system. They are committed together with the rest.
     fn splits_transaction(&self) -> bool {
         false
+    }
+
+    /// The topics of all tables that it captures, if it was started for a verification.
+    fn table_topics(&self) -> Vec<String> {
+        Vec::new()
     }
 
     /// Whether it was to take only a snapshot, and has returned all of that.

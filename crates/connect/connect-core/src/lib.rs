@@ -80,4 +80,5 @@ pub use transaction_boundary::TransactionBoundary;
 pub use unused_settings::{changed_without_effect, settings_without_effect};
 pub use validation::{CheckedSetting, Validation, invalid_settings};
 pub use variables::Variables;
+pub use warnings::MORE_TABLES;
 pub use warnings::Warnings;

@@ -34,6 +34,8 @@ pub struct CopyRoute {
     pub can_ask: bool,
     /// Whether they go into the fresh table.
     pub is_fresh: bool,
+    /// Whether the sink had passed records of the topic when this task took it up.
+    pub is_resumed: bool,
 }
 
 /// Where the rows of a copy go.

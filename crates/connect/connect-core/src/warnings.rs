@@ -9,6 +9,9 @@ pub(crate) const SHOWN_MAX: usize = 200;
 /// The key of that line.
 pub(crate) const MORE: &str = "~more";
 
+/// Takes the place of a topic in the line for the tables that are not shown.
+pub const MORE_TABLES: &str = "…";
+
 /// Longer texts are cut, since a cause may quote a value.
 const TEXT_BYTES_MAX: usize = 2000;
 
@@ -65,7 +68,14 @@ impl Warnings {
 
     /// See [`set_tables`](Self::set_tables).
     pub fn tables(&self) -> Vec<(String, String)> {
-        self.lock().tables.iter().take(SHOWN_MAX).map(|(topic, text)| (topic.clone(), text.clone())).collect()
+        let lists = self.lock();
+        let mut tables = Vec::from_iter(&lists.tables);
+        tables.sort_by_key(|(_, text)| text.starts_with("waits for"));
+
+        let shown = tables.iter().take(SHOWN_MAX).map(|(topic, text)| ((*topic).clone(), (*text).clone()));
+        let rest = (tables.len() > SHOWN_MAX)
+            .then(|| (MORE_TABLES.to_owned(), format!("{} more tables wait", tables.len() - SHOWN_MAX)));
+        shown.chain(rest).collect()
     }
 
     /// Notes that incidents are mended. A `*` at the start or the end of the key stands for any text.

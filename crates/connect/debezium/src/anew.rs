@@ -1,8 +1,12 @@
 //! Tables that are copied anew, since their topics are no longer what they are: which wait for that, and how far one has come.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroUsize;
+use std::sync::Arc;
 
-use ottla_connect_core::{Choice, ConfigKey, ConfigType, CopyMark, Importance, PIPELINE, Validator, choices};
+use ottla_connect_core::{
+    Choice, ConfigKey, ConfigType, CopyMark, Importance, PIPELINE, Validator, Warnings, choices,
+};
 use ottla_connect_data::topics::Settings;
 use serde_json::{Value as Json, json};
 
@@ -25,11 +29,23 @@ pub const SINKS_ONLY: ConfigKey = ConfigKey::new("ottla.snapshot.sinks.only", Co
 #[rustfmt::skip]
 pub const PER_HOUR: ConfigKey = ConfigKey::new("ottla.snapshot.anew.per.hour", ConfigType::Int, "How often in an hour the connector copies one table by itself. A long copy counts more, so that a table is read for at most a tenth of the time.").with_default("10").valid_if(Validator::AtLeast(1)).importance(Importance::Low);
 
+#[rustfmt::skip]
+pub const INITIAL: ConfigKey = ConfigKey::new("ottla.snapshot.initial", ConfigType::String, "How the first snapshot is taken. transaction: all tables as of one moment, before any change, while migrations wait. chunks: one table after another in short queries, while changes are read. That needs ottla.snapshot.anew.").with_default("transaction").valid_if(Validator::OneOfAnyCase(&["transaction", "chunks"]));
+#[rustfmt::skip]
+pub const CONNECTIONS: ConfigKey = ConfigKey::new("ottla.snapshot.connections", ConfigType::Int, "How many additional connections read the next chunks of a table in parallel. At most 16 are used.").with_default("0").valid_if(Validator::AtLeast(0)).importance(Importance::Low);
+#[rustfmt::skip]
+pub const RATE: ConfigKey = ConfigKey::new("ottla.snapshot.max.rows.per.second", ConfigType::Int, "Limits the load of snapshots in chunks, and of verifications. 0 means no limit.").with_default("0").valid_if(Validator::AtLeast(0));
+
+const CONNECTIONS_MAX: usize = 16;
+
 /// The runtime sets this for the task that takes the snapshots of `ottla connector verify`.
 pub const VERIFICATION: &str = "ottla.snapshot.verification";
 
 /// The cause of a copy after `ottla connector snapshot`.
 pub(crate) const USER_ORDER: &str = "a user has asked for it";
+
+/// The order of tables with fewer rows does not depend on their sizes.
+const SMALL_ROWS: u64 = 10_000;
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -59,7 +75,13 @@ pub struct AnewSettings {
     /// The setting that is in the way.
     pub obstacle: Option<String>,
     per_hour: i64,
-    is_verification: bool,
+    /// See [`VERIFICATION`].
+    pub is_verification: bool,
+    has_initial_chunks: bool,
+    /// See [`CONNECTIONS`].
+    pub connections: usize,
+    /// See [`RATE`].
+    pub rows_per_second: Option<NonZeroUsize>,
     /// Whether a table without rows gets an event, of which sinks can make a table only if it has its schema.
     pub announces: bool,
     /// Whether the source is part of a pipeline, whose purpose the copies are.
@@ -82,6 +104,9 @@ impl AnewSettings {
             is_verification: settings.contains_key(VERIFICATION),
             is_for_sinks: mode == AnewMode::Auto && text(SINKS_ONLY.name).eq_ignore_ascii_case("true"),
             is_pipeline: !text(PIPELINE).is_empty(),
+            has_initial_chunks: text(INITIAL.name).eq_ignore_ascii_case("chunks"),
+            connections: text(CONNECTIONS.name).parse().unwrap_or(0).min(CONNECTIONS_MAX),
+            rows_per_second: text(RATE.name).parse().ok(),
             per_hour: text(PER_HOUR.name).parse().unwrap_or(10).max(1),
             announces: has_schemas(settings)
                 && text("transforms").is_empty()
@@ -91,6 +116,27 @@ impl AnewSettings {
 
     pub fn is_on(&self) -> bool {
         self.mode != AnewMode::Off
+    }
+
+    /// Whether the first snapshot is taken like all later ones.
+    pub fn starts_in_chunks(&self) -> bool {
+        self.has_initial_chunks && self.is_on()
+    }
+
+    /// Whether the connector takes new snapshots by itself when it has lost its position in the log.
+    pub fn recovers(&self) -> bool {
+        self.mode == AnewMode::Auto && !self.is_for_sinks
+    }
+
+    /// Reports such a loss. A pipeline needs no lasting warning, since its copies become equal again.
+    pub fn report_loss(&self, cause: &str, warnings: &Warnings) {
+        tracing::warn!(cause, "all tables get a new snapshot");
+        if !self.is_pipeline {
+            let text = format!(
+                "{cause}. All tables get a new snapshot, which corrects their copies, but not the history of changes in their topics"
+            );
+            warnings.incident("loss", text);
+        }
     }
 
     /// Whether keys, columns and topics are those of a connector that copies its tables anew.
@@ -178,6 +224,11 @@ impl Need {
         Self::new(NeedKind::Order, cause).with_first_read(true)
     }
 
+    /// Whether it is part of the first snapshot. That has no cause, which keeps the offsets of large databases small.
+    pub(crate) fn is_initial(&self) -> bool {
+        self.kind == NeedKind::Order && self.cause.is_empty()
+    }
+
     pub fn with_first_read(self, is_first_read: bool) -> Self {
         Self { is_first_read, ..self }
     }
@@ -241,7 +292,7 @@ pub(crate) struct Copies {
     pub(crate) needed: BTreeMap<String, Need>,
     pub(crate) running: Option<Running>,
     /// For the limit: until when each table has used up its time. It may be an hour ahead.
-    used: BTreeMap<String, i64>,
+    pub(crate) used: BTreeMap<String, i64>,
     /// For tables that were read in one statement: what that has seen, in the words of the database.
     pub(crate) seen: BTreeMap<String, String>,
     /// The same for reads whose rows counted as new, also outside a copy.
@@ -252,6 +303,8 @@ pub(crate) struct Copies {
     pub(crate) since: BTreeMap<String, i64>,
     /// With [`SINKS_ONLY`]: the needed tables that a sink stores. This is not part of the offset.
     pub(crate) with_sinks: BTreeSet<String>,
+    /// The database's estimates of the tables' rows. They are not part of the offset either.
+    pub(crate) estimates: Arc<BTreeMap<String, u64>>,
 }
 
 impl Copies {
@@ -299,8 +352,13 @@ impl Copies {
     /// Begins the most urgent copy that may begin, and returns its table.
     pub(crate) fn begin(&mut self, settings: &AnewSettings, now: i64) -> Option<String> {
         let due = self.needed.iter().filter(|(table, need)| self.wait(table, need, settings, now) == Some(0));
-        let table =
-            due.min_by_key(|(table, need)| (self.used.get(*table), std::cmp::Reverse(need.kind)))?.0.clone();
+        // Small tables must not wait for a large one.
+        let size =
+            |table: &String| self.estimates.get(table).map_or(0, |rows| (rows / SMALL_ROWS + 1).ilog2());
+        let table = due
+            .min_by_key(|(table, need)| (size(table), self.used.get(*table), std::cmp::Reverse(need.kind)))?
+            .0
+            .clone();
         let need = self.needed.remove(&table)?;
         self.used.retain(|_, used| *used > now);
         if matches!(need.kind, NeedKind::Rows | NeedKind::Migration) {
@@ -328,7 +386,7 @@ impl Copies {
             self.running.as_ref().map(|Running { table, need, id, stage, has_first, rows, .. }| {
                 json!([table, need.json(), id, *stage as u8, has_first, rows])
             });
-        (*self != Self::default()).then(|| {
+        (*self != Self { estimates: Arc::clone(&self.estimates), ..Self::default() }).then(|| {
             json!({"needed": needed, "running": running, "used": self.used, "seen": self.seen, "ahead": self.ahead, "incomplete": self.incomplete, "since": self.since})
         })
     }
@@ -355,7 +413,7 @@ impl Copies {
             ahead: serde_json::from_value(json["ahead"].clone()).unwrap_or_default(),
             incomplete: serde_json::from_value(json["incomplete"].clone()).unwrap_or_default(),
             since: serde_json::from_value(json["since"].clone()).unwrap_or_default(),
-            with_sinks: BTreeSet::new(),
+            ..Self::default()
         }
     }
 }

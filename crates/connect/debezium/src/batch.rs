@@ -14,6 +14,9 @@ const FULL: Duration = Duration::from_millis(20);
 /// What a source has read: its size in bytes, and the records that it became.
 pub type Step = (usize, Vec<SourceRecord>);
 
+/// The size of a step that ends its batch.
+pub const WHOLE_BATCH: usize = 1 << 30;
+
 /// The cause for a table that was dropped or renamed before it was read. That has a warning of its own.
 pub const GONE: &str = "it does not exist any more";
 
@@ -24,6 +27,8 @@ pub const SHARED_TOPIC: &str = "another table has the same topic: rename one, or
 pub enum SnapshotError {
     /// The user can mend it.
     Table(String),
+    /// A migration holds the table, or has just changed it.
+    Busy,
     Task(TaskError),
 }
 

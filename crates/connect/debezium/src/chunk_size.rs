@@ -19,6 +19,12 @@ impl ChunkSize {
         Self { rows, rows_max }
     }
 
+    /// The size of the next chunk, after a read of so many rows and bytes.
+    #[must_use]
+    pub fn after_rows(self, rows: usize, bytes: usize) -> Self {
+        bytes.checked_div(rows).map_or(self, |row_bytes| self.after(row_bytes * self.rows))
+    }
+
     /// The size of the next chunk, after one with so many bytes.
     pub fn after(self, bytes: usize) -> Self {
         let row_bytes = (bytes / self.rows).max(1);

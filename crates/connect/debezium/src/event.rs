@@ -1,6 +1,6 @@
 //! Events as records: keys, envelopes, headers and offsets.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use bytestring::ByteString;
 use ottla_connect_core::{COPY_HEADER, CopyMark, OVERLAP_HEADER, REPEAT_HEADER, SKIP_HEADER};
@@ -33,7 +33,7 @@ pub enum RowChange<'a> {
 }
 
 /// Where an event comes from.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Place {
     /// The `source` block.
     pub source: Value,
@@ -41,6 +41,17 @@ pub struct Place {
     pub transaction: Value,
     /// Where reading goes on behind the event.
     pub offset: Arc<SourceOffset>,
+}
+
+impl Place {
+    /// The same place, for many events.
+    #[must_use]
+    pub fn shared(self) -> Self {
+        match self.source {
+            Value::Struct(source) => Self { source: source.shared().into(), ..self },
+            _ => self,
+        }
+    }
 }
 
 impl RowChange<'_> {
@@ -103,7 +114,8 @@ pub fn add_skip(event: &mut SourceRecord) {
 }
 
 pub(crate) fn add_header(event: &mut SourceRecord, name: &'static str, text: impl Into<Value>) {
-    event.record.headers.add(name, SchemaAndValue::new(Schema::new(Kind::String), text));
+    static TEXT: LazyLock<Arc<Schema>> = LazyLock::new(|| Schema::new(Kind::String).shared());
+    event.record.headers.add(ByteString::from_static(name), SchemaAndValue::new(Arc::clone(&TEXT), text));
 }
 
 /// Writes records for one run of a task.
@@ -146,7 +158,7 @@ impl EventWriter {
             change.after,
             place.source,
             place.transaction,
-            change.operation.into(),
+            ByteString::from_static(change.operation).into(),
             now.millis().into(),
             now.0.into(),
             now.nanos().into(),

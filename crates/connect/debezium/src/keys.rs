@@ -9,7 +9,7 @@ use super::{Adjustment, BinaryMode, DecimalMode, FailureMode};
 pub(super) const CHANNELS: &str = "source,kafka";
 
 /// The number of [`KEYS`].
-pub const COUNT: usize = 26;
+pub const COUNT: usize = 29;
 
 /// The settings, besides `column.mask.with.N.chars` and `column.truncate.to.N.chars`.
 pub const KEYS: [ConfigKey; COUNT] = [
@@ -41,6 +41,9 @@ pub const KEYS: [ConfigKey; COUNT] = [
         .importance(Importance::Low),
     crate::anew::MODE,
     crate::anew::PER_HOUR,
+    crate::anew::INITIAL,
+    crate::anew::CONNECTIONS,
+    crate::anew::RATE,
     crate::anew::SINKS_ONLY,
     ConfigKey::new(
         "snapshot.include.collection.list",

@@ -16,6 +16,7 @@ mod mask;
 pub(crate) mod modes;
 pub(crate) mod names;
 mod pacer;
+mod progress;
 pub mod requests;
 pub mod schemas;
 pub mod settings;

@@ -10,6 +10,8 @@ use crate::{EventSettings, Requests, Timestamp};
 /// The time between two looks. Each costs more than an event.
 const PAUSE: Duration = Duration::from_millis(200);
 
+const ESTIMATE_AGE: Duration = Duration::from_secs(60);
+
 /// Begins copies, and keeps the status true.
 #[derive(Debug)]
 pub struct CopyPacer {
@@ -20,6 +22,10 @@ pub struct CopyPacer {
     /// The id of the copy that the last look has seen.
     announced: Option<i64>,
     due: Timestamp,
+    /// The running copy's id, with the time and the rows from which its rate is measured.
+    measured: Option<(i64, Timestamp, u64)>,
+    /// When the estimates were last requested.
+    estimated: Option<Timestamp>,
     was_reading: bool,
     was_busy: bool,
 }
@@ -42,6 +48,8 @@ impl CopyPacer {
             topics,
             announced: None,
             due: Timestamp(0),
+            measured: None,
+            estimated: None,
             was_reading: false,
             was_busy: false,
         }
@@ -59,8 +67,7 @@ impl CopyPacer {
             return wait;
         }
         let now = now();
-        // A clock that is set back must not hold copies up.
-        let is_due = !(1..=PAUSE.as_micros() as i64).contains(&(self.due.0 - now.0));
+        let is_due = self.is_due(now);
         if is_due && let Some(topics) = &self.topics {
             requests.find_sinks(|table| topics.has_sink(&events.topic_of(table)));
         }
@@ -74,10 +81,51 @@ impl CopyPacer {
         }
         self.announce(requests, events);
         if is_due {
-            requests.show(events, &self.connector, &self.warnings, now);
-            (self.due, self.was_busy) = (Timestamp(now.0 + PAUSE.as_micros() as i64), requests.is_busy());
+            self.show(requests, events, now);
         }
         wait.min(PAUSE)
+    }
+
+    /// Updates the status, unless that was done a moment ago.
+    pub fn show(&mut self, requests: &Requests, events: &EventSettings, now: Timestamp) {
+        if !self.is_due(now) {
+            return;
+        }
+
+        let rows = requests.rows_done();
+        self.measured = requests
+            .copy()
+            .map(|(id, _)| self.measured.filter(|(known, ..)| *known == id).unwrap_or((id, now, rows)));
+        let rate = self.measured.and_then(|(_, since, first)| {
+            let seconds = (now.0 - since.0) as f64 / 1e6;
+            (seconds >= 1.0).then(|| rows.saturating_sub(first) as f64 / seconds)
+        });
+
+        requests.show(events, &self.connector, &self.warnings, now, rate);
+        self.due = Timestamp(now.0 + PAUSE.as_micros() as i64);
+        self.was_busy = requests.is_busy();
+    }
+
+    /// A clock that is set back must not hold copies up.
+    fn is_due(&self, now: Timestamp) -> bool {
+        !(1..=PAUSE.as_micros() as i64).contains(&(self.due.0 - now.0))
+    }
+
+    /// Whether the source must now [set the estimates](Requests::set_estimates).
+    pub fn needs_estimates(&mut self, requests: &Requests, now: Timestamp) -> bool {
+        let is_old = self
+            .estimated
+            .is_none_or(|time| (now.0 - time.0).unsigned_abs() > ESTIMATE_AGE.as_micros() as u64);
+        let is_needed = is_old && requests.is_busy();
+        if is_needed {
+            self.estimated = Some(now);
+        }
+        is_needed
+    }
+
+    /// The time of a pause must not count for the rate.
+    pub const fn pause(&mut self) {
+        self.measured = None;
     }
 
     /// Warns once of each copy that sends rows a second time.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytestring::ByteString;
-use ottla_connect_core::KeyValues;
+use ottla_connect_core::{KeyValues, Warnings};
 
 use super::anew::AnewSettings;
 use super::filter::{Patterns, TableKeys};
@@ -92,6 +92,16 @@ impl EventSettings {
     pub fn has_own_topic<'a>(&self, table: &str, mut captured: impl Iterator<Item = &'a str>) -> bool {
         let topic = self.topic_of(table);
         captured.all(|other| other == table || self.topic_of(other) != topic)
+    }
+
+    /// Reports a column that events lack, unless a setting excludes it.
+    pub fn report_missing_column(&self, column: &str, warnings: &Warnings) {
+        if self.columns.wants(column) {
+            let text = format!(
+                "{column} is not copied, since events lack it: name it in column.exclude.list if that is intended"
+            );
+            warnings.incident(format!("missing:{column}"), text);
+        }
     }
 
     /// What becomes of a value that no event can hold: the error, or null or the column's default in its place.

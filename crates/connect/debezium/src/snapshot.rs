@@ -6,8 +6,9 @@ use super::event::Change;
 use super::table::TableSchema;
 
 /// A row of a snapshot.
-pub fn read_row(table: &TableSchema, values: &[Value]) -> Change {
-    let (key, after) = (table.key(values), table.row(values));
+pub fn read_row(table: &TableSchema, values: Vec<Value>) -> Change {
+    let key = table.key(&values);
+    let after = table.row_from(values);
     Change { operation: "r", key, before: Value::Null, after, other_key: None }
 }
 

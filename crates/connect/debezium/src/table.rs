@@ -157,7 +157,17 @@ impl TableSchema {
             let column = column.as_ref().filter(|column| column.is_in_row)?;
             Some(column.row_value(value))
         });
-        Struct::new(Arc::clone(&self.row), in_row.collect()).into()
+        let mut row = Vec::with_capacity(values.len());
+        row.extend(in_row);
+        Struct::new(Arc::clone(&self.row), row).into()
+    }
+
+    /// The same, without copying the values unless settings change them.
+    pub(crate) fn row_from(&self, values: Vec<Value>) -> Value {
+        let is_plain = values.len() == self.columns.len()
+            && values.len() == self.row.fields().len()
+            && self.columns.iter().flatten().all(|column| column.mask.is_none());
+        if is_plain { Struct::new(Arc::clone(&self.row), values).into() } else { self.row(&values) }
     }
 
     /// The key as a struct with its schema; none if the table has no key.

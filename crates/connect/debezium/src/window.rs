@@ -4,9 +4,14 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
 use bytestring::ByteString;
+use ottla_connect_data::{SourceRecord, Value};
 
 use super::anew::Stage;
 use super::requests::{Requests, RowMarker, TableProgress};
+use crate::{Change, TableSchema, add_mark, read_row, truncate};
+
+/// So many rows become records at a time, which then fit into the processor's cache.
+const SLICE_ROWS: usize = 128;
 
 /// What tells a row from all others of its table: the values of its key, in one form for the chunk and the log.
 pub type RowKey = Vec<ByteString>;
@@ -31,7 +36,7 @@ pub struct ChunkRow<R> {
 #[derive(Debug)]
 pub struct Window<R> {
     rows: Vec<Option<ChunkRow<R>>>,
-    /// None for keys that several rows seem to have, since events round their values.
+    /// None for keys that several rows seem to have, since events round their values. It is filled at the first change.
     places: HashMap<RowKey, Option<usize>>,
     is_stale: bool,
 }
@@ -39,15 +44,21 @@ pub struct Window<R> {
 impl<R> Window<R> {
     /// Opens with the rows in the order of their keys.
     pub fn open(rows: Vec<ChunkRow<R>>) -> Self {
-        let mut places = HashMap::with_capacity(rows.len());
-        for (place, row) in rows.iter().enumerate() {
-            places.entry(row.key.clone()).and_modify(|place| *place = None).or_insert(Some(place));
+        Self { rows: rows.into_iter().map(Some).collect(), places: HashMap::new(), is_stale: false }
+    }
+
+    fn index(&mut self) {
+        if self.places.is_empty() {
+            self.places.reserve(self.rows.len());
+            for (place, row) in self.rows.iter().flatten().enumerate() {
+                self.places.entry(row.key.clone()).and_modify(|place| *place = None).or_insert(Some(place));
+            }
         }
-        Self { rows: rows.into_iter().map(Some).collect(), places, is_stale: false }
     }
 
     /// The log has an event with the whole row, or with its end.
     pub fn leave_out(&mut self, key: &RowKey) {
+        self.index();
         match self.places.get(key) {
             Some(Some(place)) => self.rows[*place] = None,
             Some(None) => self.is_stale = true,
@@ -57,6 +68,7 @@ impl<R> Window<R> {
 
     /// The row with this key, if it is still to be sent.
     pub fn row_mut(&mut self, key: &RowKey) -> Option<&mut R> {
+        self.index();
         let place = (*self.places.get(key)?)?;
         self.rows[place].as_mut().map(|row| &mut row.row)
     }
@@ -137,7 +149,47 @@ pub enum ChunkEvent<R> {
 }
 
 impl<R> ClosedChunk<R> {
-    /// Moves `requests` behind the next event. The caller gets its [mark](Requests::mark) before it asks for another.
+    /// Whether all events are sent.
+    pub const fn is_done(&self) -> bool {
+        self.is_done
+    }
+
+    /// Where the next chunk begins; none if no rows follow.
+    pub fn next_range(&self, requests: &Requests) -> Option<TableProgress> {
+        Some(TableProgress { last: Some(self.end.clone()?), maximum: requests.progress()?.maximum.clone() })
+    }
+
+    fn is_between_slices(&self) -> bool {
+        self.rows.len().is_multiple_of(SLICE_ROWS)
+    }
+
+    /// The next few records of the table `name`. The caller gives the last one the offset behind them.
+    pub fn next_slice<E>(
+        &mut self,
+        requests: &mut Requests,
+        (name, table): (&str, &TableSchema),
+        values: impl Fn(R) -> Result<Vec<Value>, E>,
+        event: impl Fn(Change) -> SourceRecord,
+    ) -> Result<Vec<SourceRecord>, E> {
+        let mut records = Vec::with_capacity(self.rows.len().min(SLICE_ROWS));
+        while let Some(next) = self.next_event(requests) {
+            let (change, mark) = match next {
+                ChunkEvent::Row(row) => (read_row(table, values(row)?), requests.mark(|| name, "r")),
+                ChunkEvent::Empty => (truncate(), requests.mark_empty(table.key_in_row())),
+            };
+
+            let mut record = event(change);
+            add_mark(&mut record, mark);
+            self.marker.mark(&mut record);
+            records.push(record);
+            if self.is_between_slices() {
+                break;
+            }
+        }
+        Ok(records)
+    }
+
+    /// The next event. `requests` moves at the end of each slice. The caller gets its [mark](Requests::mark) before it asks for another.
     pub fn next_event(&mut self, requests: &mut Requests) -> Option<ChunkEvent<R>> {
         if std::mem::replace(&mut self.is_done, true) {
             return None;
@@ -156,7 +208,8 @@ impl<R> ClosedChunk<R> {
                 self.is_done = self.rows.is_empty();
                 match self.is_done {
                     true => requests.end_chunk(self.end.take()),
-                    false => requests.advance(row.place),
+                    false if self.is_between_slices() => requests.advance(row.place),
+                    false => {}
                 }
                 return Some(ChunkEvent::Row(row.row));
             }

@@ -43,6 +43,8 @@ pub struct WorkerConfig {
     pub instance: String,
     /// Files and folders that file connectors must not touch, such as the node's data.
     pub protected: ProtectedFiles,
+    /// Where connectors keep files that they can rebuild.
+    pub state_dir: Option<std::path::PathBuf>,
     /// How Apache's worker is started for connectors that need Java; without it, they are refused.
     pub java: Option<JavaSetup>,
     /// The databases that can be asked for the log that they keep for a connector.
@@ -106,6 +108,7 @@ impl WorkerConfig {
             plugins,
             instance,
             protected: ProtectedFiles::default(),
+            state_dir: None,
             java: None,
             sql: Arc::default(),
             more_routes: axum::Router::new(),

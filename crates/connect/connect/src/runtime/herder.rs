@@ -158,6 +158,13 @@ impl Herder {
         };
         let outdated: Vec<TaskId> = self.running.iter().filter_map(outdated).collect();
         outdated.iter().for_each(|id| self.stop(id));
+        if let Some(root) = &self.worker.config.state_dir {
+            let unused = super::state_dirs::unused(root, self.worker.state.read().connectors.names());
+            for directory in unused {
+                tokio::task::spawn_blocking(|| std::fs::remove_dir_all(directory));
+            }
+        }
+
         for (id, wanted) in wanted {
             let order = if wanted.is_paused { Order::Pause } else { Order::Run };
             match self.running.get_mut(&id) {

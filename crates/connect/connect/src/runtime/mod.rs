@@ -44,6 +44,7 @@ mod source_topics;
 mod source_writer;
 mod sql_types;
 mod state;
+mod state_dirs;
 mod task;
 #[cfg(test)]
 mod testing;

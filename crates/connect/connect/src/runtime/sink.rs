@@ -417,8 +417,11 @@ impl Writing {
         }
         self.handle_troubles(consumer, &mut stops)?;
         self.keep(records, &is_out);
+        let mut partition = Partition::default();
         for (raw, is_out) in records.iter().zip(is_out) {
-            let partition = partition_of(raw);
+            if (&*partition.0, partition.1) != (raw.topic(), raw.partition()) {
+                partition = partition_of(raw);
+            }
             match is_out {
                 _ if stops.get(&partition).is_some_and(|stop| raw.offset().0 >= *stop) => {}
                 true => self.positions.left_out(&partition, raw.offset().0),
@@ -512,7 +515,7 @@ impl Writing {
                 self.sink.partitioned(&name.0, start.partitions);
             }
             if start.partitions == 1 {
-                self.take_up_copy(&name.0);
+                self.take_up_copy(&name.0, start.offset.is_some_and(|offset| offset > 0));
             }
             self.recall(&name, start.offset.map(|offset| (offset, &*start.note)));
         }

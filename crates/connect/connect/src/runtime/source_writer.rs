@@ -179,6 +179,12 @@ impl SourceWriter {
     ) -> Result<(), TaskError> {
         self.begin()?;
         let Some(open) = &mut self.open else { return Ok(()) };
+        if open.last.as_ref().is_some_and(|last| Arc::ptr_eq(last, offset))
+            && open.last_partition.as_ref().is_some_and(|(last, _)| Arc::ptr_eq(last, partition))
+        {
+            return Ok(());
+        }
+
         let key = match &open.last_partition {
             Some((known, key)) if Arc::ptr_eq(known, partition) => key.clone(),
             _ => OffsetKey::new(self.connector.as_str(), (**partition).clone()).bytes().clone(),

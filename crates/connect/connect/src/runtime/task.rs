@@ -187,6 +187,12 @@ impl Task {
             connector: self.id.connector.clone(),
             task: self.id.task,
             run_id: self.run_id(),
+            directory: self
+                .worker
+                .config
+                .state_dir
+                .as_ref()
+                .map(|root| super::state_dirs::of(root, &self.id.connector)),
             settings,
             allows_private_addresses: self.worker.config.allows_private_addresses(),
             ..TaskContext::default()

@@ -13,6 +13,7 @@ use super::creation::creation;
 use super::database::{Failure, limited};
 use super::dialect::Dialect;
 use super::fault::Fault;
+use super::keyless::old_row;
 use super::postgres;
 use super::settings::KeyMode;
 use super::sink::JdbcSink;
@@ -24,6 +25,11 @@ pub(super) const EVENT_COLUMN: &str = "_event";
 
 static EVENT_KEY: LazyLock<Arc<Schema>> =
     LazyLock::new(|| Schema::of_fields([Field::new(EVENT_COLUMN, Schema::new(Kind::String))]).shared());
+
+/// The value of [`EVENT_COLUMN`]. A topic that is created again uses its offsets once more, but not at the same times.
+pub(super) fn event_key(record: &SinkRecord) -> String {
+    format!("{}-{}", record.record.timestamp.unwrap_or_default(), record.offset)
+}
 
 /// The table that is filled for this one. Its name has room in any database.
 pub(super) fn fresh_name(table: &TableName) -> TableName {
@@ -91,8 +97,7 @@ impl JdbcSink {
             return Cow::Borrowed(record);
         }
         let mut keyed = record.clone();
-        // A topic that is created again uses its offsets once more, but not at the same times.
-        let event = format!("{}-{}", record.record.timestamp.unwrap_or_default(), record.offset);
+        let event = event_key(record);
         keyed.record.key = SchemaAndValue::new(
             Arc::clone(&EVENT_KEY),
             Struct::new(Arc::clone(&EVENT_KEY), vec![event.into()]),
@@ -135,6 +140,8 @@ impl JdbcSink {
         match self.obstacle(table, change) {
             Some(_) if is_keyless => Err(Fault::Record(change::NO_KEY.to_owned())),
             Some(_) => Ok(()),
+            // A tombstone follows the event that has removed its row.
+            None if has_key && (old_row(record).is_some() || record.record.value.value.is_null()) => Ok(()),
             None if has_key => {
                 Err(Fault::Stale("it has no key by which to follow an update or a deletion".to_owned()))
             }
@@ -148,7 +155,7 @@ impl JdbcSink {
         let change = change::read(&self.settings, &keyed)
             .ok()
             .flatten()
-            .filter(|_| self.route(record) == CopyRoute { can_ask: true, is_fresh: false });
+            .filter(|_| matches!(self.route(record), CopyRoute { can_ask: true, is_fresh: false, .. }));
         let is_replaceable = change.is_some_and(|change| {
             self.tables.get(&change.table).is_some_and(|table| self.obstacle(table, &change).is_none())
         });
@@ -160,6 +167,7 @@ impl JdbcSink {
     }
 
     async fn begin_copy(&mut self, first: &SinkRecord) -> Result<Destination, Fault> {
+        self.positions.forget(&first.original.0);
         let keyed = self.keyed(first);
         let mut change = match change::read(&self.settings, &keyed) {
             Ok(Some(change)) => change,
@@ -215,7 +223,8 @@ impl JdbcSink {
         let fresh = fresh_name(name);
         let old = TableName { name: fresh.name.replace("_new_", "_old_"), ..fresh.clone() };
         self.tables.clear();
-        let is_there = self.table(&fresh).await?.is_some();
+        let width = self.table(&fresh).await?.map(|table| table.columns.len());
+        let is_there = width.is_some();
         if is_there {
             let exists = match self.table(name).await? {
                 Some(table) if !table.is_own() => {
@@ -239,6 +248,15 @@ impl JdbcSink {
         self.tables.clear();
         self.warnings.end_incidents(format!("{name}:*"));
         self.warnings.set_conditions(&format!("{name}:"), Vec::new());
+
+        if let Some((table, width)) = self.table(name).await?.zip(width) {
+            for column in table.columns.iter().skip(width).map(|column| &column.name) {
+                let text = format!(
+                    "the source has dropped or renamed the column '{column}' of {name}. It stays for a view, and is null: change the view, and drop the column"
+                );
+                self.warnings.incident(format!("{name}:viewed:{column}"), text);
+            }
+        }
         Ok(is_there)
     }
 }

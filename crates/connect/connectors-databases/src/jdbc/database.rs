@@ -3,9 +3,11 @@
 use std::pin::Pin;
 use std::time::Duration;
 
-use super::batch::Step;
+use super::batch::{Step, steps};
 use super::dialect::Dialect;
 use super::pgvector::Extension;
+use super::row::Row;
+use super::settings::InsertMode;
 use super::table::{Table, TableName};
 
 /// The outcome of a request to a database.
@@ -51,6 +53,12 @@ pub(super) trait Database: Send {
 
     /// Takes steps in a transaction of their own: all or none.
     fn write<'a>(&'a mut self, steps: &'a [Step<'a>]) -> Answer<'a, ()>;
+
+    /// Inserts rows that have all columns, in the fastest way: all or none.
+    fn load<'a>(&'a mut self, table: &'a Table, rows: &'a [Row]) -> Answer<'a, ()> {
+        let _ = table;
+        Box::pin(async move { self.write(&steps(rows, InsertMode::Insert)).await })
+    }
 
     /// Begins a transaction of several parts. Constraints may wait for its end, unless they are to be checked at once.
     fn begin(&mut self, checks_at_once: bool) -> Answer<'_, ()>;

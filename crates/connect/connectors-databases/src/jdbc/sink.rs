@@ -1,7 +1,7 @@
 //! The shell: reads the catalogue, creates and widens what is needed, and writes.
 
 use std::borrow::Cow;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,14 +15,18 @@ use ottla_connect_core::{
 use ottla_connect_data::{Schema, SinkRecord, Value};
 
 use super::change::{self, Action, Change, Field, is_event, source_name};
-use super::copies::fresh_name;
+use super::copies::{EVENT_COLUMN, fresh_name};
 use super::creation::{addition, addition_notes, creation};
 use super::database::{Database, Failure, FailureKind, Opened, limited};
 use super::definition::alter_columns;
+use super::dialect::Dialect;
 use super::evolution::Evolution;
 use super::fault::{Fault, Note};
 use super::feeds::{Feeds, check_owner};
+use super::keyless::{Positions, is_removal, old_row};
+use super::load::LoadFailures;
 use super::pgvector::Extension;
+use super::plan::RowPlan;
 use super::row::{self, Placed, Row};
 use super::settings::{InsertMode, KeyMode, Product, Settings};
 use super::table::{Table, TableName};
@@ -51,6 +55,12 @@ pub(super) struct JdbcSink {
     pub(super) routes: HashMap<ByteString, CopyRoute>,
     /// None if the runtime takes none.
     troubles: Option<Vec<Trouble>>,
+    pub(super) positions: Positions,
+    pub(super) load_failures: LoadFailures,
+    /// The tables that this task has seen.
+    seen: HashSet<TableName>,
+    /// For the records like the last one, within one pass over a batch.
+    plan: Option<RowPlan>,
 }
 
 /// How many statements a row may need. Another task may change the same table at the same moment.
@@ -87,6 +97,10 @@ impl JdbcSink {
             progress: Progress::default(),
             has_router: ottla_debezium::anew::moves_records(&context.settings),
             routes: HashMap::new(),
+            positions: Positions::new(&context.connector),
+            load_failures: LoadFailures::new(),
+            seen: HashSet::new(),
+            plan: None,
             troubles: context.holds_tables.then(Vec::new),
         })
     }
@@ -117,11 +131,21 @@ impl JdbcSink {
 
     /// Writes records in one transaction, and returns those that are refused.
     async fn write(&mut self, records: &[SinkRecord]) -> Result<Vec<Refused>, TaskError> {
-        let (indices, rows, mut refused) = self.rows(records).await?;
+        let (mut indices, mut rows, mut refused) = self.rows(records).await?;
         if rows.is_empty() || !refused.is_empty() && !self.leaves_out {
             return Ok(refused);
         }
-        match self.write_rows(&indices, &rows).await {
+
+        if rows.iter().any(is_removal) {
+            Box::pin(self.resolve_removals(records, &mut indices, &mut rows)).await?;
+        }
+        let loaded = self.load(records, &indices, &rows).await?;
+        let (indices, rows) = (&indices[loaded..], &rows[loaded..]);
+        if rows.is_empty() {
+            return Ok(refused);
+        }
+
+        match self.write_rows(indices, rows).await {
             Ok(more) => refused.extend(more),
             Err(error) if !self.is_trouble_of_table().await => return Err(error),
             // Each partition is tried alone.
@@ -155,7 +179,7 @@ impl JdbcSink {
     }
 
     /// Whether other tables can go on after an error.
-    async fn is_trouble_of_table(&mut self) -> bool {
+    pub(super) async fn is_trouble_of_table(&mut self) -> bool {
         let ping = async { self.connection.rollback().await.and(self.connection.define("SELECT 1").await) };
         self.troubles.is_some()
             && limited(self.settings.target.timeout.or(Some(PING_TIMEOUT)), ping).await.is_ok()
@@ -164,8 +188,27 @@ impl JdbcSink {
     /// It stands for all later troubles of the partition, which the sink has not come to.
     fn add_trouble(&mut self, record: &SinkRecord, kind: TroubleKind) {
         let troubles = self.troubles.get_or_insert_default();
-        troubles.retain(|later| later.partition != record.original || later.offset < record.offset);
+        troubles.retain(|later| {
+            later.partition != record.original
+                || later.offset < record.offset
+                || matches!(later.kind, TroubleKind::Stale(_))
+        });
         troubles.push(Trouble { partition: record.original.clone(), offset: record.offset, kind });
+    }
+
+    /// The table goes on, but needs a new snapshot.
+    pub(super) fn add_stale(&mut self, record: &SinkRecord, cause: String) {
+        let troubles = self.troubles.get_or_insert_default();
+        if !troubles
+            .iter()
+            .any(|known| known.partition == record.original && matches!(known.kind, TroubleKind::Stale(_)))
+        {
+            troubles.push(Trouble {
+                partition: record.original.clone(),
+                offset: record.offset,
+                kind: TroubleKind::Stale(cause),
+            });
+        }
     }
 
     fn is_stopped(&self, record: &SinkRecord) -> bool {
@@ -211,23 +254,24 @@ impl JdbcSink {
             let (definitions, mut schemas) = (self.definitions, Schemas::new());
             let (mut indices, mut rows, mut refused) =
                 (Vec::with_capacity(records.len()), Vec::with_capacity(records.len()), Vec::new());
+            self.plan = None;
             for (index, record) in records.iter().enumerate() {
                 if self.is_stopped(record) {
                     continue;
                 }
-                match self.row_of(record, &mut schemas).await {
-                    Ok(Some(row)) => {
-                        indices.push(index);
-                        rows.push(row);
+                if let Some(row) = self.plan.as_mut().and_then(|plan| plan.row(&self.settings, record)) {
+                    indices.push(index);
+                    rows.push(row);
+                    continue;
+                }
+
+                match self.rows_of(record, &mut schemas).await {
+                    Ok(own) => {
+                        rows.extend(own.into_iter().flatten());
+                        indices.resize(rows.len(), index);
                     }
-                    Ok(None) => {}
                     Err(Fault::Record(cause)) => refused.push(Refused { index, cause }),
-                    Err(fault @ Fault::Stale(_)) => {
-                        let is_known = |trouble: &Trouble| trouble.partition == record.original;
-                        if !self.troubles.iter().flatten().any(is_known) {
-                            self.add_trouble(record, self.trouble(fault, record));
-                        }
-                    }
+                    Err(Fault::Stale(cause)) => self.add_stale(record, cause),
                     Err(fault) => {
                         let fault = match fault {
                             Fault::Table(cause) => Fault::Table(format!("{}: {cause}", source_name(record))),
@@ -256,6 +300,36 @@ impl JdbcSink {
         }
     }
 
+    /// The same as [`row_of`](Self::row_of), after the removal of the old row if the table has no key.
+    async fn rows_of(
+        &mut self,
+        record: &SinkRecord,
+        schemas: &mut Schemas,
+    ) -> Result<[Option<Row>; 2], Fault> {
+        let row = self.row_of(record, schemas).await?;
+        let is_keyless = |row: &&Row| {
+            record.record.key.value.is_null()
+                && row.table.columns.first().is_some_and(|column| column.name == EVENT_COLUMN)
+        };
+        let Some(Row { table, .. }) = row.as_ref().filter(is_keyless).filter(|_| self.route(record).can_ask)
+        else {
+            return Ok([None, row]);
+        };
+        if self.is_applied(record, table).await? {
+            self.plan = None;
+            return Ok([None, None]);
+        }
+
+        let old = match old_row(record) {
+            Some(old) => Box::pin(self.row_of(&old, schemas)).await?,
+            None => None,
+        };
+        Ok([
+            old.map(|old| Row { action: Action::Delete, ..old }),
+            row.filter(|row| row.action != Action::Delete),
+        ])
+    }
+
     /// The row of a record. `schemas` has those that are new in this batch.
     async fn row_of(&mut self, record: &SinkRecord, schemas: &mut Schemas) -> Result<Option<Row>, Fault> {
         let (keyed, route) = (self.keyed(record), self.route(record));
@@ -275,6 +349,12 @@ impl JdbcSink {
             match self.table(&change.table).await? {
                 None if route.is_fresh => {
                     return Err(Fault::Outgrown(format!("the new copy of {name} was dropped")));
+                }
+                None if route.can_ask
+                    && self.settings.creates_tables
+                    && (route.is_resumed || self.seen.contains(&name)) =>
+                {
+                    self.add_stale(record, format!("{name} was dropped"));
                 }
                 None => {}
                 Some(table) => {
@@ -314,6 +394,13 @@ impl JdbcSink {
         for mut note in notes.into_iter().filter(|note| !(route.can_ask && note.key.starts_with("added:"))) {
             note.text = note.text.replace(&change.table.name, &name.name);
             self.report(record, &change.table, note);
+        }
+
+        if let Ok(Some(row)) = &row
+            && !self.plan.as_ref().is_some_and(|plan| plan.is_for(record))
+            && !record.record.value.value.is_null()
+        {
+            self.plan = RowPlan::new(&self.settings, record, &change, row);
         }
         row
     }
@@ -379,7 +466,18 @@ impl JdbcSink {
                     statement
                 }
             };
-            self.define(&change.table, &statement).await?;
+            if let Err(fault) = self.define(&change.table, &statement).await {
+                if !table.is_own()
+                    || self.settings.dialect != Dialect::Postgres
+                    || !self.is_trouble_of_table().await
+                {
+                    return Err(fault);
+                }
+                let statement = postgres::without_views(&change.table, &statement);
+                limited(self.settings.target.timeout, self.connection.alter(&statement))
+                    .await
+                    .map_err(|_| fault)?;
+            }
             notes.append(&mut found);
         }
         Err(Fault::Table(format!(
@@ -395,6 +493,7 @@ impl JdbcSink {
         }
         let table = limited(self.settings.target.timeout, self.connection.table(name)).await;
         let table = table.map_err(|failure| Fault::Table(failure.cause))?.map(Arc::new);
+        self.seen.extend(table.as_ref().map(|_| name.clone()));
         self.tables.extend(table.clone().map(|table| (name.clone(), table)));
         Ok(table)
     }
@@ -402,6 +501,7 @@ impl JdbcSink {
     fn forget(&mut self, name: &TableName) {
         self.tables.remove(name);
         self.definitions += 1;
+        self.plan = None;
     }
 
     /// Creates or changes a table, unless another task has just done so.
@@ -480,6 +580,7 @@ impl Sink for JdbcSink {
 
     fn revoked(&mut self, partitions: &[(ByteString, i32)]) {
         self.progress.forget(partitions);
+        partitions.iter().for_each(|(topic, _)| self.positions.forget(topic));
         self.schemas.retain(|partition, _| !partitions.contains(partition));
     }
 }

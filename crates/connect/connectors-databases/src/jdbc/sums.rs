@@ -6,21 +6,18 @@ use std::sync::Arc;
 use ottla_connect_core::{CopySums, KEY_RANGES, KEY_TEXT_MAX, RowSum, TaskError, Work};
 use ottla_connect_data::SinkRecord;
 
-use super::batch::steps;
 use super::change::{self, Action};
 use super::copies::{EVENT_COLUMN, failed};
 use super::dialect::Dialect;
 use super::row::{self, Placed, Row};
-use super::settings::InsertMode;
+use super::scratch::{self, SCRATCH};
 use super::sink::JdbcSink;
-use super::table::{Table, TableName};
-
-const SCRATCH: &str = "_ottla_expected";
+use super::table::Table;
 
 pub(super) struct TableSums<'a> {
     sink: &'a mut JdbcSink,
     table: Arc<Table>,
-    scratch: Arc<Table>,
+
     /// The expressions for the text of a row's key, and for the hash of the row.
     key: String,
     hash: String,
@@ -70,15 +67,7 @@ impl<'a> TableSums<'a> {
         };
         let (key, hash) =
             expressions(dialect, &names(if key.is_empty() { &places } else { &key }), &names(&places));
-        let mut scratch = Table::clone(&table);
-        scratch.name = TableName { schema: None, name: SCRATCH.to_owned() };
-        // An outer join lets each column take null, and leaves keys, checks and generation behind.
-        let creation = format!(
-            "CREATE TEMPORARY TABLE {SCRATCH} AS SELECT t.* FROM (SELECT 1 AS one) AS o LEFT JOIN {} AS t ON 1 = 0 WHERE 1 = 0",
-            dialect.table(&name)
-        );
-        sink.connection.define(&creation).await.map_err(failed)?;
-        Ok(Self { sink, table, scratch: scratch.into(), key, hash, inexact: BTreeSet::new() })
+        Ok(Self { sink, table, key, hash, inexact: BTreeSet::new() })
     }
 
     fn row(&mut self, record: &SinkRecord) -> Result<Option<Row>, String> {
@@ -100,29 +89,27 @@ impl<'a> TableSums<'a> {
             .iter()
             .filter_map(|note| note.key.strip_prefix("field:").or_else(|| note.key.strip_prefix("rounded:")));
         self.inexact.extend(lossy.map(str::to_owned));
-        Ok(Some(Row { table: Arc::clone(&self.scratch), ..row }))
+        Ok(Some(row))
     }
 
-    async fn select(&mut self, table: &TableName, ranges: Selection<'_>) -> Result<Vec<RowSum>, TaskError> {
+    fn query(&self, table: &str, ranges: Selection<'_>) -> String {
         let dialect = self.sink.settings.dialect;
         let (key, range) = (&self.key, format!("{} & {}", hashed(dialect, &self.key), KEY_RANGES - 1));
-        let rows = format!(
-            "(SELECT {range} AS r, {key} AS k, {} AS h FROM {}) AS s",
-            self.hash,
-            dialect.table(table)
-        );
-        let statement = match ranges {
+        let rows = format!("(SELECT {range} AS r, {key} AS k, {} AS h FROM {table}) AS s", self.hash);
+        match ranges {
             Selection::Rows => format!("SELECT r, k, 1, h FROM {rows}"),
             Selection::RowsOf(ranges) => {
                 let ranges: Vec<_> = ranges.iter().map(u32::to_string).collect();
                 format!("SELECT r, k, 1, h FROM {rows} WHERE r IN ({})", ranges.join(","))
             }
             Selection::Ranges => format!("SELECT r, '', count(*), sum(h) FROM {rows} GROUP BY r"),
-        };
-        let rows = self.sink.connection.select(&statement).await.map_err(failed)?;
-        let sums = rows.iter().map(|row| RowSum::read(row)).collect::<Option<_>>();
-        sums.ok_or_else(|| TaskError::retriable("the database answers with no checksums".to_owned()))
+        }
     }
+}
+
+fn read_sums(rows: &[Vec<String>]) -> Result<Vec<RowSum>, TaskError> {
+    let sums = rows.iter().map(|row| RowSum::read(row)).collect::<Option<_>>();
+    sums.ok_or_else(|| TaskError::retriable("the database answers with no checksums".to_owned()))
 }
 
 #[derive(Clone, Copy)]
@@ -139,7 +126,8 @@ fn hashed(dialect: Dialect, text: &str) -> String {
     }
 }
 
-fn expressions(dialect: Dialect, key: &[String], all: &[String]) -> (String, String) {
+/// The expressions for the text of a key, and for the hash of all columns.
+pub(super) fn expressions(dialect: Dialect, key: &[String], all: &[String]) -> (String, String) {
     let list = |names: &[String], form: &str| {
         names.iter().map(|name| form.replace('$', name)).collect::<Vec<_>>().join(", ")
     };
@@ -160,23 +148,31 @@ impl CopySums for TableSums<'_> {
         Box::pin(async move {
             let rows = records.iter().filter_map(|record| self.row(record).transpose());
             let rows = rows.collect::<Result<Vec<_>, _>>().map_err(TaskError::Stop)?;
-            self.sink.connection.define(&format!("TRUNCATE TABLE {SCRATCH}")).await.map_err(failed)?;
-            self.sink.connection.write(&steps(&rows, InsertMode::Insert)).await.map_err(|failure| {
-                match failure.is_about_rows() {
-                    true => TaskError::Stop(format!(
-                        "{} cannot hold a row of the source: {}",
-                        self.table.name, failure.cause
-                    )),
-                    false => failed(failure),
-                }
+            let query = self.query(SCRATCH, Selection::Rows);
+            let found = scratch::select(
+                self.sink.connection.as_mut(),
+                self.sink.settings.dialect,
+                &self.table,
+                rows,
+                &query,
+            )
+            .await;
+            let found = found.map_err(|failure| match failure.is_about_rows() {
+                true => TaskError::Stop(format!(
+                    "{} cannot hold a row of the source: {}",
+                    self.table.name, failure.cause
+                )),
+                false => failed(failure),
             })?;
-            self.select(&self.scratch.name.clone(), Selection::Rows).await
+            read_sums(&found)
         })
     }
 
     fn stored<'a>(&'a mut self, ranges: Option<&'a BTreeSet<u32>>) -> Work<'a, Vec<RowSum>> {
         Box::pin(async move {
-            self.select(&self.table.name.clone(), ranges.map_or(Selection::Ranges, Selection::RowsOf)).await
+            let table = self.sink.settings.dialect.table(&self.table.name);
+            let query = self.query(&table, ranges.map_or(Selection::Ranges, Selection::RowsOf));
+            read_sums(&self.sink.connection.select(&query).await.map_err(failed)?)
         })
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytestring::ByteString;
-use ottla_connect_data::Value;
+use ottla_connect_data::{Bytes, Value};
 use ottla_debezium::requests::{RequestedTable, TableProgress};
 use ottla_debezium::window::{ChunkRow, OpenChunk, RowKey};
 
@@ -128,12 +128,68 @@ impl ChunkTable {
         progress: &TableProgress,
         rows: usize,
     ) -> String {
+        format!(
+            "SELECT {}, {} {} LIMIT {rows}",
+            columns(&self.described),
+            self.selected_key(),
+            self.range(request, progress)
+        )
+    }
+
+    /// The statement that returns the key at this position in a range, counted from 1.
+    pub(super) fn key_statement(
+        &self,
+        request: &RequestedTable,
+        range: &TableProgress,
+        position: usize,
+    ) -> String {
+        format!(
+            "SELECT {} {} LIMIT 1 OFFSET {}",
+            self.selected_key(),
+            self.range(request, range),
+            position - 1
+        )
+    }
+
+    /// The statement that returns the rows with these keys.
+    pub(super) fn lookup_statement<'a>(&self, keys: impl Iterator<Item = &'a [Bytes]>) -> String {
+        let equal = |(column, text): (&KeyColumn, &Bytes)| {
+            let text = if column.form == KeyForm::Bytes {
+                hex::encode(text).into()
+            } else {
+                String::from_utf8_lossy(text)
+            };
+            format!("{} = {}", column.expression, column.literal(&text))
+        };
+        let conditions =
+            Vec::from_iter(keys.map(|key| Vec::from_iter(self.key.iter().zip(key).map(equal)).join(" AND ")));
+        format!(
+            "SELECT {} FROM {} WHERE {}",
+            columns(&self.described),
+            self.described.quoted_name(),
+            conditions.join(" OR ")
+        )
+    }
+
+    /// A row of that statement that has only its key.
+    pub(super) fn row_of_key(&self, key: &[Bytes]) -> Row {
+        let columns = self
+            .described
+            .definition
+            .columns
+            .iter()
+            .enumerate()
+            .filter(|(_, column)| Kind::of_definition(column).is_some());
+        columns
+            .map(|(place, _)| key.get(self.key.iter().position(|column| column.place == place)?).cloned())
+            .collect()
+    }
+
+    fn range(&self, request: &RequestedTable, progress: &TableProgress) -> String {
         let order: Vec<_> = self.key.iter().map(|column| &*column.expression).collect();
         let begin = progress.last.as_ref().map(|last| format!("{} AND ", self.compared(last, ">", ">")));
         format!(
-            "SELECT {}, {} FROM {} WHERE {}{} ORDER BY {} LIMIT {rows}",
-            columns(&self.described),
-            self.selected_key(),
+            "FROM {} WHERE {}{} ORDER BY {}",
             self.source(request),
             begin.unwrap_or_default(),
             if progress.maximum.is_empty() {

@@ -12,6 +12,7 @@ use ottla_debezium::{Requests, SnapshotPlan};
 use super::Product;
 use super::catalog::{self, NO_RIGHTS, NO_SUCH_DATABASE, NO_SUCH_TABLE, UNKNOWN_COLUMN, refused};
 use super::chunk::ChunkTable;
+use super::chunk_query::Scan;
 use super::inspection;
 use super::inventory::Listing;
 use super::log::{Log, OpenError, prove};
@@ -32,6 +33,19 @@ pub(super) struct Copying {
     listing: Listing,
     /// Keeps others from writing, with `snapshot.locking.mode=extended`.
     lock: Option<Connection>,
+    /// For a verification.
+    scan: Option<Scan>,
+}
+
+/// How a snapshot of all tables reads their rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Rows {
+    None,
+    Transaction,
+    /// While the log is read. `is_lost` says that the topics lack changes.
+    Chunks {
+        is_lost: bool,
+    },
 }
 
 pub(super) const BEGIN: &str = "START TRANSACTION WITH CONSISTENT SNAPSHOT";
@@ -42,11 +56,24 @@ const VISIBLE_AFTER: Duration = Duration::from_secs(1);
 /// The server's number for a lock that it did not get in time.
 const LOCK_TIMEOUT: u16 = 1205;
 /// And for a table that is newer than the transaction that reads it.
-const REBUILT: u16 = 1412;
+pub(super) const REBUILT: u16 = 1412;
 
 impl BinlogSource {
+    /// Reads all tables again, since changes are missing.
+    pub(super) async fn recover(&mut self, sentence: &str, requests: Requests) -> Result<(), TaskError> {
+        let anew = &self.settings.events.anew;
+        let rows = if anew.recovers() || anew.starts_in_chunks() {
+            anew.report_loss(cause(sentence), &self.settings.warnings);
+            Rows::Chunks { is_lost: true }
+        } else {
+            self.report_gap(sentence);
+            Rows::Transaction
+        };
+        self.snapshot(rows, requests, None).await
+    }
+
     /// A snapshot tells the rows that exist, and not those that are gone.
-    pub(super) fn report_gap(&self, sentence: &str) {
+    fn report_gap(&self, sentence: &str) {
         let text = format!(
             "{}. All captured tables were read again, but their topics keep rows that the server does not have any more: to remove \
              these from copies, empty the copies and reset the connector's offsets",
@@ -56,10 +83,10 @@ impl BinlogSource {
     }
 
     /// Opens the transaction of a snapshot. Returns a position behind which the log has all that the transaction does not see.
-    async fn begin(&mut self) -> Result<(Position, Option<Connection>), TaskError> {
+    async fn begin(&mut self, rows: Rows) -> Result<(Position, Option<Connection>), TaskError> {
         let (settings, queries) = (&self.settings, &mut self.queries);
         queries.query("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
-        if settings.locking != LockingMode::None {
+        if settings.locking != LockingMode::None && !matches!(rows, Rows::Chunks { .. }) {
             let lock = lock(settings, &catalog::tables(queries, settings).await?).await?;
             let position = catalog::position(queries, settings.product).await?;
             queries.query(BEGIN).await?;
@@ -99,7 +126,7 @@ impl BinlogSource {
     /// `broken_off` is the position of an earlier snapshot that has sent rows.
     pub(super) async fn snapshot(
         &mut self,
-        has_rows: bool,
+        rows: Rows,
         requests: Requests,
         broken_off: Option<Position>,
     ) -> Result<(), TaskError> {
@@ -120,7 +147,8 @@ impl BinlogSource {
             }
         }
 
-        let (position, lock) = self.begin().await?;
+        let (position, lock) = self.begin(rows).await?;
+        let has_rows = rows == Rows::Transaction;
         let listing = list(&mut self.queries, &settings, &self.facts).await?;
         let tables = listing.tables.clone();
         let (variables, databases) = catalog::databases(&mut self.queries, &tables).await?;
@@ -129,9 +157,24 @@ impl BinlogSource {
         if start.proof.is_none() && settings.snapshot != SnapshotMode::InitialOnly {
             start.proof = Some(prove(&settings, &self.facts, start.place()).await?.to_string().into());
         }
+        if let Rows::Chunks { is_lost } = rows {
+            let names = Vec::from_iter(tables.iter().map(|table| {
+                (format!("{}.{}", table.name.0, table.name.1), !table.definition.key.is_empty())
+            }));
+            names.iter().try_for_each(|(name, _)| self.cascades.index.forget_table(name))?;
+            requests.need_all(&names, is_lost, &settings.events);
+        }
+        let is_verification = settings.events.anew.is_verification;
+        if is_verification {
+            self.table_topics = tables
+                .iter()
+                .map(|table| settings.events.topic(&table.name.0, &table.name.1).to_string())
+                .collect();
+        }
+
         let start = Position { requests, has_copied, ..start };
         let mut snapshot = Snapshot::new(Arc::clone(&settings), &self.run_id, start.clone());
-        snapshot.plan = settings.events.anew.is_on().then(|| plan(&tables, &settings));
+        snapshot.plan = (has_rows && settings.events.anew.is_on()).then(|| plan(&tables, &settings));
         self.ready.extend(snapshot.structure(variables, &databases, &tables, has_rows, now()));
         self.history.append(&std::mem::take(&mut snapshot.history), &settings.warnings).await?;
         let wants_rows = |table: &SnapshotTable| {
@@ -144,24 +187,32 @@ impl BinlogSource {
                 inspection::repetitions(&settings, &table, &start);
             }
             let made = Arc::new(made);
-            let chunks =
-                ChunkTable::new(table.clone(), Arc::clone(&made)).filter(|_| settings.events.anew.is_on());
+            let chunks = ChunkTable::new(table.clone(), Arc::clone(&made))
+                .filter(|_| settings.events.anew.is_wanted());
+            if is_verification {
+                inspection::missing_columns(&settings, &table);
+            }
             (table, made, chunks)
         };
         let tables: VecDeque<_> = tables.into_iter().filter(wants_rows).map(with_schemas).collect();
         if let Some((first, _, chunks)) = tables.front() {
             select(&mut self.queries, first, chunks.as_ref(), &settings).await?;
         }
-        self.phase = Phase::Copying(Box::new(Copying { snapshot, tables, start, listing, lock }));
+        let scan = is_verification.then(|| Scan::new(&settings));
+        self.phase = Phase::Copying(Box::new(Copying { snapshot, tables, start, listing, lock, scan }));
         Ok(())
     }
 
     /// Takes a row of a table; after the last one, streaming begins.
     pub(super) async fn copy(&mut self) -> Result<Step, TaskError> {
         let Phase::Copying(copying) = &mut self.phase else { return Ok((0, Vec::new())) };
-        let Copying { snapshot, tables, .. } = &mut **copying;
+        let Copying { snapshot, tables, scan, .. } = &mut **copying;
         if let Some((_, table, chunks)) = tables.front() {
-            if let Some(mut row) = self.queries.row().await? {
+            let row = match (scan, chunks) {
+                (Some(scan), Some(chunks)) => Box::pin(scan.next(&mut self.queries, chunks)).await?,
+                _ => self.queries.row().await?,
+            };
+            if let Some(mut row) = row {
                 let length = row.iter().flatten().map(|value| value.len() + 8).sum();
                 let place = chunks.as_ref().map(|chunks| chunks.split_place(&mut row)).unwrap_or_default();
                 let record = snapshot.placed_row(table, row, place, now())?;
@@ -232,6 +283,10 @@ async fn select(
     chunks: Option<&ChunkTable>,
     settings: &Settings,
 ) -> Result<(), TaskError> {
+    if chunks.is_some() && settings.events.anew.is_verification {
+        return Ok(());
+    }
+
     let statement = chunks.map_or_else(|| select_statement(table, settings), ChunkTable::whole_statement);
     let name = format!("{}.{}", table.name.0, table.name.1);
     queries.select(&statement).await.map_err(|error| {

@@ -75,12 +75,16 @@ pub enum DefaultValue {
 pub struct Cascade {
     /// The name of the constraint.
     pub name: String,
+    /// Its columns in its own table.
+    pub own_columns: Vec<ByteString>,
     /// The table that it refers to, behind its database if that is another one.
     pub parent: Vec<String>,
     /// The columns of that table.
     pub columns: Vec<String>,
     /// Whether it changes rows when their parent is deleted.
     pub follows_deletes: bool,
+    /// Whether it deletes them then.
+    pub deletes_rows: bool,
     /// Whether it does so when one of these columns changes.
     pub follows_updates: bool,
 }
@@ -226,7 +230,9 @@ impl Tokens {
     fn cascade(&mut self) -> Option<Cascade> {
         let mut cascade = Cascade { name: self.name()?, ..Cascade::default() };
         while self.peek().is_some_and(|token| !matches!(token, Token::Symbol(',' | ')'))) {
-            if self.skip_words(&["REFERENCES"]) {
+            if self.skip_words(&["FOREIGN", "KEY"]) {
+                cascade.own_columns = self.index();
+            } else if self.skip_words(&["REFERENCES"]) {
                 while !self.skip_symbol('(') {
                     if let Token::Name(part) = self.next()? {
                         cascade.parent.push(part);
@@ -238,7 +244,8 @@ impl Tokens {
                     }
                 }
             } else if self.skip_words(&["ON", "DELETE"]) {
-                cascade.follows_deletes = self.skip_any(&["CASCADE", "SET"]);
+                cascade.deletes_rows = self.skip_words(&["CASCADE"]);
+                cascade.follows_deletes = cascade.deletes_rows || self.skip_words(&["SET"]);
             } else if self.skip_words(&["ON", "UPDATE"]) {
                 cascade.follows_updates = self.skip_any(&["CASCADE", "SET"]);
             } else if !self.skip_group() {
@@ -374,8 +381,15 @@ mod tests {
         let table = Definition::read(statement).unwrap();
         assert_eq!(table.key, ["id", "e", "s"]);
         let (parent, columns) = (vec!["o".to_owned()], vec!["id".to_owned()]);
-        let cascade =
-            Cascade { name: "b".to_owned(), parent, columns, follows_deletes: false, follows_updates: true };
+        let cascade = Cascade {
+            name: "b".to_owned(),
+            own_columns: vec!["id".into()],
+            parent,
+            columns,
+            follows_deletes: false,
+            deletes_rows: false,
+            follows_updates: true,
+        };
         assert_eq!(table.cascades, [cascade]);
         assert!(table.is_versioned && table.column("until").unwrap().is_row_end);
         assert_eq!(table.engine, "INNODB");

@@ -51,11 +51,24 @@ impl EventWriter {
         info: SourceInfo<'_>,
         now: Timestamp,
     ) -> SourceRecord {
-        let place = Place {
+        self.event_at(table, change, self.place(table, progress, info), now)
+    }
+
+    pub(super) fn place(&self, table: &Table, progress: &Progress, info: SourceInfo<'_>) -> Place {
+        Place {
             source: self.source(progress, info),
             transaction: progress.position.counted.block(|id| id.into(), &table.full_name()),
             offset: Arc::new(progress.position.write()),
-        };
+        }
+    }
+
+    pub(super) fn event_at(
+        &self,
+        table: &Table,
+        change: Change,
+        place: Place,
+        now: Timestamp,
+    ) -> SourceRecord {
         self.records.event(&table.events, change, place, now)
     }
 

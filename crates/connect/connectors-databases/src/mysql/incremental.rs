@@ -1,15 +1,17 @@
 //! The core of reading tables again while changes go on: what the stream does with signals and chunks.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use ottla_connect_data::{SourceRecord, Value};
-use ottla_debezium::anew::{Need, NeedKind};
+use ottla_debezium::Timestamp;
+use ottla_debezium::anew::{Need, NeedKind, Stage};
 use ottla_debezium::requests::RequestedTable;
 use ottla_debezium::signal::RawSignal;
-use ottla_debezium::window::{ChunkEvent, OpenChunk};
-use ottla_debezium::{Timestamp, add_mark, read_row, truncate};
+use ottla_debezium::window::OpenChunk;
 
 use super::binlog::{Event, Header, Rows, RowsKind};
+use super::cascades::Note;
 use super::chunk::{ChunkTable, LogPlace};
 use super::datum::Datum;
 use super::event::SourceInfo;
@@ -59,28 +61,35 @@ impl Stream {
             |waiting: &mut WaitingChunk| !is_in_transaction && place.has_reached(&waiting.until);
         let Some(WaitingChunk { chunk, .. }) = self.waiting.take_if(has_caught_up) else { return Vec::new() };
         let table = Arc::clone(&chunk.table.table);
-        let Some(mut chunk) = chunk.close(&self.progress.position.requests) else { return Vec::new() };
-        let mut records = Vec::new();
+        self.sending = chunk.close(&self.progress.position.requests).map(|chunk| (table, chunk));
+        self.next_slice(now)
+    }
+
+    /// The next records of the chunk that is being sent.
+    pub(super) fn next_slice(&mut self, now: Timestamp) -> Vec<SourceRecord> {
+        let Some((table, chunk)) = &mut self.sending else { return Vec::new() };
         // These rows belong to no event of the log.
         self.progress.row = 0;
-        while let Some(event) = chunk.next_event(&mut self.progress.position.requests) {
-            let position = &mut self.progress.position;
-            position.seconds = Some(now.seconds());
-            let (change, mark) = match event {
-                ChunkEvent::Row(row) => {
-                    (read_row(&table.events, &row), position.requests.mark(|| table.full_name(), "r"))
-                }
-                ChunkEvent::Empty => (truncate(), position.requests.mark_empty(table.events.key_in_row())),
-            };
-            let (database, name) = (&table.database, Some(&*table.name));
-            let info = SourceInfo { database, table: name, snapshot: "incremental", time: now };
-            let mut record = self.writer.event(&table, change, &self.progress, info, now);
-            add_mark(&mut record, mark);
-            chunk.marker.mark(&mut record);
-            records.push(record);
+        self.progress.position.seconds = Some(now.seconds());
+        let info = SourceInfo {
+            database: &table.database,
+            table: Some(&table.name),
+            snapshot: "incremental",
+            time: now,
+        };
+        let place = self.writer.place(table, &self.progress, info).shared();
+
+        let requests = &mut self.progress.position.requests;
+        let was_copy = requests.copy().is_some() && !requests.is_announcement();
+        let event = |change| self.writer.event_at(table, change, place.clone(), now);
+        let Ok(mut records) =
+            chunk.next_slice(requests, (&table.full_name(), &table.events), Ok::<_, Infallible>, event);
+        if was_copy && matches!(requests.copy(), None | Some((_, Stage::Closing))) {
+            self.notes.iter_mut().for_each(|notes| notes.push(Note::Read(table.full_name())));
         }
+
+        self.sending.take_if(|(_, chunk)| chunk.is_done());
         self.has_moved = true;
-        // The last rows of the chunk may have been left out.
         if let Some(last) = records.last_mut() {
             last.source_offset = Arc::new(self.progress.position.write());
         }
@@ -123,6 +132,7 @@ impl Stream {
     pub(super) fn take_needs(&mut self) {
         for (table, need) in self.inventory.take_needs() {
             self.progress.position.requests.need(&table, need);
+            self.notes.iter_mut().for_each(|notes| notes.push(Note::Changed(table.clone())));
         }
     }
 

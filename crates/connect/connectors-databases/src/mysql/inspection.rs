@@ -78,6 +78,16 @@ pub(super) fn repetitions(settings: &Settings, table: &SnapshotTable, start: &Po
     settings.warnings.incident(format!("repeated:{name}"), text);
 }
 
+/// Tells a verification of the columns that events lack, although no setting excludes them.
+pub(super) fn missing_columns(settings: &Settings, table: &SnapshotTable) {
+    for column in table.definition.columns.iter().filter(|column| Kind::of_definition(column).is_none()) {
+        settings.events.report_missing_column(
+            &format!("{}.{}.{}", table.name.0, table.name.1, column.name),
+            &settings.warnings,
+        );
+    }
+}
+
 const NO_TABLES: &str = "no-tables";
 
 /// Begins or ends the warnings for a table. It has no definition if it is gone.

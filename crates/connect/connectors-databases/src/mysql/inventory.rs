@@ -117,6 +117,11 @@ impl Inventory {
         self.definitions.contains_key(name)
     }
 
+    /// The databases of the captured tables.
+    pub(super) fn databases(&self) -> BTreeSet<&str> {
+        self.definitions.keys().map(|(database, _)| &**database).collect()
+    }
+
     /// Whether it was asked for the event at hand.
     pub(super) fn is_fresh(&self, name: &TableName) -> bool {
         self.fresh.contains_key(name)
@@ -151,13 +156,26 @@ impl Inventory {
             }
             None => cascade.follows_deletes,
         };
-        let children = |table: &TableName| self.children.get(table).into_iter().flatten();
-        let mut open: Vec<_> =
-            children(parent).filter(|(_, cascade)| follows(cascade)).map(|(child, _)| child).collect();
+        let children = self.children(parent).iter().filter(|(_, cascade)| follows(cascade));
+        self.report_cascades(parent, children.map(|(child, _)| child.clone()).collect());
+    }
+
+    /// The foreign keys by which a table changes rows of captured tables.
+    pub(super) fn children(&self, parent: &TableName) -> &[(TableName, Cascade)] {
+        self.children.get(parent).map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether the table has had no rows since the log created or truncated it.
+    pub(super) fn is_empty(&self, name: &TableName) -> bool {
+        self.empty.contains(name)
+    }
+
+    /// Asks for new snapshots of these children of a table, and of all their descendants.
+    pub(super) fn report_cascades(&mut self, parent: &TableName, mut open: Vec<TableName>) {
         let mut changed = BTreeSet::new();
         while let Some(child) = open.pop() {
             if changed.insert(child.clone()) {
-                open.extend(children(child).map(|(child, _)| child));
+                open.extend(self.children(&child).iter().map(|(child, _)| child.clone()));
             }
         }
         let problem = format!(

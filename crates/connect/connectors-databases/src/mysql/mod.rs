@@ -20,9 +20,12 @@
 //! - A TIMESTAMP in a key has all digits of its column in snapshots, too.
 
 pub mod binlog;
+mod cascades;
 mod catalog;
 mod charset;
+mod child_index;
 mod chunk;
+mod chunk_query;
 mod column_type;
 mod copy;
 mod datum;
@@ -43,6 +46,7 @@ mod position;
 mod progress;
 mod proof;
 mod reread;
+mod retention;
 mod schemas;
 mod settings;
 pub mod snapshot;
@@ -121,7 +125,9 @@ fn start_task(product: Product, context: TaskContext) -> Work<'static, Box<dyn S
         let stored = context.offsets.iter().find(|(partition, _)| partition.get("server") == Some(&server));
         let stored = stored.map(|(_, offset)| offset);
         let lists = Lists::new(&context, &settings);
-        let source = BinlogSource::start(settings, lists, &context.run_id, stored, context.topics).await?;
+        let source =
+            BinlogSource::start(settings, lists, &context.run_id, stored, context.topics, context.directory)
+                .await?;
         Ok(Box::new(source) as Box<dyn Source>)
     })
 }
@@ -131,8 +137,17 @@ impl Source for BinlogSource {
         Box::pin(self.next(room))
     }
 
-    /// The server deletes its log by itself.
-    fn committed(&mut self, _: &SourceOffset) {}
+    fn committed(&mut self, offset: &SourceOffset) {
+        self.cascades.index.committed(offset.get(position::INDEX).and_then(Value::as_str));
+    }
+
+    fn table_topics(&self) -> Vec<String> {
+        self.table_topics.clone()
+    }
+
+    fn pause(&mut self) {
+        self.pause();
+    }
 
     fn idle_offset(&mut self) -> Option<SourceOffset> {
         self.idle_offset()

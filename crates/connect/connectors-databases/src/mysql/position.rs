@@ -6,6 +6,8 @@ use ottla_debezium::{Counted, Requests};
 
 use super::chunk::LogPlace;
 
+pub(super) const INDEX: &str = "ottla.index";
+
 /// The position behind a record. Debezium goes on from it, and we from Debezium's.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Position {
@@ -32,6 +34,8 @@ pub struct Position {
     pub has_copied: bool,
     /// `ottla.log`: the server that was read, and an event of its log.
     pub proof: Option<ByteString>,
+    /// `ottla.index`: the state of the index of foreign keys that goes with this position.
+    pub index: Option<ByteString>,
     /// The transaction whose events are counted.
     pub counted: Counted,
     /// The tables that users want to be read again.
@@ -61,6 +65,7 @@ impl Position {
             is_snapshot: has_snapshot && !is_true("snapshot_completed"),
             has_copied: is_true("ottla.copied"),
             proof: text("ottla.log").map(Into::into),
+            index: text(INDEX).map(Into::into),
             counted: Counted::read(offset),
             requests: Requests::read(offset),
         }
@@ -89,6 +94,7 @@ impl Position {
         add("server_id", unless_zero(self.server.into()));
         add("event", unless_zero(self.events));
         add("ottla.log", self.proof.clone().into());
+        add(INDEX, self.index.clone().into());
         if self.is_snapshot {
             add("snapshot", "INITIAL".into());
             add("ottla.copied", self.has_copied.then_some(true).into());

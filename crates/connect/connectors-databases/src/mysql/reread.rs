@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ottla_connect_core::{TaskError, TopicRecord};
 use ottla_debezium::anew::Stage;
-use ottla_debezium::batch::{GONE, SHARED_TOPIC, SnapshotError, Step};
+use ottla_debezium::batch::{GONE, SHARED_TOPIC, SnapshotError, Step, WHOLE_BATCH};
 use ottla_debezium::chunk_size::ChunkSize;
 use ottla_debezium::clock::now;
 use ottla_debezium::requests::RequestedTable;
@@ -14,19 +14,21 @@ use ottla_debezium::window::OpenChunk;
 use super::Product;
 use super::catalog;
 use super::chunk::{ChunkTable, LogPlace};
-use super::copy::{BEGIN, lock};
+use super::chunk_query::TableQuery;
+use super::copy::{BEGIN, REBUILT, lock};
 use super::incremental::{WaitingChunk, seen_text};
 use super::settings::{LockingMode, Settings};
 use super::snapshot::{Snapshot, SnapshotTable, columns};
-use super::source::{BinlogSource, Phase, reopen};
+use super::source::{BinlogSource, Phase, REREAD_PAUSE, reopen};
 use super::statement::TableName;
 use super::stream::Stream;
 use super::table::Table;
+use crate::chunks::Chunk;
 use crate::databases::mysql::{Connection, ConnectionError, ServerError, literal, text};
 
 /// The table that is read again.
 pub(super) struct IncrementalSnapshot {
-    name: TableName,
+    query: Arc<TableQuery>,
     size: ChunkSize,
 }
 
@@ -40,9 +42,13 @@ impl BinlogSource {
         if streaming.copying.is_some() {
             return self.copy_again().await.map(Some);
         }
-        let Some(request) = streaming.stream.due().cloned() else { return Ok(None) };
+        let Some(request) = streaming.stream.due().filter(|_| self.reader.is_ready()).cloned() else {
+            return Ok(None);
+        };
         reopen(&mut self.queries, &self.settings).await?;
-        let Some(seen) = begin(&mut self.queries, &self.settings, &streaming.stream).await? else {
+        let Some(seen) =
+            begin(&mut self.queries, &self.settings, &streaming.stream, &mut self.visible).await?
+        else {
             return Ok(None);
         };
         let read = if request.is_blocking {
@@ -53,6 +59,10 @@ impl BinlogSource {
         match read {
             Ok(step) => Ok(Some(step)),
             Err(SnapshotError::Task(error)) => Err(error),
+            Err(SnapshotError::Busy) => {
+                self.queries.query("ROLLBACK").await?;
+                Ok(Some((0, Vec::new())))
+            }
             Err(SnapshotError::Table(problem)) => {
                 let text = format!("{} is not read again: {problem}", request.name);
                 if problem != GONE || !self.settings.events.anew.is_on() {
@@ -67,6 +77,58 @@ impl BinlogSource {
                 Ok(Some((0, Vec::new())))
             }
         }
+    }
+
+    /// Sends the next rows of a chunk, while the following one is read.
+    pub(super) async fn send_slice(&mut self) -> Result<Step, TaskError> {
+        let Phase::Streaming(streaming) = &mut self.phase else { return Ok((0, Vec::new())) };
+        let stream = &mut streaming.stream;
+        if let (Some((_, chunk)), Some(IncrementalSnapshot { query, size })) =
+            (&stream.sending, &self.incremental)
+            && self.reader.may_read_ahead()
+            && let Some(range) = chunk.next_range(&stream.position().requests)
+            && begin(&mut self.queries, &self.settings, stream, &mut self.visible).await?.is_some()
+        {
+            self.queries.query("COMMIT").await?;
+            self.reader.read_ahead(query, range, size.rows);
+        }
+
+        Ok((WHOLE_BATCH, stream.next_slice(now())))
+    }
+
+    /// Sends the next rows that a foreign key has changed; none while queries do not see the transaction at hand.
+    pub(super) async fn send_cascaded(&mut self) -> Result<Option<Step>, TaskError> {
+        let Phase::Streaming(streaming) = &mut self.phase else { return Ok(None) };
+        let queries = reopen(&mut self.queries, &self.settings).await?;
+        let progress = &streaming.stream.progress;
+        let place = LogPlace { file: progress.position.file.clone(), position: progress.start };
+        let gtid = progress.gtid.as_deref().filter(|_| progress.position.gtids.is_some());
+        if begin_after(queries, &self.settings, Some(&place), gtid, &mut self.visible).await?.is_none() {
+            tokio::time::sleep(REREAD_PAUSE).await;
+            return Ok(None);
+        }
+
+        let records = self.cascades.next(queries, &mut streaming.stream).await?;
+        queries.query("COMMIT").await?;
+        Ok(Some((WHOLE_BATCH, records)))
+    }
+
+    /// Tells the status how many rows to expect.
+    pub(super) async fn estimate(&mut self) -> Result<(), ConnectionError> {
+        if let Phase::Streaming(streaming) = &mut self.phase
+            && self.pacer.needs_estimates(&streaming.stream.position().requests, now())
+        {
+            let databases =
+                Vec::from_iter(streaming.stream.inventory.databases().into_iter().chain([""]).map(literal))
+                    .join(", ");
+            let query = format!(
+                "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME), TABLE_ROWS FROM information_schema.TABLES WHERE TABLE_SCHEMA IN ({databases})"
+            );
+            let rows = reopen(&mut self.queries, &self.settings).await?.query(&query).await?;
+            let estimates = rows.iter().filter_map(|row| Some((text(row, 0), text(row, 1).parse().ok()?)));
+            streaming.stream.progress.position.requests.set_estimates(estimates.collect());
+        }
+        Ok(())
     }
 
     /// Handles a record of the signal topic.
@@ -90,18 +152,17 @@ impl BinlogSource {
     }
 
     async fn read_chunk(&mut self, request: &RequestedTable, seen: Seen) -> Result<Step, SnapshotError> {
-        let is_same =
-            |known: &IncrementalSnapshot| format!("{}.{}", known.name.0, known.name.1) == *request.name;
+        let is_same = |known: &IncrementalSnapshot| known.query.request == *request;
         let is_opening = matches!(&self.phase, Phase::Streaming(streaming) if matches!(streaming.stream.position().requests.copy(), Some((_, Stage::Opening))));
-        let mut incremental = match self.incremental.take().filter(is_same).filter(|_| !is_opening) {
-            Some(known) => known,
-            None => {
-                let size = ChunkSize::first(self.settings.signals.chunk_rows);
-                IncrementalSnapshot { name: self.name(request).await?, size }
-            }
+        let known = self.incremental.take().filter(is_same).filter(|_| !is_opening);
+        let name = match &known {
+            Some(known) => known.query.table.described.name.clone(),
+            None => self.name(request).await?,
         };
+
         // Its columns may have changed since the last chunk.
-        let (described, table) = self.described(incremental.name.clone()).await?;
+        let (described, table) = self.described(name).await?;
+        let known = known.filter(|known| known.query.table.described.definition == described.definition);
         let table = ChunkTable::new(described, table);
         if table.is_none()
             && matches!(&self.phase, Phase::Streaming(streaming) if streaming.stream.position().requests.copy().is_some())
@@ -112,25 +173,39 @@ impl BinlogSource {
             let problem = "it has no primary key, and no unique index whose columns are NOT NULL: add one, or send the signal with the type blocking";
             SnapshotError::Table(problem.to_owned())
         })?;
-        let step = self.read_rows(request, &Arc::new(table), &mut incremental.size, seen).await?;
+
+        let mut incremental = known.unwrap_or_else(|| IncrementalSnapshot {
+            query: TableQuery {
+                table: table.into(),
+                request: request.clone(),
+                settings: Arc::clone(&self.settings),
+            }
+            .into(),
+            size: self.reader.limit.first_size(self.settings.signals.chunk_rows),
+        });
+        let step = self.read_rows(&mut incremental).await?;
         self.incremental = Some(incremental);
         Ok(step)
     }
 
     async fn read_rows(
         &mut self,
-        request: &RequestedTable,
-        table: &Arc<ChunkTable>,
-        size: &mut ChunkSize,
-        seen: Seen,
+        IncrementalSnapshot { query, size }: &mut IncrementalSnapshot,
     ) -> Result<Step, SnapshotError> {
         let Phase::Streaming(streaming) = &mut self.phase else { return Ok((0, Vec::new())) };
+        let TableQuery { table, request, .. } = &**query;
+        let requests = &streaming.stream.position().requests;
+        if matches!(requests.copy(), Some((_, Stage::Opening))) && !requests.is_announcement() {
+            self.cascades.begin_table(&table.table, &mut streaming.stream)?;
+        }
+
         let requests = &mut streaming.stream.progress.position.requests;
         let stage = requests.copy().map(|(_, stage)| stage);
         if requests.progress().is_none() && matches!(stage, None | Some(Stage::Reading)) {
             let greatest = self.queries.query(&table.maximum_statement(request)).await?;
             let Some(greatest) = greatest.first() else {
                 requests.end_chunk(None);
+                self.queries.query("COMMIT").await?;
                 return Ok((0, Vec::new()));
             };
             requests.begin_table(table.place(greatest));
@@ -141,20 +216,26 @@ impl BinlogSource {
             Some(Stage::Closing) => 1,
             Some(Stage::Reading) | None => size.rows,
         };
-        let rows = self.queries.query(&table.statement(request, &before, limit)).await?;
-        let until = match seen {
-            Seen::Until(place) => place,
-            Seen::All => catalog::position(&mut self.queries, self.settings.product).await?.place(),
+        let Chunk { rows, bytes, is_last } =
+            self.reader.read(query, &mut self.queries, &before, limit).await?;
+        *size = size.after_rows(rows.len(), bytes);
+
+        // Other connections may have seen more than this one's transaction.
+        let until = match self.settings.product {
+            Product::MariaDb => {
+                self.queries.query(BEGIN).await?;
+                catalog::seen_place(&mut self.queries).await?
+            }
+            Product::MySql => catalog::position(&mut self.queries, Product::MySql).await?.place(),
         };
         self.queries.query("COMMIT").await?;
-        let bytes = rows.iter().flatten().flatten().map(|value| value.len()).sum();
-        let is_last = rows.len() < limit;
-        if !rows.is_empty() {
-            *size = size.after(bytes);
-        }
-        let rows = rows.into_iter().map(|row| table.row(row, &self.settings)).collect::<Result<Vec<_>, _>>();
-        let rows = rows.map_err(TaskError::from)?;
-        let chunk = OpenChunk::new(Arc::clone(table), requests, rows, is_last);
+
+        self.cascades.index_rows(
+            &table.table,
+            rows.iter().map(|row| [None, Some(&row.row[..])]),
+            &streaming.stream,
+        )?;
+        let chunk = OpenChunk::new(Arc::clone(table), &streaming.stream.position().requests, rows, is_last);
         streaming.stream.waiting = Some(WaitingChunk { chunk, until });
         // A quiet log may be there already.
         Ok((bytes, streaming.stream.close_chunk(now())))
@@ -225,6 +306,7 @@ impl BinlogSource {
         let Phase::Streaming(streaming) = &mut self.phase else { return Ok((0, Vec::new())) };
         let Some((snapshot, table)) = &mut streaming.copying else { return Ok((0, Vec::new())) };
         if let Some(row) = self.queries.row().await? {
+            self.pacer.show(snapshot.requests(), &self.settings.events, now());
             let length = row.iter().flatten().map(|value| value.len() + 8).sum();
             return Ok((length, snapshot.row(table, row, now())?.into_iter().collect()));
         }
@@ -275,15 +357,28 @@ async fn begin(
     queries: &mut Connection,
     settings: &Settings,
     stream: &Stream,
-) -> Result<Option<Seen>, ConnectionError> {
+    visible: &mut LogPlace,
+) -> Result<Option<Seen>, TaskError> {
+    begin_after(queries, settings, stream.committed.as_ref(), stream.position().gtids.as_deref(), visible)
+        .await
+}
+
+/// The same for the transactions up to `end`, which have these numbers. All before `visible` are known to be visible.
+async fn begin_after(
+    queries: &mut Connection,
+    settings: &Settings,
+    end: Option<&LogPlace>,
+    gtids: Option<&str>,
+    visible: &mut LogPlace,
+) -> Result<Option<Seen>, TaskError> {
     queries.query("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
     if settings.product == Product::MariaDb {
         queries.query(BEGIN).await?;
         let place = catalog::seen_place(queries).await?;
-        let sees_all = stream.committed.as_ref().is_none_or(|committed| place.has_reached(committed));
+        let sees_all = end.is_none_or(|end| place.has_reached(end));
         return Ok(sees_all.then_some(Seen::Until(place)));
     }
-    match &stream.position().gtids {
+    match gtids {
         Some(gtids) => {
             let question = format!("SELECT GTID_SUBSET({}, @@global.gtid_executed)", literal(gtids));
             let rows = queries.query(&question).await?;
@@ -291,7 +386,11 @@ async fn begin(
                 return Ok(None);
             }
         }
-        None => tokio::time::sleep(VISIBLE_AFTER).await,
+        None if !visible.file.is_empty() && end.is_none_or(|end| visible.has_reached(end)) => {}
+        None => {
+            *visible = catalog::position(queries, settings.product).await?.place();
+            tokio::time::sleep(VISIBLE_AFTER).await;
+        }
     }
     queries.query(BEGIN).await?;
     Ok(Some(Seen::All))
@@ -309,6 +408,9 @@ pub(super) async fn captured(
 /// A statement that the server refuses depends on the signal or the table, and the connector goes on.
 impl From<ConnectionError> for SnapshotError {
     fn from(error: ConnectionError) -> Self {
+        if error.is(REBUILT) {
+            return Self::Busy;
+        }
         if error.server().is_some_and(ServerError::is_refusal) {
             return Self::Table(error.to_string());
         }

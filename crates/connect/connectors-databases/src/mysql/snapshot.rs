@@ -210,7 +210,7 @@ impl Snapshot {
         // A copy that was running when the first snapshot became necessary goes on behind that.
         let mark = self.is_requested.then(|| position.requests.mark(|| table.full_name(), "r")).flatten();
 
-        let mut event = self.event(&table, read_row(&table.events, &values), snapshot, mark, now);
+        let mut event = self.event(&table, read_row(&table.events, values), snapshot, mark, now);
         self.marker.mark(&mut event);
         Ok(event)
     }

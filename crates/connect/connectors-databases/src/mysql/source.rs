@@ -1,5 +1,6 @@
 //! The shell of the connector: reads from the server, lets the cores decide, and returns records.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -12,8 +13,12 @@ use ottla_debezium::signal_topic::SignalTopic;
 use ottla_debezium::{CopyPacer, Timestamp};
 
 use super::Product;
+use super::cascades::Cascades;
 use super::catalog::{self, refused};
-use super::copy::Copying;
+use super::child_index::ChildIndex;
+use super::chunk::LogPlace;
+use super::chunk_query::TableQuery;
+use super::copy::{Copying, Rows};
 use super::gtids::GtidSet;
 use super::history::HistoryTopic;
 use super::inspection;
@@ -28,6 +33,7 @@ use super::snapshot::Snapshot;
 use super::start::{Plan, ServerFacts};
 use super::stream::{Outcome, Stream, StreamError};
 use super::table::{Table, TableError};
+use crate::chunks::ChunkReader;
 use crate::databases::DecodeError;
 use crate::databases::mysql::{Connection, ConnectionError};
 
@@ -45,7 +51,14 @@ pub struct BinlogSource {
     pub(super) signals: SignalTopic,
     /// The table that is read again in chunks.
     pub(super) incremental: Option<IncrementalSnapshot>,
-    pacer: CopyPacer,
+    pub(super) reader: ChunkReader<TableQuery>,
+    pub(super) pacer: CopyPacer,
+    pub(super) cascades: Cascades,
+    follows_cascades: bool,
+    /// For MySQL without numbers of transactions: queries see all before this place.
+    pub(super) visible: LogPlace,
+    /// See [`Source::table_topics`](ottla_connect_core::Source::table_topics).
+    pub(super) table_topics: Vec<String>,
 }
 
 pub(super) enum Phase {
@@ -67,7 +80,7 @@ pub(super) struct Streaming {
 }
 
 /// The pause until a table can be read again.
-const REREAD_PAUSE: Duration = Duration::from_millis(20);
+pub(super) const REREAD_PAUSE: Duration = Duration::from_millis(20);
 
 /// Looks at the server and its tables as a task does at its start.
 pub(super) async fn inspect(settings: Settings) -> Result<(), TaskError> {
@@ -92,6 +105,9 @@ pub(super) async fn list(
     if settings.snapshot != SnapshotMode::InitialOnly {
         inspection::server(settings, facts, &catalog::log_filter(queries).await?, &listing);
     }
+    if settings.events.anew.is_pipeline {
+        super::retention::check(queries, settings).await?;
+    }
     Inventory::new(Arc::clone(settings)).list(&listing, facts);
     Ok(listing)
 }
@@ -108,6 +124,7 @@ impl BinlogSource {
         run_id: &str,
         stored: Option<&SourceOffset>,
         topics: Option<Arc<dyn Topics>>,
+        directory: Option<PathBuf>,
     ) -> Result<Self, TaskError> {
         let settings = Arc::new(settings);
         let mut queries = catalog::connect(&settings).await?;
@@ -118,7 +135,16 @@ impl BinlogSource {
         let mut requests = stored.as_ref().map(|stored| stored.requests.clone()).unwrap_or_default();
         let (prefix, signals) = (&settings.events.prefix, &settings.signals);
         let signals = SignalTopic::open(topics.clone(), signals, prefix, &mut requests).await?;
+        let directory = directory.filter(|_| settings.events.anew.starts_in_chunks() && !facts.logs_cascades);
+        let stamp =
+            stored.as_ref().and_then(|stored| stored.index.as_deref()).filter(|_| directory.is_some());
+
         let mut source = Self {
+            follows_cascades: directory.is_some(),
+            cascades: Cascades::new(ChildIndex::open(directory.unwrap_or_default(), stamp, run_id)),
+            reader: ChunkReader::new(&settings.events.anew),
+            visible: LogPlace::default(),
+            table_topics: Vec::new(),
             history: HistoryTopic::new(settings.history.as_ref(), topics.clone()),
             pacer: CopyPacer::new(&settings.name, &settings.events, &settings.warnings, topics),
             settings,
@@ -133,24 +159,37 @@ impl BinlogSource {
         };
         let stored = Position { requests: requests.clone(), ..stored.unwrap_or_default() };
         match plan {
+            Plan::Snapshot { has_rows: true }
+                if source.settings.events.anew.starts_in_chunks()
+                    || stored.is_snapshot && !stored.has_copied && requests.is_recovering() =>
+            {
+                let is_lost = stored.has_copied
+                    || requests.is_recovering()
+                    || !stored.is_snapshot && !stored.file.is_empty();
+                Box::pin(source.snapshot(Rows::Chunks { is_lost }, requests, None)).await?;
+            }
             Plan::Snapshot { has_rows } => {
                 let broken_off = Some(stored).filter(|stored| stored.is_snapshot && stored.has_copied);
-                Box::pin(source.snapshot(has_rows, requests, broken_off)).await?;
+                Box::pin(source.snapshot(
+                    if has_rows { Rows::Transaction } else { Rows::None },
+                    requests,
+                    broken_off,
+                ))
+                .await?;
             }
             Plan::FromBeginning => {
                 Box::pin(source.stream(Position { requests, ..source.beginning() }, None)).await?
             }
             Plan::GoOn => match Box::pin(source.stream(stored, None)).await {
-                Err(OpenError::Lost(sentence)) if source.settings.snapshot == SnapshotMode::WhenNeeded => {
-                    source.report_gap(&sentence);
-                    Box::pin(source.snapshot(true, requests, None)).await?;
+                Err(OpenError::Lost(sentence))
+                    if source.settings.snapshot == SnapshotMode::WhenNeeded
+                        || source.settings.events.anew.recovers() =>
+                {
+                    Box::pin(source.recover(&sentence, requests)).await?
                 }
                 streamed => streamed?,
             },
-            Plan::Recover(sentence) => {
-                source.report_gap(&sentence);
-                Box::pin(source.snapshot(true, requests, None)).await?;
-            }
+            Plan::Recover(sentence) => Box::pin(source.recover(&sentence, requests)).await?,
             Plan::Done => {}
         }
         Ok(source)
@@ -163,13 +202,39 @@ impl BinlogSource {
     ///
     /// As for [`start`](Self::start).
     pub async fn next(&mut self, room: usize) -> Result<Vec<SourceRecord>, TaskError> {
-        // While changes keep coming, a batch does not look for signals.
-        if matches!(&self.phase, Phase::Streaming(streaming) if streaming.copying.is_none())
-            && let Ok(record) = tokio::time::timeout(Duration::ZERO, self.signals.next()).await
-        {
-            self.handle_record(record).await?;
+        if let Phase::Streaming(streaming) = &mut self.phase {
+            streaming.stream.progress.position.index = self.cascades.index.stamp().map(Into::into);
+            if streaming.copying.is_none() && streaming.stream.sending.is_none() {
+                if streaming.stream.position().requests.due().is_none() {
+                    self.reader.close();
+                }
+                Box::pin(self.estimate()).await?;
+                // While changes keep coming, a batch does not look for signals.
+                if let Ok(record) = tokio::time::timeout(Duration::ZERO, self.signals.next()).await {
+                    self.handle_record(record).await?;
+                }
+            }
         }
-        next_batch(self, room).await
+
+        let records = next_batch(self, room).await?;
+        if let Phase::Streaming(streaming) = &mut self.phase {
+            self.cascades.follow(&mut streaming.stream)?;
+        }
+        self.cascades.index.end_batch()?;
+        Ok(records)
+    }
+
+    /// Releases the table that is read in one statement. Its snapshot starts again after the pause.
+    pub(super) fn pause(&mut self) {
+        self.reader.close();
+        self.pacer.pause();
+        if let Phase::Streaming(streaming) = &mut self.phase
+            && let Some((snapshot, _)) =
+                streaming.copying.take_if(|(snapshot, _)| snapshot.requests().copy().is_some())
+        {
+            streaming.stream.progress.position.requests = snapshot.requests().clone();
+            self.queries.close();
+        }
     }
 
     /// `topic.prefix`, which names the partition of all offsets.
@@ -241,12 +306,14 @@ impl BinlogSource {
         let collations = catalog::collations(&mut self.queries).await?;
         let mut stream = Stream::new(Arc::clone(settings), &self.run_id, collations, position, gtids);
         stream.inventory.list(&listing, &self.facts);
+        stream.notes = self.follows_cascades.then(Vec::new);
         stream.forget_seen_elsewhere(&self.facts.identity);
         stream.progress.reads = Some((self.facts.identity.clone(), self.facts.server_id));
+        let is_busy = stream.position().requests.is_busy();
         let streaming =
-            Streaming { stream, log, heartbeat: now(), stored: Some(Instant::now()), copying: None };
+            Streaming { stream, log, heartbeat: now(), stored: (!is_busy).then(Instant::now), copying: None };
         self.phase = Phase::Streaming(Box::new(streaming));
-        Ok(())
+        Ok(Box::pin(self.estimate()).await?)
     }
 
     /// Takes an event of the log, or a signal; none if none comes in time.
@@ -311,6 +378,14 @@ impl Steps for BinlogSource {
         match self.phase {
             Phase::Copying(_) => self.copy().await.map(Some),
             Phase::Streaming(ref mut streaming) => {
+                self.cascades.follow(&mut streaming.stream)?;
+                if self.cascades.is_busy() {
+                    return Box::pin(self.send_cascaded()).await;
+                }
+                if streaming.stream.sending.is_some() {
+                    return Box::pin(self.send_slice()).await.map(Some);
+                }
+
                 let requests = &mut streaming.stream.progress.position.requests;
                 let wait = match streaming.copying {
                     Some(_) => wait,
@@ -321,6 +396,7 @@ impl Steps for BinlogSource {
                 if reads_again && let Some(read) = Box::pin(self.reread()).await? {
                     return Ok(Some(read));
                 }
+                self.reader.cancel();
                 self.change(wait).await
             }
             Phase::Done(Some(_)) => Ok(None),

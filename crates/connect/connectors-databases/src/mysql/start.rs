@@ -116,6 +116,7 @@ impl ServerFacts {
             (SnapshotMode::Always, _) => Ok(Plan::Snapshot { has_rows: true }),
             (SnapshotMode::InitialOnly, _) if stored.is_some() => Ok(Plan::Done),
             (SnapshotMode::WhenNeeded, Some(loss)) => Ok(Plan::Recover(loss)),
+            (_, Some(loss)) if settings.events.anew.recovers() => Ok(Plan::Recover(loss)),
             (_, Some(loss)) => Err(loss),
             _ if stored.is_some() => Ok(Plan::GoOn),
             (SnapshotMode::Never, None) => Ok(Plan::FromBeginning),

@@ -5,12 +5,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use bytestring::ByteString;
-use ottla_connect_data::{SourceOffset, SourceRecord};
+use ottla_connect_data::{SourceOffset, SourceRecord, Value};
+use ottla_debezium::window::ClosedChunk;
 use ottla_debezium::{Change, Counted, RowChange, Timestamp, add_mark, add_overlap, add_skip, truncate};
 
 use super::binlog::{DecodeError, Event, Header, LogGtid, RowImages, Rows, TableMap};
+use super::cascades::Note;
 use super::charset::Collations;
-use super::chunk::{LogPlace, handle_change};
+use super::chunk::{ChunkTable, LogPlace, handle_change};
 use super::definition::Definition;
 use super::effect::Effect;
 use super::event::{EventWriter, SourceInfo, StructureChange};
@@ -56,6 +58,10 @@ pub struct Stream {
     pub(super) committed: Option<LogPlace>,
     /// The rows of a table that is read again, while they wait.
     pub(super) waiting: Option<WaitingChunk>,
+    /// The rest of a chunk whose window has closed. No event is handled until it is sent.
+    pub(super) sending: Option<(Arc<Table>, ClosedChunk<Vec<Value>>)>,
+    /// What the shell must learn before the next event, if it follows cascades.
+    pub(super) notes: Option<Vec<Note>>,
     /// The names of all tables whose changes have events, if they were just read for a signal.
     pub(super) captured: Option<Vec<String>>,
     /// Records for the history of structures, which must be written before those of the topics.
@@ -159,7 +165,8 @@ impl Stream {
             inventory: Inventory::new(Arc::clone(&settings)),
             settings,
             collations,
-            resumed: (position.rows > 0).then(|| position.clone()),
+            resumed: (position.rows > 0 || position.index.is_some() && position.events > 0)
+                .then(|| position.clone()),
             tables: HashMap::new(),
             progress: Progress::new(position, gtids),
             cut,
@@ -173,6 +180,8 @@ impl Stream {
             place: LogPlace::default(),
             committed: None,
             waiting: None,
+            sending: None,
+            notes: None,
             captured: None,
             history: Vec::new(),
         }
@@ -207,7 +216,12 @@ impl Stream {
     fn offset(&self) -> SourceOffset {
         let position = &self.progress.position;
         match &self.resumed {
-            Some(resumed) => Position { requests: position.requests.clone(), ..resumed.clone() }.write(),
+            Some(resumed) => Position {
+                requests: position.requests.clone(),
+                index: position.index.clone(),
+                ..resumed.clone()
+            }
+            .write(),
             None => position.write(),
         }
     }
@@ -565,6 +579,8 @@ impl Stream {
     }
 
     fn rows(&mut self, rows: &Rows, now: Timestamp) -> Result<Vec<SourceRecord>, StreamError> {
+        // A crash may have come between these rows and those of their cascades.
+        let is_noted = self.note_rows(rows).is_some();
         let done = match self.skips {
             Some((events, _)) if self.progress.position.events < events => return Ok(Vec::new()),
             Some((events, rows)) if self.progress.position.events == events => rows,
@@ -593,7 +609,7 @@ impl Stream {
         if let Some(cause) = mapped.unreadable.clone() {
             self.pass_over(&map, &cause);
         }
-        if operation != 'c' {
+        if operation == 'u' || operation == 'd' && !is_noted {
             self.watch_cascades(rows, &map, table.is_some());
         }
         let is_skipped = self.settings.events.skipped.contains(operation);
@@ -648,6 +664,57 @@ impl Stream {
         }
         self.progress.position.rows = 0;
         Ok(records)
+    }
+
+    /// Notes the rows of a table at either end of a foreign key that changes rows. None if it does not.
+    fn note_rows(&mut self, rows: &Rows) -> Option<()> {
+        let Mapped { map, table, .. } =
+            self.tables.get(&rows.table).filter(|_| self.notes.is_some() && !self.is_filtered)?;
+        let name = (map.database.clone(), map.table.clone());
+        let is_child =
+            self.inventory.definition(&name).is_some_and(|definition| !definition.cascades.is_empty());
+        let is_parent = rows.kind == super::binlog::RowsKind::Delete && self.inventory.has_children(&name);
+        let table = table.clone().filter(|_| is_child || is_parent)?;
+
+        let values = |row: Option<Vec<_>>| {
+            row.filter(|row| table.is_current(row))
+                .map(|row| table.values(&row, &self.settings))
+                .transpose()
+                .ok()
+        };
+        let rows = self
+            .images(rows, map)
+            .ok()?
+            .into_iter()
+            .map(|(before, after)| Some([values(before)?, values(after)?]));
+        let rows = rows.collect::<Option<_>>()?;
+        self.notes.as_mut()?.push(Note::Rows { table, rows, was_empty: self.inventory.is_empty(&name) });
+        Some(())
+    }
+
+    /// Adds the records for a row that a foreign key has changed.
+    pub(super) fn emit_cascaded(
+        &mut self,
+        table: &ChunkTable,
+        change: RowChange<'_>,
+        now: Timestamp,
+        records: &mut Vec<SourceRecord>,
+    ) {
+        for change in change.changes(&table.table.events, &self.settings.events) {
+            self.emit(&table.table, change, self.time(), now, records);
+        }
+        if let Some(last) = records.last_mut() {
+            last.source_offset = Arc::new(self.offset());
+        }
+        (self.unsent_commit, self.has_sent) = (None, true);
+
+        if let Some(waiting) =
+            self.waiting.as_mut().filter(|waiting| waiting.chunk.table.described.name == table.described.name)
+        {
+            let (RowChange::Insert(row) | RowChange::Update(_, row) | RowChange::Delete(row)) = change;
+            let columns = table.described.definition.columns.iter().map(|column| &column.name);
+            handle_change(&mut waiting.chunk, columns, (Some(row), None), true);
+        }
     }
 
     /// A new copy has the changes that cannot be read, and other tables go on.

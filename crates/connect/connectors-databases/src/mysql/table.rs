@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytestring::ByteString;
-use ottla_connect_data::{Schema, Value};
+use ottla_connect_data::{Bytes, Decimal, Schema, Value, logical};
 use ottla_debezium::{ColumnSchema, TableSchema};
 
 use super::Product;
@@ -178,6 +178,29 @@ impl Table {
         format!("{}.{}", self.database, self.name)
     }
 
+    /// The text of a column in a key, as a query would return it. None if the value does not tell that, and `Some(None)` for null.
+    pub(super) fn key_text(&self, name: &str, values: &[Value]) -> Option<Option<Bytes>> {
+        let is_named = |column: &Option<Column>| {
+            column.as_ref().is_some_and(|column| column.name.eq_ignore_ascii_case(name))
+        };
+        let place = self.columns.iter().position(is_named).filter(|place| self.events.has_column(*place))?;
+        let Column { kind, schema, .. } = self.columns[place].as_ref()?;
+
+        Some(Some(match (values.get(place)?, schema.name()) {
+            (Value::Null, _) => return Some(None),
+            (Value::String(text), name) if *kind == Kind::Text || name == Some("io.debezium.data.Uuid") => {
+                text.as_bytes().clone()
+            }
+            (Value::Bytes(bytes), None) => bytes.clone(),
+            (Value::Bytes(bytes), Some(logical::DECIMAL)) if schema.parameter("scale") == Some("0") => {
+                Decimal::from_unscaled(bytes, 0).ok()?.to_string().into()
+            }
+            // This may be the upper half of an unsigned type.
+            (Value::Int64(..0), _) | (_, Some(_)) => return None,
+            (number, None) => number.as_i64()?.to_string().into(),
+        }))
+    }
+
     /// Of all that the log has for the columns, what belongs to those that users see.
     pub(super) fn shown<'a, T>(&'a self, all: &'a [T]) -> impl Iterator<Item = &'a T> {
         all.iter().enumerate().filter(|(place, _)| !self.hidden.contains(place)).map(|(_, one)| one)
@@ -218,7 +241,12 @@ impl Table {
             }
             self.value(place, column, datum.as_ref(), settings)
         };
-        self.columns.iter().enumerate().map(value).collect()
+
+        let mut values = Vec::with_capacity(self.columns.len());
+        for value in self.columns.iter().enumerate().map(value) {
+            values.push(value?);
+        }
+        Ok(values)
     }
 
     /// `datum` is none if the server's text has an unknown form.

@@ -50,6 +50,9 @@ fn inspect(context: TaskContext) -> Work<'static, ()> {
                 settings.warnings.condition(format!("full-identity:{name}"), text);
             }
         }
+        if settings.events.anew.is_pipeline && settings.streams() && server.slot.is_none() {
+            check_retention(&mut queries, &settings).await?;
+        }
         // A connector whose slot exists has most likely read its tables already.
         if plan.has_snapshot && server.slot.is_none() {
             refuse_unreadable(&survey, &settings)?;
@@ -63,6 +66,28 @@ fn inspect(context: TaskContext) -> Work<'static, ()> {
         }
         Ok(())
     })
+}
+
+/// Checks that the server has room for a slot, and keeps its log while the pipeline is down.
+async fn check_retention(queries: &mut Connection, settings: &Settings) -> Result<(), TaskError> {
+    let is_full = "SELECT FROM pg_catalog.pg_replication_slots HAVING count(*) >= current_setting('max_replication_slots')::int";
+    if !queries.query(is_full).await?.is_empty() {
+        return Err(TaskError::Stop(
+            "all replication slots are in use: drop one, or raise max_replication_slots".to_owned(),
+        ));
+    }
+
+    let short = "SELECT name, current_setting(name) FROM pg_catalog.pg_settings WHERE CASE name \
+        WHEN 'max_slot_wal_keep_size' THEN setting::int8 BETWEEN 0 AND 8191 \
+        WHEN 'idle_replication_slot_timeout' THEN setting::int8 BETWEEN 1 AND 86399 END";
+    for row in queries.query(short).await? {
+        let (name, value) = (text(&row, 0), text(&row, 1));
+        let warning = format!(
+            "with {name}={value}, a short outage or one large transaction can invalidate the slot, and all tables then need a new snapshot: raise it"
+        );
+        settings.warnings.condition(format!("retention:{name}"), warning);
+    }
+    Ok(())
 }
 
 /// Drops the slot, and the publications that the connector has created as its own.

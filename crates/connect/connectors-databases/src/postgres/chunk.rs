@@ -56,7 +56,26 @@ impl ChunkTable {
         rows: usize,
     ) -> String {
         let columns: Vec<_> = self.relation.columns.iter().map(|column| quoted(&column.name)).collect();
-        let (columns, source) = (columns.join(", "), request.source(&self.source));
+        format!("SELECT {} {} LIMIT {rows}", columns.join(", "), self.range(request, progress))
+    }
+
+    /// The statement that returns the key at this position in a range, counted from 1.
+    pub(super) fn key_statement(
+        &self,
+        request: &RequestedTable,
+        range: &TableProgress,
+        position: usize,
+    ) -> String {
+        format!(
+            "SELECT {} {} LIMIT 1 OFFSET {}",
+            self.key_columns().join(", "),
+            self.range(request, range),
+            position - 1
+        )
+    }
+
+    fn range(&self, request: &RequestedTable, progress: &TableProgress) -> String {
+        let source = request.source(&self.source);
         let key = self.key_columns().join(", ");
         let values =
             |key: &[ByteString]| key.iter().map(|value| literal(value)).collect::<Vec<_>>().join(", ");
@@ -65,10 +84,7 @@ impl ChunkTable {
             true => "true".to_owned(),
             false => format!("({key}) <= ({})", values(&progress.maximum)),
         };
-        format!(
-            "SELECT {columns} FROM {source} WHERE {}{end} ORDER BY {key} LIMIT {rows}",
-            begin.unwrap_or_default()
-        )
+        format!("FROM {source} WHERE {}{end} ORDER BY {key}", begin.unwrap_or_default())
     }
 
     /// A row that such a statement returned.
@@ -83,7 +99,7 @@ impl ChunkTable {
     }
 
     /// The key of a row in the log, whose columns may be others by now. None if the log does not tell it.
-    fn key_of(&self, columns: &[RelationColumn], row: &Tuple) -> Option<RowKey> {
+    pub(super) fn key_of(&self, columns: &[RelationColumn], row: &Tuple) -> Option<RowKey> {
         let value = |place: &usize| {
             let name = &self.relation.columns[*place].name;
             match row.0.get(columns.iter().position(|column| column.name == *name)?)? {

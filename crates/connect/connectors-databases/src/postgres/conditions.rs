@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ottla_debezium::shared_topics;
 
-use super::pgoutput::Identity;
+use super::pgoutput::{Identity, Relation};
 use super::settings::{Settings, SnapshotMode};
 use super::survey::{Channel, Listed, Survey};
 use super::table::{KeyFlaw, Table};
@@ -58,6 +58,26 @@ pub(super) fn unreadable(table: &Listed, settings: &Settings) -> Option<String> 
         return None;
     };
     Some(format!("{remedy}, or name the table in table.exclude.list"))
+}
+
+/// Tells a verification of the columns that events lack, although no setting excludes them.
+pub(super) fn report_missing_columns(
+    listed: &Listed,
+    relation: &Relation,
+    table: &Table,
+    settings: &Settings,
+) {
+    let name = listed.full_name();
+    let unsent = listed
+        .facts
+        .columns
+        .iter()
+        .filter(|column| relation.columns.iter().all(|sent| sent.name != column.name));
+    let missing = unsent.map(|column| &*column.name).chain(table.left_out(relation));
+
+    for column in missing {
+        settings.events.report_missing_column(&format!("{name}.{column}"), &settings.warnings);
+    }
 }
 
 fn refuses_changes(survey: &Survey, table: &Listed) -> bool {

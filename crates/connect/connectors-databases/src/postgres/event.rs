@@ -50,11 +50,25 @@ impl EventWriter {
         info: SourceInfo<'_>,
         now: Timestamp,
     ) -> SourceRecord {
-        let place = Place {
+        self.event_at(table, change, self.place(table, position, info), now)
+    }
+
+    pub(super) fn place(&self, table: &Table, position: &Position, info: SourceInfo<'_>) -> Place {
+        let is_counted = position.counted.transaction.is_some();
+        Place {
             source: self.source(position, info),
-            transaction: block(position, &table_id(table)),
+            transaction: if is_counted { block(position, &table_id(table)) } else { Value::Null },
             offset: Arc::new(position.write()),
-        };
+        }
+    }
+
+    pub(super) fn event_at(
+        &self,
+        table: &Table,
+        change: Change,
+        place: Place,
+        now: Timestamp,
+    ) -> SourceRecord {
         let mut event = self.records.event(&table.events, change, place, now);
         if let Some(types) = &table.types_header {
             event.record.headers.add("__ottla.types", types.clone());
@@ -107,11 +121,11 @@ impl EventWriter {
             |lsn: Option<Lsn>| lsn.map_or_else(|| "null".to_owned(), |lsn| format!("\"{}\"", lsn.as_i64()));
         let sequence = format!("[{},{}]", quoted(position.last_commit), quoted(position.lsn));
         let values = vec![
-            VERSION.into(),
-            "postgresql".into(),
+            ByteString::from_static(VERSION).into(),
+            ByteString::from_static("postgresql").into(),
             self.settings.events.prefix.clone().into(),
             time.millis().into(),
-            info.snapshot.into(),
+            ByteString::from_static(info.snapshot).into(),
             self.settings.address.database.clone().into(),
             sequence.into(),
             time.0.into(),

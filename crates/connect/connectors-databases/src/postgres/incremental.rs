@@ -6,8 +6,8 @@ use ottla_connect_data::SourceRecord;
 use ottla_debezium::anew::{Need, NeedKind};
 use ottla_debezium::requests::RequestedTable;
 use ottla_debezium::signal::RawSignal;
-use ottla_debezium::window::ChunkEvent;
-use ottla_debezium::{Timestamp, add_mark, read_row, truncate};
+
+use ottla_debezium::Timestamp;
 
 use super::Lsn;
 use super::chunk::WaitingChunk;
@@ -51,29 +51,29 @@ impl Stream {
         let waiting = self.chunk.take_if(|waiting| *waiting.mark == *mark);
         let Some(WaitingChunk { chunk, .. }) = waiting else { return Ok(Vec::new()) };
         let table = Arc::clone(&chunk.table.table);
-        let Some(mut chunk) = chunk.close(&self.position.requests) else { return Ok(Vec::new()) };
-        let (mut records, origin) = (Vec::new(), Default::default());
-        while let Some(event) = chunk.next_event(&mut self.position.requests) {
-            let requests = &mut self.position.requests;
-            let (change, mark) = match event {
-                ChunkEvent::Row(row) => {
-                    let values = table.values(&row, None, &self.settings)?;
-                    (read_row(&table.events, &values), requests.mark(|| table_id(&table), "r"))
-                }
-                ChunkEvent::Empty => (truncate(), requests.mark_empty(table.events.key_in_row())),
-            };
-            let info = SourceInfo {
-                schema: &table.schema,
-                table: &table.name,
-                snapshot: "incremental",
-                origin: &origin,
-            };
-            let mut record = self.writer.event(&table, change, &self.position, info, now);
-            add_mark(&mut record, mark);
-            chunk.marker.mark(&mut record);
-            records.push(record);
-        }
-        // The last rows of the chunk may have been left out.
+        self.sending = chunk.close(&self.position.requests).map(|chunk| (table, chunk));
+        self.next_slice(now)
+    }
+
+    /// The next records of the chunk that is being sent.
+    pub(super) fn next_slice(&mut self, now: Timestamp) -> Result<Vec<SourceRecord>, StreamError> {
+        let Some((table, chunk)) = &mut self.sending else { return Ok(Vec::new()) };
+        let info = SourceInfo {
+            schema: &table.schema,
+            table: &table.name,
+            snapshot: "incremental",
+            origin: &Default::default(),
+        };
+        let place = self.writer.place(table, &self.position, info).shared();
+
+        let mut records = chunk.next_slice(
+            &mut self.position.requests,
+            (&table_id(table), &table.events),
+            |row| table.values(&row, None, &self.settings),
+            |change| self.writer.event_at(table, change, place.clone(), now),
+        )?;
+
+        self.sending.take_if(|(_, chunk)| chunk.is_done());
         if let Some(last) = records.last_mut() {
             last.source_offset = Arc::new(self.position.write());
         }
@@ -143,7 +143,11 @@ impl Stream {
     ) -> Result<Vec<SourceRecord>, StreamError> {
         let captured = self.captured.take().unwrap_or_default();
         if signal.kind == MARK_SIGNAL {
-            return self.close_chunk(&signal.id, now);
+            let mut records = self.close_chunk(&signal.id, now)?;
+            while self.sending.is_some() {
+                records.append(&mut self.next_slice(now)?);
+            }
+            return Ok(records);
         }
         self.position.requests.handle(signal, &captured, &self.settings.events);
         Ok(Vec::new())

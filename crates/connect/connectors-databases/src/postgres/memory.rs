@@ -146,6 +146,15 @@ impl Memory {
         (next, gaps)
     }
 
+    /// The partitions of a table that were not there before.
+    pub(super) fn new_partitions<'a>(&self, table: &'a Listed, survey: &'a Survey) -> Vec<&'a Listed> {
+        let mut leaves = survey.leaves(table);
+        leaves.retain(|leaf| {
+            self.tables.get(&table.id.0).is_none_or(|known| !known.files.contains_key(&leaf.id.0))
+        });
+        leaves
+    }
+
     /// Whether a rename has brought this table to its name, or taken the earlier one away. Migrations swap in a copy that way.
     pub(super) fn is_swapped(&self, table: Oid, name: &str, survey: &Survey) -> bool {
         self.tables

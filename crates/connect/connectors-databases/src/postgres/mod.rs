@@ -19,6 +19,7 @@
 pub(crate) mod catalog;
 mod checks;
 mod chunk;
+mod chunk_query;
 mod conditions;
 mod event;
 mod feed;
@@ -37,6 +38,7 @@ mod reread;
 mod reselect;
 mod resume;
 mod retained_log;
+mod scan;
 mod schemas;
 mod settings;
 pub mod snapshot;
@@ -98,6 +100,10 @@ impl Source for PostgresSource {
 
     fn notes(&mut self) -> Option<(SourceOffset, SourceOffset)> {
         self.notes()
+    }
+
+    fn table_topics(&self) -> Vec<String> {
+        self.table_topics.clone()
     }
 
     fn has_ended(&self) -> bool {

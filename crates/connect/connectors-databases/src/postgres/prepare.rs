@@ -10,10 +10,11 @@ use ottla_debezium::clock::now;
 
 use super::Lsn;
 use super::catalog::{self, text};
-use super::conditions::{conditions, unreadable};
+use super::conditions::{conditions, report_missing_columns, unreadable};
 use super::memory::Memory;
 use super::position::{Anchor, Position};
 use super::publication::{self, SHARED};
+use super::scan::{Scan, is_altered};
 use super::settings::{PublicationMode, Settings};
 use super::snapshot::{Snapshot, copy_statement};
 use super::source::{Copying, Phase, PostgresSource, drop_slot};
@@ -111,7 +112,10 @@ impl PostgresSource {
         let is_other_publication =
             memory.as_ref().is_some_and(|memory| memory.publication != self.settings.publication);
         self.watch.is_stored = memory.is_some() && !plan.has_snapshot;
-        let is_new = stored.is_none();
+        // Another cluster has other numbers for its tables.
+        let is_new = stored
+            .as_ref()
+            .is_none_or(|stored| stored.system.as_deref().is_some_and(|system| system != self.server.system));
         self.watch.memory = memory.unwrap_or_else(|| Memory::of(&survey, &self.settings));
         if self.settings.streams() {
             survey = Box::pin(self.publish(survey, &plan)).await?;
@@ -209,13 +213,21 @@ impl PostgresSource {
         if plan.drops_slot {
             drop_slot(&mut self.queries, &self.settings.slot).await?;
         }
-        if let Some(loss) = &plan.loss {
+        let anew = &self.settings.events.anew;
+        let is_chunked =
+            plan.has_snapshot && (anew.starts_in_chunks() || plan.loss.is_some() && anew.recovers());
+        let is_lost = plan.loss.is_some() || stored.is_some();
+        if let Some(loss) = plan.loss.as_ref().filter(|_| is_chunked) {
+            anew.report_loss(loss, &self.settings.warnings);
+        } else if let Some(loss) = &plan.loss {
             let text = format!(
                 "{loss}. The tables are read again, but rows that are gone from them stay in topics and copies: compare them"
             );
             warn_of_all(survey, &self.settings, "loss", &text);
         }
-        let broken_off = stored.filter(|stored| stored.snapshot.is_some());
+        // The stored position may lie ahead of the new one.
+        self.committed = Lsn::INVALID;
+        let broken_off = stored.filter(|stored| stored.snapshot.is_some() && !is_chunked);
         let goes_on = plan.loss.is_none() && plan.slot.is_none() && plan.has_snapshot;
         if let Some(stored) = broken_off.as_ref().filter(|_| goes_on)
             && let Some(tables) = self.snapshot_plan(survey)
@@ -253,7 +265,15 @@ impl PostgresSource {
         }
         start.lsn =
             start.lsn.or_else(|| self.server.slot.as_ref()?.confirmed.filter(|_| self.settings.streams()));
-        if !plan.has_snapshot {
+        if is_chunked {
+            let tables = survey
+                .to_read(&self.settings)
+                .into_iter()
+                .map(|table| (table.full_name(), !table.facts.row_key.is_empty()));
+            start.requests.need_all(&Vec::from_iter(tables), is_lost, &self.settings.events);
+        }
+        if is_chunked || !plan.has_snapshot {
+            drop(exported);
             return self.stream(start).await;
         }
         self.queries.query("BEGIN ISOLATION LEVEL REPEATABLE READ").await?;
@@ -289,7 +309,10 @@ impl PostgresSource {
             literal(&text(&exported.1, 1)),
             publication::names(&self.settings, self.has_inserts)
         );
-        if plan.loss.is_none() && !self.queries.query(&waiting).await.is_ok_and(|rows| rows.is_empty()) {
+        if plan.loss.is_none()
+            && !self.settings.events.anew.starts_in_chunks()
+            && !self.queries.query(&waiting).await.is_ok_and(|rows| rows.is_empty())
+        {
             let text = "a new snapshot has replaced changes that the slot still had, so rows that these deleted stay in topics and copies: compare them";
             warn_of_all(survey, &self.settings, "replaced", text);
         }
@@ -313,7 +336,17 @@ impl PostgresSource {
         refuse_unreadable(&survey, settings)?;
         let types = catalog::read_types(queries).await?;
         let listed = survey.to_read(settings);
-        lock(queries, &survey, &listed, settings).await?;
+        let is_verification = settings.events.anew.is_verification;
+        if is_verification {
+            queries.query("COMMIT").await?;
+            self.table_topics = survey
+                .with_rows(settings)
+                .map(|table| settings.events.topic(&table.schema, &table.name).to_string())
+                .collect();
+        } else {
+            lock(queries, &survey, &listed, settings).await?;
+        }
+
         let mut tables = VecDeque::new();
         for listed in listed {
             let relation = survey.relation(listed, settings);
@@ -328,13 +361,25 @@ impl PostgresSource {
                     ),
                 },
             };
-            let table = make_table(&relation, &listed.facts, &types, settings)?;
-            tables.extend(table.map(|table| (table, copy_statement(&relation, &source))));
+            let Some(table) = make_table(&relation, &listed.facts, &types, settings)? else { continue };
+
+            let mut scan = None;
+            if is_verification {
+                report_missing_columns(listed, &relation, &table, settings);
+                scan = match Scan::by_key(listed, &relation, &table, settings) {
+                    None => Scan::by_pages(queries, listed, &relation, settings, self.server.version).await?,
+                    scan => scan,
+                };
+            }
+            tables.push_back((
+                table,
+                scan.unwrap_or_else(|| Scan::whole(copy_statement(&relation, &source), settings)),
+            ));
         }
         self.watch.memory = Memory::of(&survey, settings);
         let mut snapshot = Snapshot::new(Arc::clone(settings), &self.run_id, start.clone());
         snapshot.plan = plan;
-        let copying = Copying { snapshot, tables, start };
+        let mut copying = Copying { snapshot, tables, start };
         copying.begin_table(queries, settings).await?;
         self.phase = Phase::Copying(Box::new(copying));
         Ok(())
@@ -384,7 +429,7 @@ async fn lock(
 
 /// A table or column that was there a moment ago is no mistake of the user.
 pub(super) fn passing_if_altered(error: ConnectionError) -> TaskError {
-    if error.has_code("42P01") || error.has_code("42703") {
+    if is_altered(&error) {
         return TaskError::retriable(format!("a table was altered while the connector started: {error}"));
     }
     error.into()

@@ -1,10 +1,11 @@
 //! The shell of reading tables again, as signals ask.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use ottla_connect_core::{TaskError, TopicRecord};
 use ottla_debezium::anew::Stage;
-use ottla_debezium::batch::{GONE, SHARED_TOPIC, SnapshotError, Step};
+use ottla_debezium::batch::{GONE, SHARED_TOPIC, SnapshotError, Step, WHOLE_BATCH};
 use ottla_debezium::chunk_size::ChunkSize;
 use ottla_debezium::clock::now;
 use ottla_debezium::requests::RequestedTable;
@@ -12,27 +13,39 @@ use ottla_debezium::window::OpenChunk;
 
 use super::catalog::{self, text};
 use super::chunk::{ChunkTable, WaitingChunk};
+use super::chunk_query::TableQuery;
 use super::incremental::{MARK_PREFIX, MARK_SIGNAL};
 use super::pgoutput::Relation;
 use super::position::Position;
+use super::scan::{Scan, is_altered};
 use super::settings::Settings;
 use super::snapshot::{Snapshot, copy_statement};
-use super::source::{Phase, PostgresSource, Streaming, facts};
+use super::source::{Phase, PostgresSource, Streaming};
 use super::stream::make_table;
 use super::survey::{Listed, Survey};
-use super::table::{ColumnFacts, Table};
+use super::table::Table;
 use super::visibility::{RecentTransactions, VisibleTransactions};
+use super::watch::LOCK_TIMEOUT;
+use crate::chunks::Chunk;
 use crate::databases::postgres::{Connection, ConnectionError, ServerError, literal, quoted};
 
 /// The table that is read again.
 pub(super) struct IncrementalSnapshot {
-    table: Arc<ChunkTable>,
-    /// What the catalogue said of its columns.
-    columns: Vec<ColumnFacts>,
+    query: Arc<TableQuery>,
+    /// What the catalogue said of it.
+    listed: Listed,
     /// The id of the copy, if it is one.
     copy: Option<i64>,
     size: ChunkSize,
 }
+
+/// For so long only changes are read after a migration was in the way.
+const MIGRATION_PAUSE: Duration = Duration::from_secs(1);
+
+/// The rows of all tables by the server's statistics. It takes no locks.
+const ESTIMATES: &str = "SELECT n.nspname || '.' || r.relname, pg_catalog.sum(greatest(c.reltuples::int8, pg_catalog.pg_stat_get_live_tuples(c.oid))) \
+    FROM pg_catalog.pg_class c JOIN pg_catalog.pg_class r ON r.oid = coalesce(pg_catalog.pg_partition_root(c.oid)::oid, c.oid) \
+    JOIN pg_catalog.pg_namespace n ON n.oid = r.relnamespace WHERE c.relkind = 'r' GROUP BY 1";
 
 const NO_KEY: &str = "it has no primary key, and no unique index whose columns are NOT NULL: add one, or send the signal with the type blocking";
 
@@ -50,7 +63,9 @@ impl PostgresSource {
         if streaming.copying.is_some() {
             return self.copy_again().await.map(Some);
         }
-        let Some(request) = streaming.stream.due().cloned() else { return Ok(None) };
+        let Some(request) = streaming.stream.due().filter(|_| self.reader.is_ready()).cloned() else {
+            return Ok(None);
+        };
         if !are_visible(&mut self.queries, &streaming.stream.recent).await? {
             return Ok(None);
         }
@@ -68,6 +83,10 @@ impl PostgresSource {
         match read {
             Ok(bytes) => Ok(Some((bytes, Vec::new()))),
             Err(SnapshotError::Task(error)) => Err(error),
+            Err(SnapshotError::Busy) => {
+                self.reader.postpone(MIGRATION_PAUSE);
+                Ok(None)
+            }
             Err(SnapshotError::Table(problem)) => {
                 self.queries.query("ROLLBACK").await?;
                 let name = &request.name;
@@ -83,6 +102,36 @@ impl PostgresSource {
                 Ok(Some((0, Vec::new())))
             }
         }
+    }
+
+    /// Sends the next rows of a chunk, while the following one is read.
+    pub(super) async fn send_slice(&mut self) -> Result<Step, TaskError> {
+        let Phase::Streaming(streaming) = &mut self.phase else { return Ok((0, Vec::new())) };
+        let stream = &mut streaming.stream;
+        if let (Some((_, chunk)), Some(IncrementalSnapshot { query, size, .. })) =
+            (&stream.sending, &self.incremental)
+            && self.reader.may_read_ahead()
+            && let Some(range) = chunk.next_range(&stream.position.requests)
+            && are_visible(&mut self.queries, &stream.recent).await?
+        {
+            self.reader.read_ahead(query, range, size.rows);
+        }
+
+        Ok((WHOLE_BATCH, stream.next_slice(now())?))
+    }
+
+    /// Tells the status how many rows to expect.
+    pub(super) async fn estimate(&mut self) -> Result<(), ConnectionError> {
+        if let Phase::Streaming(streaming) = &mut self.phase
+            && self.server.version >= 120_000
+            && self.pacer.needs_estimates(&streaming.stream.position.requests, now())
+        {
+            let rows = self.queries.query(ESTIMATES).await?;
+            let estimates =
+                rows.iter().filter_map(|row| Some((text(row, 0).to_string(), text(row, 1).parse().ok()?)));
+            streaming.stream.position.requests.set_estimates(estimates.collect());
+        }
+        Ok(())
     }
 
     /// Handles a record of the signal topic.
@@ -105,49 +154,67 @@ impl PostgresSource {
         let Phase::Streaming(streaming) = &self.phase else { return Ok(0) };
         let copy = streaming.stream.position.requests.copy().map(|(id, _)| id);
         // Between two copies the table may have got another key.
-        let is_same = |known: &IncrementalSnapshot| {
-            known.table.relation.full_name() == *request.name && known.copy == copy
-        };
-        let known = self.incremental.take().filter(is_same);
-        let mut incremental = match known {
-            Some(known) if self.columns(&known.table).await? == known.columns => known,
-            known => {
+        let is_same = |known: &IncrementalSnapshot| known.query.request == *request && known.copy == copy;
+        let mut incremental = match self.incremental.take().filter(is_same) {
+            Some(known) => known,
+            None => {
                 let (listed, relation, table) = self.described(request).await?;
                 let table = match ChunkTable::new(relation, table, listed.source(), &listed.facts.row_key) {
                     Some(table) => Arc::new(table),
                     None if copy.is_some() => return self.begin_copy(request).await,
                     None => return Err(SnapshotError::Table(NO_KEY.to_owned())),
                 };
-                let columns = self.columns(&table).await?;
-                let first = ChunkSize::first(self.settings.signals.chunk_rows);
-                IncrementalSnapshot { table, columns, copy, size: known.map_or(first, |known| known.size) }
+                let query =
+                    TableQuery { table, request: request.clone(), settings: Arc::clone(&self.settings) };
+                let size = self.reader.limit.first_size(self.settings.signals.chunk_rows);
+                IncrementalSnapshot { query: query.into(), listed, copy, size }
             }
         };
-        let bytes = self.read_rows(request, &mut incremental).await?;
+
+        let read = self.read_rows(&mut incremental).await;
+        // A migration may have come between the description and the rows.
+        if matches!(read, Ok(_) | Err(SnapshotError::Table(_)))
+            && !self.is_current(&incremental.listed).await?
+        {
+            if let Phase::Streaming(streaming) = &mut self.phase {
+                streaming.stream.chunk = None;
+            }
+            self.watch.due = Instant::now();
+            return Ok(WHOLE_BATCH);
+        }
+
         self.incremental = Some(incremental);
-        Ok(bytes)
+        read
     }
 
-    async fn columns(&mut self, table: &ChunkTable) -> Result<Vec<ColumnFacts>, ConnectionError> {
-        Ok(facts(&mut self.queries, &table.relation, &self.settings).await?.columns)
+    /// Whether the table still has this name, these columns and these keys.
+    async fn is_current(&mut self, listed: &Listed) -> Result<bool, ConnectionError> {
+        let named = format!(
+            "SELECT FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
+             WHERE c.oid = {} AND n.nspname = {} AND c.relname = {}",
+            listed.id.0,
+            literal(&listed.schema),
+            literal(&listed.name)
+        );
+        let facts =
+            catalog::read_facts(&mut self.queries, &[listed.id], &self.settings).await?.remove(&listed.id);
+        Ok(facts.unwrap_or_default() == listed.facts && !self.queries.query(&named).await?.is_empty())
     }
 
     async fn read_rows(
         &mut self,
-        request: &RequestedTable,
-        IncrementalSnapshot { table, size, .. }: &mut IncrementalSnapshot,
+        IncrementalSnapshot { query, size, .. }: &mut IncrementalSnapshot,
     ) -> Result<usize, SnapshotError> {
         let Phase::Streaming(streaming) = &mut self.phase else { return Ok(0) };
         let requests = &mut streaming.stream.position.requests;
         let stage = requests.copy().map(|(_, stage)| stage);
         if requests.progress().is_none() && matches!(stage, None | Some(Stage::Reading)) {
-            let greatest = self.queries.query(&table.maximum_statement(request)).await?;
-            let Some(greatest) = greatest.into_iter().next() else {
+            let Some(greatest) = query.greatest_key(&mut self.queries).await? else {
                 requests.end_chunk(None);
                 self.must_store = true;
                 return Ok(0);
             };
-            requests.begin_table(greatest.into_iter().map(Option::unwrap_or_default).collect());
+            requests.begin_table(greatest);
         }
         let before = requests.progress().cloned().unwrap_or_default();
         let limit = match stage {
@@ -155,20 +222,17 @@ impl PostgresSource {
             Some(Stage::Closing) => 1,
             Some(Stage::Reading) | None => size.rows,
         };
-        let rows = self.queries.query(&table.statement(request, &before, limit)).await?;
-        let bytes = rows.iter().flatten().flatten().map(|value| value.len()).sum();
-        let is_last = rows.len() < limit;
-        if !rows.is_empty() {
-            *size = size.after(bytes);
-        }
-        let rows: Vec<_> = rows.into_iter().map(|row| table.row(row)).collect();
+        let Chunk { rows, bytes, is_last } =
+            self.reader.read(query, &mut self.queries, &before, limit).await?;
+        *size = size.after_rows(rows.len(), bytes);
+
         self.chunks += 1;
         let mark = format!("{}-{}", self.run_id, self.chunks);
         let statement = mark_statement(&mark, self.server.version, self.settings.signals.table.as_deref())?;
-        let chunk = OpenChunk::new(Arc::clone(table), requests, rows, is_last);
+        let chunk = OpenChunk::new(Arc::clone(&query.table), requests, rows, is_last);
         streaming.stream.chunk = Some(WaitingChunk { mark: mark.into(), chunk });
         self.queries.query(&statement).await?;
-        Ok(bytes)
+        Ok(0)
     }
 
     /// What the catalogue says of a table.
@@ -177,16 +241,30 @@ impl PostgresSource {
         request: &RequestedTable,
     ) -> Result<(Listed, Relation, Arc<Table>), SnapshotError> {
         let gone = || SnapshotError::Table(GONE.to_owned());
-        let survey = Survey::read(&mut self.queries, &self.settings, self.server.version).await?;
-        let listed = survey.captured().find(|table| table.full_name() == *request.name).ok_or_else(gone)?;
+        let is_it =
+            |table: &&Listed| request.name.ends_with(&*table.name) && table.full_name() == *request.name;
+        // Reading the whole catalogue for each table would take quadratic time.
+        let catalog = match &self.watch.catalog.clone() {
+            Some(known)
+                if let Some(listed) = known.0.captured().find(is_it)
+                    && self.is_current(listed).await? =>
+            {
+                Arc::clone(known)
+            }
+            _ => Arc::new((
+                Survey::read(&mut self.queries, &self.settings, self.server.version).await?,
+                catalog::read_types(&mut self.queries).await?,
+            )),
+        };
+        let (survey, types) = &*catalog;
+        let listed = survey.captured().find(is_it).ok_or_else(gone)?;
         let names: Vec<_> = survey.captured().map(Listed::full_name).collect();
         let is_copy = matches!(&self.phase, Phase::Streaming(streaming) if streaming.stream.position.requests.copy().is_some());
         if is_copy && !self.settings.events.has_own_topic(&request.name, names.iter().map(String::as_str)) {
             return Err(SnapshotError::Table(SHARED_TOPIC.to_owned()));
         }
         let relation = survey.relation(listed, &self.settings);
-        let types = catalog::read_types(&mut self.queries).await?;
-        let table = make_table(&relation, &listed.facts, &types, &self.settings).map_err(TaskError::from)?;
+        let table = make_table(&relation, &listed.facts, types, &self.settings).map_err(TaskError::from)?;
         Ok((listed.clone(), relation, table.ok_or_else(gone)?))
     }
 
@@ -196,12 +274,21 @@ impl PostgresSource {
         let Phase::Streaming(streaming) = &mut self.phase else { return Ok(0) };
         let (requests, source) = (&mut streaming.stream.position.requests, request.source(&listed.source()));
         let [begin, question] = BEGIN_SEEING;
+        let pages = match requests.copy().is_some() {
+            true => {
+                Scan::by_pages(&mut self.queries, &listed, &relation, &self.settings, self.server.version)
+                    .await?
+            }
+            false => None,
+        };
+
         // A table that is rewritten after the first query looks empty. A role that may read only some columns cannot lock it.
-        match self
-            .queries
-            .query(&format!("{begin}; LOCK TABLE {} IN ACCESS SHARE MODE", listed.alone()))
-            .await
-        {
+        let lock = if pages.is_some() {
+            String::new()
+        } else {
+            format!("LOCK TABLE {} IN ACCESS SHARE MODE", listed.alone())
+        };
+        match self.queries.query(&format!("{begin}; {lock}")).await {
             Err(error) if error.has_code("42501") => {
                 self.queries.query(&format!("ROLLBACK; {begin}")).await?
             }
@@ -215,7 +302,15 @@ impl PostgresSource {
             self.queries.query("COMMIT").await?;
             return Ok(0);
         }
-        self.queries.copy_out(&copy_statement(&relation, &source)).await?;
+        let mut scan =
+            pages.unwrap_or_else(|| Scan::whole(copy_statement(&relation, &source), &self.settings));
+        match scan.fetch(&mut self.queries).await {
+            Err(error) if is_altered(&error) && requests.copy().is_some() => {
+                self.queries.query("ROLLBACK").await?;
+                return Err(SnapshotError::Busy);
+            }
+            fetched => fetched?,
+        }
 
         let seen = seen.first().map(|row| text(row, 0).to_string()).unwrap_or_default();
         requests.set_ahead(&request.name, seen.clone());
@@ -226,7 +321,7 @@ impl PostgresSource {
 
         let position = Position { time: Some(now()), ..streaming.stream.position().clone() };
         let snapshot = Snapshot::on_request(Arc::clone(&self.settings), &self.run_id, position);
-        streaming.copying = Some((snapshot, table));
+        streaming.copying = Some((snapshot, table, scan));
         Ok(0)
     }
 
@@ -234,13 +329,20 @@ impl PostgresSource {
     async fn copy_again(&mut self) -> Result<Step, TaskError> {
         let Phase::Streaming(streaming) = &mut self.phase else { return Ok((0, Vec::new())) };
         let Streaming { stream, copying, .. } = &mut **streaming;
-        let Some((snapshot, table)) = copying else { return Ok((0, Vec::new())) };
-        if let Some(line) = self.queries.copied().await? {
-            let record = snapshot.line(table, &line, now())?;
-            return Ok((line.len(), record.into_iter().collect()));
-        }
-        self.queries.query("COMMIT").await?;
-        let last = snapshot.end_again(table, now())?;
+        let Some((snapshot, table, scan)) = copying else { return Ok((0, Vec::new())) };
+        let last = match scan.next(&mut self.queries).await {
+            Ok(Some(line)) => {
+                let now = now();
+                self.pacer.show(snapshot.requests(), &self.settings.events, now);
+                return Ok((line.len(), snapshot.line(table, &line, now)?.into_iter().collect()));
+            }
+            Ok(None) => snapshot.end_again(table, now())?,
+            // The request stays, so the snapshot starts again.
+            Err(error) if is_altered(&error) && snapshot.requests().copy().is_some() => None,
+            Err(error) => return Err(error.into()),
+        };
+
+        self.queries.query("ROLLBACK").await?;
         stream.position.requests = snapshot.requests().clone();
         *copying = None;
         Ok((0, last.into_iter().collect()))
@@ -274,7 +376,7 @@ fn mark_statement(mark: &str, version: u32, signals: Option<&str>) -> Result<Str
     let mark = literal(mark);
     if version >= 140_000 {
         return Ok(format!(
-            "SELECT pg_catalog.pg_logical_emit_message(false, {}, {mark}), pg_catalog.txid_current()",
+            "SET LOCAL synchronous_commit = local; SELECT pg_catalog.pg_logical_emit_message(false, {}, {mark}), pg_catalog.txid_current()",
             literal(MARK_PREFIX)
         ));
     }
@@ -298,6 +400,7 @@ impl From<ConnectionError> for SnapshotError {
                 || server.code == "55000"
         };
         match error.server() {
+            Some(server) if server.code == LOCK_TIMEOUT => Self::Busy,
             Some(server) if is_final(server) => Self::Table(error.to_string()),
             _ => Self::Task(error.into()),
         }

@@ -126,7 +126,7 @@ impl Snapshot {
         // A copy that was running when the first snapshot became necessary goes on behind that.
         let mark = self.position.snapshot.is_none().then(|| requests.mark(|| table_id(table), "r")).flatten();
 
-        let mut event = self.event(table, read_row(&table.events, &values), snapshot, mark, now);
+        let mut event = self.event(table, read_row(&table.events, values), snapshot, mark, now);
         self.marker.mark(&mut event);
         Ok(event)
     }
@@ -154,7 +154,7 @@ pub fn copy_statement(relation: &Relation, source: &str) -> String {
 }
 
 /// The values of a line: tabs separate them, `\N` is null, and a backslash precedes what would be misread.
-fn copied_row(line: &Bytes) -> Tuple {
+pub(super) fn copied_row(line: &Bytes) -> Tuple {
     let text = String::from_utf8_lossy(line);
     let line = text.strip_suffix('\n').unwrap_or(&text);
     let value = |field: &str| match field {

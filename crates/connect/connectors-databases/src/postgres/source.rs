@@ -14,6 +14,7 @@ use ottla_debezium::{CopyPacer, Timestamp};
 
 use super::Lsn;
 use super::catalog;
+use super::chunk_query::TableQuery;
 use super::feed::Feed;
 use super::memory::Memory;
 use super::pgoutput::{Message, Relation};
@@ -22,6 +23,7 @@ use super::prepare::{open, passing_if_altered};
 use super::proof::Proof;
 use super::reread::{IncrementalSnapshot, are_visible, captured};
 use super::reselect::Selected;
+use super::scan::Scan;
 use super::settings::{Settings, SnapshotMode};
 use super::snapshot::Snapshot;
 use super::start::{ServerFacts, SlotFacts, slot_question, went_back};
@@ -29,6 +31,7 @@ use super::stream::{OTHER_TRANSACTIONS, Outcome, Stream, StreamError};
 use super::table::{ColumnError, Table, TableFacts};
 use super::visibility::RecentTransactions;
 use super::watch::Watch;
+use crate::chunks::ChunkReader;
 use crate::databases::DecodeError;
 use crate::databases::postgres::{Connection, ConnectionError, literal};
 
@@ -43,7 +46,10 @@ pub struct PostgresSource {
     pub(super) signals: SignalTopic,
     /// The table that is read again in chunks.
     pub(super) incremental: Option<IncrementalSnapshot>,
-    pacer: CopyPacer,
+    pub(super) reader: ChunkReader<TableQuery>,
+    pub(super) pacer: CopyPacer,
+    /// See [`Source::table_topics`](ottla_connect_core::Source::table_topics).
+    pub(super) table_topics: Vec<String>,
     /// How many chunks were read in this run.
     pub(super) chunks: u64,
     pub(super) watch: Watch,
@@ -54,7 +60,7 @@ pub struct PostgresSource {
     /// Whether the position has news that no record has, such as a signal.
     pub(super) must_store: bool,
     /// The end of what Kafka has for good.
-    committed: Lsn,
+    pub(super) committed: Lsn,
     /// When a position was last stored that belongs to no record.
     stored: Instant,
 }
@@ -71,8 +77,7 @@ pub(super) enum Phase {
 
 pub(super) struct Copying {
     pub(super) snapshot: Snapshot,
-    /// Each with the statement that copies it.
-    pub(super) tables: VecDeque<(Arc<Table>, String)>,
+    pub(super) tables: VecDeque<(Arc<Table>, Scan)>,
     pub(super) start: Position,
 }
 
@@ -83,7 +88,7 @@ pub(super) struct Streaming {
     /// The position to store after a batch without records.
     idle: Option<SourceOffset>,
     /// A table that a signal wants to be read while changes wait.
-    pub(super) copying: Option<(Snapshot, Arc<Table>)>,
+    pub(super) copying: Option<(Snapshot, Arc<Table>, Scan)>,
 }
 
 /// The least time between two positions that belong to no record.
@@ -130,6 +135,8 @@ impl PostgresSource {
         let reader = stored.as_ref().and_then(|stored| stored.reader.clone());
         let reader = reader.or_else(|| context.run_id.rsplit('-').next().map(Into::into));
         let mut source = Self {
+            reader: ChunkReader::new(&settings.events.anew),
+            table_topics: Vec::new(),
             pacer: CopyPacer::new(
                 &settings.connector,
                 &settings.events,
@@ -170,7 +177,7 @@ impl PostgresSource {
         let batch = self.read(room).await;
         if let Phase::Streaming(streaming) = &self.phase
             && streaming.stream.proof == Proof::Failed
-            && self.settings.snapshot == SnapshotMode::WhenNeeded
+            && (self.settings.snapshot == SnapshotMode::WhenNeeded || self.settings.events.anew.recovers())
         {
             let stored = streaming.stream.position().clone();
             let start = Position {
@@ -188,7 +195,12 @@ impl PostgresSource {
     async fn read(&mut self, room: usize) -> Result<Vec<SourceRecord>, TaskError> {
         if let Phase::Streaming(streaming) = &self.phase
             && streaming.copying.is_none()
+            && streaming.stream.sending.is_none()
         {
+            if streaming.stream.position.requests.due().is_none() {
+                self.reader.close();
+            }
+            Box::pin(self.estimate()).await?;
             if Instant::now() >= self.watch.due {
                 Box::pin(self.watch()).await?;
             }
@@ -259,6 +271,8 @@ impl PostgresSource {
 
     /// Closes the connection that reads the slot. A table that is being copied would have to begin anew, so it keeps it.
     pub fn pause(&mut self) {
+        self.reader.close();
+        self.pacer.pause();
         if let Phase::Streaming(streaming) = &self.phase
             && streaming.copying.is_none()
         {
@@ -288,8 +302,8 @@ impl PostgresSource {
     /// Takes a line of the copy.
     async fn copy(&mut self) -> Result<Step, TaskError> {
         let Phase::Copying(copying) = &mut self.phase else { return Ok((0, Vec::new())) };
-        if let Some((table, _)) = copying.tables.front() {
-            if let Some(line) = self.queries.copied().await? {
+        if let Some((table, scan)) = copying.tables.front_mut() {
+            if let Some(line) = scan.next(&mut self.queries).await? {
                 let record = copying.snapshot.line(table, &line, now())?;
                 return Ok((line.len(), record.into_iter().collect()));
             }
@@ -433,6 +447,9 @@ impl Steps for PostgresSource {
                 Ok(Some(step)
                     .filter(|(_, records)| !records.is_empty() || !matches!(self.phase, Phase::Done)))
             }
+            Phase::Streaming(ref streaming) if streaming.stream.sending.is_some() => {
+                Box::pin(self.send_slice()).await.map(Some)
+            }
             Phase::Streaming(ref mut streaming) => {
                 let wait = match streaming.copying {
                     Some(_) => wait,
@@ -448,6 +465,7 @@ impl Steps for PostgresSource {
                 if reads_again && let Some(read) = Box::pin(self.reread()).await? {
                     return Ok(Some(read));
                 }
+                self.reader.cancel();
                 self.change(wait).await
             }
             Phase::Waiting(_) => Ok(None),
@@ -462,18 +480,18 @@ impl Steps for PostgresSource {
 impl Copying {
     /// Begins to copy the first of the tables.
     pub(super) async fn begin_table(
-        &self,
+        &mut self,
         queries: &mut Connection,
         settings: &Settings,
     ) -> Result<(), TaskError> {
-        let Some((table, statement)) = self.tables.front() else { return Ok(()) };
+        let Some((table, scan)) = self.tables.front_mut() else { return Ok(()) };
         let name = format!("{}.{}", table.schema, table.name);
         if !settings.snapshot_queries.is_empty() {
             // A query of the user chooses its rows, also by policies.
             let is_chosen = settings.snapshot_queries.contains_key(&name);
             queries.query(&format!("SET LOCAL row_security = {is_chosen}")).await?;
         }
-        queries.copy_out(statement).await.map_err(|error| match error {
+        scan.fetch(queries).await.map_err(|error| match error {
             _ if error.has_code("42501") => TaskError::Stop(format!(
                 "{name} cannot be read: {error}: give the role {} the right to select all of it, or name the table in table.exclude.list",
                 settings.address.user
@@ -485,7 +503,7 @@ impl Copying {
 }
 
 /// What the catalogue says of a table; nothing if it was dropped.
-pub(super) async fn facts(
+async fn facts(
     queries: &mut Connection,
     relation: &Relation,
     settings: &Settings,

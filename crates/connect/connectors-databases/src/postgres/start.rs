@@ -152,6 +152,7 @@ impl ServerFacts {
         let loss = loss.or_else(|| self.loss(settings, stored?));
         if let Some(loss) = &loss
             && !is_new
+            && !settings.events.anew.recovers()
             && !matches!(settings.snapshot, SnapshotMode::WhenNeeded | SnapshotMode::Always)
         {
             return Err(with_remedy(loss));
@@ -159,8 +160,8 @@ impl ServerFacts {
         let has_snapshot = match settings.snapshot {
             SnapshotMode::Always => true,
             SnapshotMode::NoData | SnapshotMode::Never => false,
-            SnapshotMode::Initial | SnapshotMode::InitialOnly => is_new,
-            SnapshotMode::WhenNeeded => is_new || loss.is_some(),
+            SnapshotMode::InitialOnly => is_new,
+            SnapshotMode::Initial | SnapshotMode::WhenNeeded => is_new || loss.is_some(),
         };
         let drops_slot = self.slot.as_ref().is_some_and(|slot| slot.status == "lost");
         let needs_slot = self.slot.is_none() || drops_slot;

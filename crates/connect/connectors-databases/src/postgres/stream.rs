@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytestring::ByteString;
 use ottla_connect_data::{SourceOffset, SourceRecord, Value};
+use ottla_debezium::window::ClosedChunk;
 use ottla_debezium::{Change, Counted, RowChange, Timestamp, add_mark, add_overlap, add_skip, truncate};
 
 use super::Lsn;
@@ -40,6 +41,8 @@ pub struct Stream {
     pub(super) recent: RecentTransactions,
     /// The rows of a table that is read again, while they wait.
     pub(super) chunk: Option<WaitingChunk>,
+    /// The rest of a chunk whose window has closed. No message is handled until it is sent.
+    pub(super) sending: Option<(Arc<Table>, ClosedChunk<Tuple>)>,
     /// The names of all tables whose changes have events, if they were just read for a signal.
     pub(super) captured: Option<Vec<String>>,
     /// Whether the open transaction has events, or rows of skipped operations alone.
@@ -127,6 +130,7 @@ impl Stream {
             is_in_transaction: false,
             recent: RecentTransactions::default(),
             chunk: None,
+            sending: None,
             captured: None,
             rows: Rows::None,
             unsent_commit: None,

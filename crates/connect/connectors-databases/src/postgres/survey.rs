@@ -198,8 +198,8 @@ impl Survey {
         self.ancestors(table).any(|above| above.is_captured && above.published.is_some())
     }
 
-    /// The tables of a snapshot, in its order. Rows go to the topic that gets their changes.
-    pub(super) fn to_read(&self, settings: &Settings) -> Vec<&Listed> {
+    /// The tables under whose names rows are sent. Rows go to the topic that gets their changes.
+    pub(super) fn with_rows(&self, settings: &Settings) -> impl Iterator<Item = &Listed> {
         let is_read = |table: &&Listed| {
             if self.publication.is_none() && settings.publishes_root {
                 return !self.ancestors(table).any(|above| above.is_captured);
@@ -213,8 +213,13 @@ impl Survey {
             }
             !self.is_sent_by_root(table)
         };
+        self.captured().filter(is_read)
+    }
+
+    /// The tables of a snapshot, in its order.
+    pub(super) fn to_read(&self, settings: &Settings) -> Vec<&Listed> {
         let is_chosen = |table: &&Listed| settings.wanted.snapshots.wants(&table.full_name());
-        let mut tables: Vec<_> = self.captured().filter(is_read).filter(is_chosen).collect();
+        let mut tables: Vec<_> = self.with_rows(settings).filter(is_chosen).collect();
         tables.sort_by_cached_key(|table| {
             (settings.wanted.tables.place(&table.full_name()), table.schema.clone(), table.name.clone())
         });

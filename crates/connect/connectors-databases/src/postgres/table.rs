@@ -171,7 +171,12 @@ impl Table {
             };
             self.value(column, datum, settings)
         };
-        self.columns.iter().enumerate().map(value).collect()
+
+        let mut values = Vec::with_capacity(self.columns.len());
+        for column in self.columns.iter().enumerate() {
+            values.push(value(column)?);
+        }
+        Ok(values)
     }
 
     fn value(&self, column: &Column, datum: &Datum, settings: &Settings) -> Result<Value, ColumnError> {

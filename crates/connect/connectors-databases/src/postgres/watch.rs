@@ -1,6 +1,7 @@
 //! The shell that looks at the catalogue while changes go on: it publishes new tables, and keeps the warnings true.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ottla_connect_core::{TaskError, Warnings};
@@ -14,7 +15,7 @@ use super::settings::Settings;
 use super::source::{Phase, PostgresSource};
 use super::start::ServerFacts;
 use super::survey::{Listed, Survey};
-use super::types::Oid;
+use super::types::{Oid, Types};
 use crate::databases::postgres::{Connection, ConnectionError};
 
 /// The least and the longest time between two looks.
@@ -26,7 +27,7 @@ const PAUSE_FACTOR: u32 = 30;
 
 /// Neither changes nor the application's writes wait longer for a lock that a look needs.
 const BEGIN: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ; SET LOCAL lock_timeout = '200ms'";
-const LOCK_TIMEOUT: &str = "55P03";
+pub(super) const LOCK_TIMEOUT: &str = "55P03";
 
 /// What is known of the tables.
 #[derive(Debug)]
@@ -36,7 +37,8 @@ pub(super) struct Watch {
     pub(super) is_stored: bool,
     /// When to look next.
     pub(super) due: Instant,
-    survey: Option<Survey>,
+    /// What the last look has found.
+    pub(super) catalog: Option<Arc<(Survey, Types)>>,
     /// The keys of the conditions that are shown.
     shown: BTreeSet<String>,
 }
@@ -47,7 +49,7 @@ impl Watch {
             memory: Memory::default(),
             is_stored: true,
             due: Instant::now(),
-            survey: None,
+            catalog: None,
             shown: BTreeSet::new(),
         }
     }
@@ -95,7 +97,7 @@ impl PostgresSource {
             survey = Survey::read(queries, settings, self.server.version).await?;
         }
         let is_corrected = correct(queries, &survey, settings, &self.server).await?;
-        if !is_corrected && self.watch.survey.as_ref() == Some(&survey) {
+        if !is_corrected && self.watch.catalog.as_ref().is_some_and(|known| known.0 == survey) {
             return Ok(());
         }
         queries.query(BEGIN).await?;
@@ -105,17 +107,51 @@ impl PostgresSource {
         let types = catalog::read_types(queries).await?;
         let (memory, gaps) = self.watch.memory.after(&survey, settings);
         let filled = filled_tables(queries, &survey, &gaps).await?;
+        let mut attached = BTreeMap::new();
+        for table in
+            gaps.iter().filter(|gap| gap.kind == "attached").filter_map(|gap| survey.tables.get(&gap.table))
+        {
+            attached.insert(
+                table.id,
+                partition_conditions(queries, &self.watch.memory.new_partitions(table, &survey)).await?,
+            );
+        }
         queries.query("COMMIT").await?;
         self.watch.show(conditions(&survey, &types, settings), &settings.warnings);
         for gap in &gaps {
+            if gap.kind == "attached"
+                && let (Some(table), Some(conditions)) =
+                    (survey.tables.get(&gap.table), attached.get(&gap.table))
+                && self.read_partitions(table, conditions)
+            {
+                continue;
+            }
+
             let has_effect = gap.harm == Harm::Surplus || filled.contains(&gap.table);
             if !self.copy_anew(gap, &survey, has_effect) && has_effect {
                 self.close_gap(gap, survey.tables.get(&gap.table));
             }
         }
         self.watch.is_stored &= memory == self.watch.memory;
-        (self.watch.memory, self.watch.survey) = (memory, Some(survey));
+        self.watch.memory = memory;
+        self.watch.catalog = Some(Arc::new((survey, types)));
         Ok(())
+    }
+
+    /// Requests the rows of attached partitions alone. Returns false if they need a snapshot of the whole table.
+    fn read_partitions(&mut self, table: &Listed, conditions: &[String]) -> bool {
+        let Phase::Streaming(streaming) = &mut self.phase else { return false };
+        if !self.settings.events.anew.recovers()
+            || table.facts.row_key.is_empty()
+            || self.server.version < 140_000
+        {
+            return conditions.is_empty();
+        }
+
+        for condition in conditions {
+            streaming.stream.position.requests.request_rows(&table.full_name(), condition);
+        }
+        true
     }
 
     /// Asks for a new copy of the table. Returns false if that cannot mend the gap.
@@ -223,6 +259,19 @@ async fn attempt(queries: &mut Connection, transactions: Vec<String>) -> Result<
         }
     }
     Ok(has_changed)
+}
+
+/// The conditions that select these partitions from their root, as far as they may have rows.
+async fn partition_conditions(
+    queries: &mut Connection,
+    partitions: &[&Listed],
+) -> Result<Vec<String>, ConnectionError> {
+    let query = format!(
+        "SELECT coalesce(pg_catalog.pg_get_partition_constraintdef(c.oid), 'true') FROM pg_catalog.pg_class c \
+         WHERE c.oid = ANY ({}) AND (c.relkind = 'f' OR pg_catalog.pg_relation_size(c.oid) > 0)",
+        catalog::oids(&Vec::from_iter(partitions.iter().map(|partition| partition.id)))
+    );
+    Ok(queries.query(&query).await?.iter().map(|row| catalog::text(row, 0).to_string()).collect())
 }
 
 /// The tables with a gap that may have rows.

@@ -1,12 +1,17 @@
 //! How the copies that tables need become requests, and mark the events.
 
-use ottla_connect_core::{CopyMark, SINCE_HEADER, Warnings, rounded_rows};
+use std::collections::BTreeMap;
+
+use ottla_connect_core::{CopyMark, SINCE_HEADER, Warnings};
 use ottla_connect_data::SourceRecord;
 
 use super::{RequestedTable, Requests};
-use crate::anew::{AnewSettings, Need, NeedKind, Running, Stage};
+use crate::anew::{AnewSettings, Copies, Need, NeedKind, Running, Stage};
 use crate::event::add_header;
+use crate::progress::{expected_text, progress_text};
 use crate::{EventSettings, Timestamp};
+
+const LOST_POSITION: &str = "the position in the log was lost";
 
 impl Requests {
     /// Notes that a table must be copied anew.
@@ -33,6 +38,44 @@ impl Requests {
         if self.copies.add(table, need) || has_changed {
             self.render();
         }
+    }
+
+    /// Requests a snapshot of all tables: the first one, or one after the position in the log was lost. Each table comes with whether
+    /// it has a key.
+    pub fn need_all(&mut self, tables: &[(String, bool)], is_lost: bool, events: &EventSettings) {
+        self.copies = Copies { since: std::mem::take(&mut self.copies.since), ..Copies::default() };
+        self.tables.clear();
+        (self.progress, self.first) = (None, None);
+
+        let mut topics = BTreeMap::<_, usize>::new();
+        for (table, _) in tables {
+            *topics.entry(events.topic_of(table)).or_default() += 1;
+        }
+
+        let cause = if is_lost { LOST_POSITION } else { "" };
+        for (table, has_key) in tables {
+            if topics[&events.topic_of(table)] == 1 {
+                self.copies.add(table, Need::first_read(cause).with_surplus(is_lost));
+            } else {
+                self.request(table, !has_key);
+            }
+        }
+        self.render();
+    }
+
+    /// Whether tables wait for their snapshots after a lost position.
+    pub fn is_recovering(&self) -> bool {
+        self.copies.needed.values().any(|need| need.cause == LOST_POSITION)
+    }
+
+    /// Takes the database's estimates of the rows in each table.
+    pub fn set_estimates(&mut self, estimates: BTreeMap<String, u64>) {
+        self.copies.estimates = estimates.into();
+    }
+
+    /// The rows that the running copy has sent.
+    pub(crate) fn rows_done(&self) -> u64 {
+        self.copies.running.as_ref().map_or(0, |running| running.rows)
     }
 
     /// Whether a table is read, or waits for that.
@@ -65,7 +108,7 @@ impl Requests {
             format!(
                 "{} gets all rows of its table again, since {}. {effect}",
                 events.topic_of(table),
-                need.cause
+                if need.is_initial() { "its first snapshot was interrupted" } else { &need.cause }
             ),
         ))
     }
@@ -126,7 +169,7 @@ impl Requests {
     }
 
     /// The mark for an event of this table, which is written next. The last one ends the copy.
-    pub fn mark(&mut self, table: impl FnOnce() -> String, operation: &str) -> Option<CopyMark> {
+    pub fn mark<T: AsRef<str>>(&mut self, table: impl FnOnce() -> T, operation: &str) -> Option<CopyMark> {
         let is_insert = operation == "c";
         let has_copies = self.copies.running.is_some() || !self.copies.needed.is_empty();
         if !(has_copies || is_insert && self.is_busy()) {
@@ -134,13 +177,14 @@ impl Requests {
         }
 
         let table = table();
+        let table = table.as_ref();
         if is_insert {
-            self.note_insert(&table);
+            self.note_insert(table);
         }
 
         let has_row = matches!(operation, "c" | "u" | "r");
-        if has_row && self.copies.needed.get(&table).is_some_and(|need| need.kind == NeedKind::Announcement) {
-            self.copies.needed.remove(&table);
+        if has_row && self.copies.needed.get(table).is_some_and(|need| need.kind == NeedKind::Announcement) {
+            self.copies.needed.remove(table);
             self.render();
         }
         let running = self.copies.running.as_mut().filter(|running| running.table == table)?;
@@ -155,7 +199,7 @@ impl Requests {
             ..running.mark(has_row)?
         };
         if mark.is_last {
-            self.copies.since.extend(mark.has_surplus.then_some((table, mark.id)));
+            self.copies.since.extend(mark.has_surplus.then(|| (table.to_owned(), mark.id)));
             self.end_table();
         } else if mark.is_first {
             self.render();
@@ -204,7 +248,15 @@ impl Requests {
     }
 
     /// Shows the table that is read, and warns of those that must wait.
-    pub(crate) fn show(&self, events: &EventSettings, connector: &str, warnings: &Warnings, now: Timestamp) {
+    pub(crate) fn show(
+        &self,
+        events: &EventSettings,
+        connector: &str,
+        warnings: &Warnings,
+        now: Timestamp,
+        rate: Option<f64>,
+    ) {
+        let estimate = |table: &str| self.copies.estimates.get(table).copied();
         let mut waiting = Vec::new();
         let mut tables = Vec::new();
         for (table, need) in &self.copies.needed {
@@ -217,7 +269,11 @@ impl Requests {
                 }
                 None => "To copy it anew, run",
             };
-            tables.push((events.topic_of(table).to_string(), "waits for a new copy".to_owned()));
+            let state = match need.is_initial() {
+                true => format!("waits for its first snapshot{}", expected_text(estimate(table))),
+                false => "waits for a new copy".to_owned(),
+            };
+            tables.push((events.topic_of(table).to_string(), state));
             if !obstacle.is_empty() {
                 let text = format!("{}. {obstacle} ottla connector snapshot {connector} {table}", need.cause);
                 waiting.push((table.clone(), text));
@@ -227,11 +283,11 @@ impl Requests {
             tables.push((events.topic_of(&table.name).to_string(), "is read in chunks".to_owned()));
         }
         if let Some(running) = self.copies.running.as_ref().filter(|_| !self.is_announcement()) {
-            let text = format!(
-                "is copied anew, {} so far, since {}",
-                rounded_rows(running.rows),
-                running.need.cause
-            );
+            let progress = progress_text(running.rows, estimate(&running.table), rate);
+            let text = match running.need.is_initial() {
+                true => format!("gets its first snapshot, {progress}"),
+                false => format!("is copied anew, {progress}, since {}", running.need.cause),
+            };
             tables.push((events.topic_of(&running.table).to_string(), text));
         }
         warnings.set_conditions("anew:", waiting);
@@ -396,6 +452,43 @@ mod tests {
             requests.restart_copy(Timestamp(0));
             assert_eq!(requests.mark(|| "public.t".to_owned(), "r").unwrap().is_overlap, expected);
             assert!(!requests.mark(|| "public.t".to_owned(), "c").unwrap().is_overlap);
+        }
+    }
+
+    #[test]
+    fn first_snapshot_begins_with_the_small_tables() {
+        let events = crate::test_events(&[("ottla.snapshot.anew", "ask")]);
+        let mut requests = Requests::default();
+        let warnings = Warnings::default();
+        requests.need_all(&["s.large", "s.small"].map(|name| (name.to_owned(), true)), false, &events);
+        requests.set_estimates([("s.large".to_owned(), 5_000_000)].into());
+
+        requests.begin_copy(&events.anew, Timestamp(0));
+        requests.show(&events, "shop", &warnings, Timestamp(0), None);
+
+        assert_eq!(
+            Vec::from_iter(warnings.tables().iter().map(|(topic, state)| format!("{topic} {state}"))),
+            [
+                "shop.s.small gets its first snapshot, under 100 rows so far",
+                "shop.s.large waits for its first snapshot of about 5000000 rows"
+            ]
+        );
+    }
+
+    #[test]
+    fn lost_position_restarts_a_running_snapshot() {
+        let events = crate::test_events(&[("ottla.snapshot.anew", "auto")]);
+        let mut requests = Requests::default();
+        for is_lost in [false, true] {
+            requests.need_all(&[("s.t".to_owned(), true)], is_lost, &events);
+            requests.begin_copy(&events.anew, Timestamp(0));
+            requests.open_copy();
+
+            let mark = requests.mark(|| "s.t", "r").unwrap();
+            assert_eq!(
+                (mark.is_first, mark.is_repeat, mark.has_surplus, mark.is_overlap),
+                (true, false, is_lost, is_lost)
+            );
         }
     }
 }

@@ -242,6 +242,16 @@ impl Requests {
         }
     }
 
+    /// Adds the rows of a table that meet a condition, and that have had no events.
+    pub fn request_rows(&mut self, name: &str, condition: &str) {
+        self.tables.push_back(RequestedTable {
+            name: name.into(),
+            filter: Some(condition.into()),
+            ..RequestedTable::default()
+        });
+        self.render();
+    }
+
     fn remove(&mut self, is_stopped: impl Fn(&RequestedTable) -> bool) {
         if self.tables.front().is_some_and(&is_stopped) {
             (self.progress, self.copies.running) = (None, None);
@@ -276,7 +286,11 @@ impl Requests {
     /// All rows of a chunk are sent. `end` is the key of the last one; none if no rows follow.
     pub fn end_chunk(&mut self, end: Option<Vec<ByteString>>) {
         match end {
-            Some(end) => self.advance(end),
+            Some(end) => {
+                self.advance(end);
+                // The count of rows is in another field.
+                self.render();
+            }
             None if self.copies.running.is_some() => self.set_stage(Stage::Closing),
             None => {
                 if let Some(table) = self.tables.front() {

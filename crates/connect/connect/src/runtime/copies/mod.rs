@@ -74,6 +74,8 @@ struct TopicCopy {
     unasked: Option<String>,
     /// The records of the copy that this run has taken.
     rows: u64,
+    /// See [`CopyRoute::is_resumed`].
+    is_resumed: bool,
 }
 
 enum Barrier {
@@ -93,7 +95,7 @@ impl TopicCopy {
 
     fn route(&self) -> CopyRoute {
         let is_fresh = self.state.filling.as_ref().is_some_and(|filling| filling.table.is_some());
-        CopyRoute { can_ask: self.source.is_some(), is_fresh }
+        CopyRoute { can_ask: self.source.is_some(), is_fresh, is_resumed: self.is_resumed }
     }
 
     /// Whether the copy's last record lies before this offset.
@@ -147,7 +149,7 @@ impl Copies {
 
 impl Writing {
     /// The task reads the only partition of this topic from now on.
-    pub(super) fn take_up_copy(&mut self, topic: &ByteString) {
+    pub(super) fn take_up_copy(&mut self, topic: &ByteString, is_resumed: bool) {
         if self.sink.copies().is_none() {
             return;
         }
@@ -160,7 +162,7 @@ impl Writing {
         let barrier = is_broken.then_some(Barrier::Abandon);
         self.copies.topics.insert(
             topic.clone(),
-            TopicCopy { stored: state.clone(), state, barrier, ..TopicCopy::default() },
+            TopicCopy { stored: state.clone(), state, barrier, is_resumed, ..TopicCopy::default() },
         );
         self.find_source(topic);
     }

@@ -47,6 +47,18 @@ impl CopySource {
         known.connectors.names().filter_map(of).max_by_key(|source| source.prefix.len())
     }
 
+    /// The source with this name, if it is one.
+    pub(super) fn named(worker: &Worker, name: &str) -> Option<Self> {
+        let settings = worker.state.read().connectors.get(name)?.settings.clone();
+        let delimiter = settings.get("topic.delimiter").map_or(".", String::as_str);
+        Self::find(worker, &format!("{}{delimiter}", settings.get("topic.prefix")?.trim()))
+    }
+
+    /// What the names of its topics begin with.
+    pub(super) fn topic_start(&self) -> String {
+        format!("{}{}", self.prefix, self.delimiter)
+    }
+
     /// A regular expression for the names of the tables that may have this topic, which has `_` for odd characters.
     pub(super) fn table_pattern(&self, topic: &str) -> String {
         let name = &topic[self.prefix.len() + self.delimiter.len()..];

@@ -10,11 +10,12 @@ use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::{Admin, TopicPartition};
 use ottla_connect_core::rest::{Answer, Requester as _};
 use ottla_connect_core::{
-    BuiltIn, ConnectorEntry, CopyRoute, CopySums, RowSum, Source, StartTask, Sums, Suspects, TaskContext,
-    TaskError, differing_ranges,
+    BuiltIn, ConnectorEntry, CopyRoute, CopySums, PIPELINE, RowSum, Source, StartTask, Sums, Suspects,
+    TaskContext, TaskError, differing_ranges,
 };
 use ottla_connect_data::topics::TargetState;
 use ottla_connect_data::{Record, SinkRecord, TimestampType};
+use ottla_debezium::anew::AnewSettings;
 use ottla_debezium::envelope::member;
 use ottla_service::Caller;
 use parking_lot::Mutex;
@@ -25,7 +26,7 @@ use super::super::checks;
 use super::super::clients::Clients;
 use super::super::pipeline::Pipeline;
 use super::super::rights::{Owner, User, group_of};
-use super::super::sink::existing_topics;
+use super::super::sink::{existing_topics, subscription};
 use super::super::worker::Worker;
 use super::source::CopySource;
 
@@ -107,6 +108,23 @@ impl Verifications {
         }
         let clients = Clients::new(worker, &sink.owner.with_group(name), &sink.context.settings);
         let mut topics = existing_topics(&clients, &sink.context.settings).await.map_err(cause_of)?;
+        let admin = clients.admin().map_err(cause_of)?;
+        let report = Report {
+            owner: sink.entry.owner.clone(),
+            topic: None,
+            rows: 0,
+            tables: Vec::new(),
+            asked: Instant::now(),
+        };
+        let mut verification = Verification {
+            worker: Arc::clone(worker),
+            caller: user.caller.clone(),
+            sink,
+            admin,
+            report: Arc::new(Mutex::new(report)),
+            absent: BTreeSet::new(),
+        };
+
         let is_of = |topic: &String, table: &String| {
             let name = table.rsplit('.').next().unwrap_or_default();
             let escaped: String = name.encode_utf16().map(|unit| format!("_u{unit:04x}")).collect();
@@ -114,19 +132,20 @@ impl Verifications {
                 table.replace(|sign: char| !sign.is_ascii_alphanumeric() && !".-".contains(sign), "_");
             topic == table || [plain, escaped].iter().any(|name| topic.ends_with(&format!(".{name}")))
         };
+        if tables.is_empty() || !tables.iter().all(|table| topics.iter().any(|topic| is_of(topic, table))) {
+            verification.absent = Box::pin(verification.absent_topics(&topics)).await.map_err(cause_of)?;
+            topics.extend(verification.absent.iter().cloned());
+        }
         if let Some(unknown) = tables.iter().find(|table| !topics.iter().any(|topic| is_of(topic, table))) {
             return Err(format!("{name} reads no topic of the table {unknown}"));
         }
         topics.retain(|topic| tables.is_empty() || tables.iter().any(|table| is_of(topic, table)));
         let first = topics.first().ok_or_else(|| format!("{name} has no topics yet"))?;
-        let (owner, topic) = (sink.entry.owner.clone(), Some(first.clone()));
-        let report = Report { owner, topic, rows: 0, tables: Vec::new(), asked: Instant::now() };
-        let report = Arc::new(Mutex::new(report));
-        let admin = clients.admin().map_err(cause_of)?;
+        verification.report.lock().topic = Some(first.clone());
+
         // An earlier comparison ends when it finds that it is the only holder of its report.
-        self.0.lock().insert(name.to_owned(), Arc::clone(&report));
-        let (worker, caller) = (Arc::clone(worker), user.caller.clone());
-        tokio::spawn(Verification { worker, caller, sink, admin, report }.run(topics));
+        self.0.lock().insert(name.to_owned(), Arc::clone(&verification.report));
+        tokio::spawn(verification.run(topics));
         Ok(Answer { status: 202, body: None, location: None })
     }
 
@@ -150,9 +169,29 @@ struct Verification {
     sink: Party,
     admin: Admin,
     report: Arc<Mutex<Report>>,
+    /// The topics that captured tables should have, and that do not exist.
+    absent: BTreeSet<String>,
 }
 
 impl Verification {
+    async fn absent_topics(&self, existing: &[String]) -> Result<BTreeSet<String>, TaskError> {
+        let settings = &self.sink.context.settings;
+        let own = settings.get(PIPELINE).and_then(|name| CopySource::named(&self.worker, name));
+        let sources = existing.iter().filter_map(|topic| CopySource::find(&self.worker, topic)).chain(own);
+
+        let mut topics = BTreeSet::new();
+        for start in BTreeSet::from_iter(sources.map(|source| source.topic_start())) {
+            // No table has this name. If the source cannot be used, each of its tables reports that.
+            if let Ok(mut table) = SourceTable::find(self, &start) {
+                topics.extend(table.start().await?.table_topics());
+            }
+        }
+
+        let is_read = subscription(settings);
+        topics.retain(|topic| is_read(topic) && existing.binary_search(topic).is_err());
+        Ok(topics)
+    }
+
     async fn run(self, topics: Vec<String>) {
         for topic in topics {
             self.report.lock().topic = Some(topic.clone());
@@ -174,6 +213,18 @@ impl Verification {
         let mut table = SourceTable::find(self, topic).map_err(TaskError::retriable)?;
         found["source"] = table.party.name.clone().into();
         found["pattern"] = table.pattern.clone().into();
+        if self.absent.contains(topic) {
+            let is_expected = AnewSettings::read(&table.party.entry.settings).announces;
+            if is_expected || !table.sample().await?.record.value.value.is_null() {
+                return Err(TaskError::Stop(format!(
+                    "the table has not arrived: see ottla connector status {}",
+                    table.party.name
+                )));
+            }
+            (found["state"], found["rows"]) = ("equal".into(), 0.into());
+            return Ok(());
+        }
+
         let StartTask::Sink(start) = self.sink.built_in.start else { return Ok(()) };
         let mut sink = start(self.sink.context.clone()).await.map_err(unknown)?;
         let unsupported = || {
@@ -183,7 +234,7 @@ impl Verification {
             )
         };
         let copies = sink.copies().ok_or_else(unsupported)?;
-        copies.set_route(&topic.into(), CopyRoute { can_ask: true, is_fresh: false });
+        copies.set_route(&topic.into(), CopyRoute { can_ask: true, ..CopyRoute::default() });
         self.catch_up(topic).await?;
         let sample = table.sample().await?;
         let mut sums = copies.sums(&sample).await?.ok_or_else(unsupported)?;

@@ -101,6 +101,11 @@ const END: u8 = 0xFE;
 const ERROR: u8 = 0xFF;
 
 impl Connection {
+    /// Ends the session, and so its transaction. Each later request fails.
+    pub(crate) fn close(&mut self) {
+        self.stream = Box::new(tokio::io::duplex(1).0);
+    }
+
     /// Opens a connection and logs in.
     ///
     /// # Errors

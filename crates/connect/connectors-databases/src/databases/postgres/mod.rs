@@ -102,7 +102,15 @@ impl Connection {
     }
 
     async fn open_for_source(address: &Address, more: &[(&str, &str)]) -> Result<Self, ConnectionError> {
-        let mut connection = Self::open_session(address, &[&SESSION, more].concat()).await?;
+        let mut connection = match Self::open_session(address, &[&SESSION, more].concat()).await {
+            Err(ConnectionError::Server(mut error))
+                if error.message.starts_with("unsupported startup parameter") =>
+            {
+                error.message += "; the address is that of a connection pooler such as PgBouncer, and a source needs the database's own host and port";
+                return Err(ConnectionError::Server(error));
+            }
+            opened => opened?,
+        };
         connection.query(WITHOUT_LIMITS).await?;
         Ok(connection)
     }
@@ -145,6 +153,29 @@ impl Connection {
     pub async fn query(&mut self, sql: &str) -> Result<Vec<Row>, ConnectionError> {
         self.send_query(sql).await?;
         self.until_ready().await
+    }
+
+    /// Runs a query, and passes each row with its size to `visit`.
+    pub(crate) async fn for_each_row(
+        &mut self,
+        sql: &str,
+        visit: impl FnMut(Row, usize),
+    ) -> Result<(), ConnectionError> {
+        self.send_query(sql).await?;
+        self.visit_rows(visit).await
+    }
+
+    /// Runs a `COPY … FROM STDIN` with these lines.
+    pub(crate) async fn copy_in(&mut self, sql: &str, lines: &[u8]) -> Result<(), ConnectionError> {
+        self.begin(sql, b'G').await?;
+        for part in lines.chunks(READ_BYTES) {
+            self.reply(part).await?;
+        }
+
+        let mut end = BytesMut::new();
+        frontend::copy_done(&mut end);
+        self.send(&end).await?;
+        self.until_ready().await.map(drop)
     }
 
     /// Begins a `COPY … TO STDOUT`. [`copied`](Self::copied) returns its lines.
@@ -219,10 +250,18 @@ impl Connection {
     /// The rows of a statement. After an error, too, the server says when it is ready again.
     async fn until_ready(&mut self) -> Result<Vec<Row>, ConnectionError> {
         let mut rows = Vec::new();
+        self.visit_rows(|row, _| rows.push(row)).await?;
+        Ok(rows)
+    }
+
+    async fn visit_rows(&mut self, mut visit: impl FnMut(Row, usize)) -> Result<(), ConnectionError> {
         let mut error = None;
         loop {
             match self.message().await {
-                Ok((b'D', body)) => rows.push(row(body)?),
+                Ok((b'D', body)) => {
+                    let size = body.len();
+                    visit(row(body)?, size);
+                }
                 Ok((b'E', body)) => error = Some(ServerError::read(body)?),
                 Ok((b'Z', _)) => break,
                 Ok(_) => {}
@@ -231,7 +270,7 @@ impl Connection {
                 Err(error) => return Err(error),
             }
         }
-        error.map_or(Ok(rows), |error| Err(ConnectionError::Server(error)))
+        error.map_or(Ok(()), |error| Err(ConnectionError::Server(error)))
     }
 
     async fn refused(&mut self, body: Bytes) -> ConnectionError {
@@ -284,7 +323,7 @@ fn take_message(input: &mut BytesMut) -> Result<Option<Message>, ConnectionError
 fn row(body: Bytes) -> Result<Row, ConnectionError> {
     let mut reader = Reader::new("DataRow", body);
     let count = reader.u16("number of values")?;
-    let mut values = Row::new();
+    let mut values = Row::with_capacity(count.into());
     for _ in 0..count {
         let length = reader.u32("length of a value")?;
         let is_null = length == u32::MAX;

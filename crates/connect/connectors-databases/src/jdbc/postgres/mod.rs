@@ -5,11 +5,14 @@ mod sql;
 mod swap;
 mod target;
 mod types;
+mod views;
 
 use super::batch::Step;
 use super::database::{Answer, Database, Failure, FailureKind, Opened};
 use super::dialect::Dialect;
+use super::load::copy_lines;
 use super::pgvector::Extension;
+use super::row::Row;
 use super::table::{Table, TableName};
 use crate::databases::postgres::{Address, Connection, ConnectionError, Statement};
 use crate::postgres::catalog::is_true;
@@ -17,6 +20,7 @@ use crate::postgres::catalog::is_true;
 pub(super) use self::swap::revocation;
 pub(super) use self::target::{JAVA_PARAMETERS, PARAMETERS, target};
 pub(super) use self::types::column_type;
+pub(super) use self::views::without_views;
 pub(super) use crate::databases::postgres::{literal, quoted};
 
 /// Poolers such as PgBouncer accept these, but not all others.
@@ -104,6 +108,12 @@ impl Database for Connection {
             let statements: Vec<_> = steps.iter().filter_map(sql::statement).collect();
             Ok(self.execute(&statements).await?)
         })
+    }
+
+    fn load<'a>(&'a mut self, table: &'a Table, rows: &'a [Row]) -> Answer<'a, ()> {
+        let columns = Vec::from_iter(table.columns.iter().map(|column| quoted(&column.name))).join(", ");
+        let statement = format!("COPY {} ({columns}) FROM STDIN", Dialect::Postgres.table(&table.name));
+        Box::pin(async move { Ok(self.copy_in(&statement, &copy_lines(rows)).await?) })
     }
 
     fn begin(&mut self, checks_at_once: bool) -> Answer<'_, ()> {

@@ -1,5 +1,6 @@
 //! Puts a fresh table in the place of another, with what users have added to that.
 
+use super::views::{CREATE, DROP, SAVE, VARIABLES};
 use super::{literal, quoted};
 use crate::jdbc::dialect::Dialect;
 use crate::jdbc::table::TableName;
@@ -30,6 +31,14 @@ FOR found IN SELECT DISTINCT v.oid, v.reloptions FROM pg_depend d JOIN pg_rewrit
     'WITH (' || array_to_string(found.reloptions, ', ') || ')', pg_get_viewdef(found.oid));
 END LOOP;";
 
+/// Gives `new` an empty column for each one that the source has dropped and that a view still uses.
+const VIEWED_COLUMNS: &str = "
+    FOR found IN SELECT DISTINCT a.attname, format_type(a.atttypid, a.atttypmod) AS kind FROM pg_attribute a
+        JOIN pg_depend d ON d.classid = 'pg_rewrite'::regclass AND d.refobjid = old AND d.refobjsubid = a.attnum
+        WHERE a.attrelid = old AND NOT EXISTS (SELECT FROM pg_attribute n WHERE n.attrelid = new AND n.attname = a.attname) LOOP
+        EXECUTE format('ALTER TABLE %s ADD %I %s', new, found.attname, found.kind);
+    END LOOP;";
+
 /// Takes back what default privileges have granted on a fresh table, which is to have the rights of the old one alone.
 pub(in crate::jdbc) fn revocation(fresh: &TableName) -> String {
     let block = format!(
@@ -47,9 +56,10 @@ pub(super) fn statement(old: Option<&TableName>, table: &TableName, fresh: &Tabl
     let rename = format!("ALTER TABLE {fresh} RENAME TO {}", quoted(&table.name));
     let Some(old) = old else { return rename };
     let block = format!(
-        "DECLARE old regclass := {}; new regclass := {}; found record; step text; views text[] := '{{}}'; afterwards text[] := '{{}}'; \
+        "DECLARE old regclass := {}; new regclass := {}; {VARIABLES} views text[] := '{{}}'; afterwards text[] := '{{}}'; \
          place text := (SELECT relnamespace::regnamespace::text FROM pg_class WHERE oid = new); \
-         BEGIN {ADDITIONS} ALTER TABLE {name} RENAME TO {}; {rename}; FOREACH step IN ARRAY views LOOP EXECUTE step; END LOOP; \
+         BEGIN {VIEWED_COLUMNS} {ADDITIONS} {SAVE} ALTER TABLE {name} RENAME TO {}; {rename}; \
+         BEGIN FOREACH step IN ARRAY views LOOP EXECUTE step; END LOOP; EXCEPTION WHEN invalid_table_definition THEN {DROP} {CREATE} END; \
          DROP TABLE {}; FOREACH step IN ARRAY afterwards LOOP EXECUTE step; END LOOP; END",
         literal(&name),
         literal(&fresh),

@@ -47,6 +47,12 @@ pub(super) fn open(
     let mut worker = WorkerConfig::new(settings.into_entries(), plugins_with(&legacy), instance)
         .map_err(|error| error.to_string())?;
     worker.protected = site.protected.clone();
+    let state_dir = keys
+        .sql_state_dir
+        .clone()
+        .or_else(|| site.config.log_dirs.first().map(|data| crate::tools::node::start::sql_state_of(data)));
+    worker.state_dir =
+        state_dir.map(|root| PathBuf::from(root).join(format!("connectors-{}", site.config.node_id)));
     worker.java.clone_from(&site.java);
     worker.sql.clone_from(&site.sql);
     worker.retained_logs = RETAINED_LOGS;
