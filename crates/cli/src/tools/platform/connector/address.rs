@@ -2,6 +2,8 @@
 
 use ottla_http::percent::decode;
 
+use super::tls_option::Tls;
+
 /// A short name with its settings.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct End {
@@ -53,15 +55,68 @@ impl<'a> Address<'a> {
         self.query.split('&').filter_map(|pair| pair.split_once('=')).map(|(key, value)| (key, decode(value)))
     }
 
+    /// The strictest protection that its options ask for.
+    fn tls(&self) -> Result<Option<Tls>, String> {
+        self.options()
+            .filter(|(_, value)| !value.contains("${"))
+            .try_fold(None, |strictest, (key, value)| Ok(strictest.max(Tls::of_option(key, &value)?)))
+    }
+
+    /// Its query for a JDBC driver. That knows some spellings of TLS, to which it gives its own meanings.
+    fn jdbc_query(&self) -> Result<String, String> {
+        let known: &[&str] = match self.scheme {
+            "mysql" => &["sslMode", "useSSL", "requireSSL", "verifyServerCertificate"],
+            "mariadb" => &["sslMode", "useSsl", "useSSL"],
+            _ => &["sslmode", "ssl"],
+        };
+        let is_known = self.options().all(|(key, value)| known.contains(&key) || !is_tls(key, &value));
+        let Some(tls) = self.tls()?.filter(|_| !is_known) else { return Ok(self.query.to_owned()) };
+
+        let others = self
+            .query
+            .split('&')
+            .filter(|pair| !pair.split_once('=').is_some_and(|(key, value)| is_tls(key, value)));
+        Ok(others.fold(format!("{}={}", known[0], tls.word(self.scheme)), |query, pair| query + "&" + pair))
+    }
+
     /// Its options are settings, whose keys may lack `prefix`.
     fn end(&self, kind: &'static str, prefix: &str, settings: &[(&str, &str)]) -> End {
         let mut end = end(kind, settings);
         let options = self
             .options()
+            .filter(|(key, value)| !is_tls(key, value))
             .map(|(key, value)| format!("{}{key}={value}", if key.contains('.') { "" } else { prefix }));
         end.settings.extend(options);
         end
     }
+}
+
+fn is_tls(key: &str, value: &str) -> bool {
+    matches!(Tls::of_option(key, value), Ok(Some(_)))
+}
+
+/// Whether two addresses name one database, as far as their texts tell.
+pub(super) fn is_same_database(one: &str, other: &str) -> bool {
+    let place = |text| {
+        let address = Address::read(text).ok()?;
+        let usual_port = match address.scheme {
+            "postgres" | "postgresql" => "5432",
+            "mysql" | "mariadb" => "3306",
+            _ => return None,
+        };
+        let (host, port) = address.host_and_port();
+        let host =
+            if ["127.0.0.1", "::1"].contains(&host) { "localhost".to_owned() } else { host.to_lowercase() };
+        Some((host, if port.is_empty() { usual_port } else { port }, address.path))
+    };
+    place(one).is_some() && place(one) == place(other)
+}
+
+/// The list for `--tables`. A name without a schema gets this one.
+pub(super) fn table_list(tables: &str, schema: &str) -> String {
+    let named =
+        |table: &str| if table.contains('.') { table.to_owned() } else { format!("{schema}.{table}") };
+    Vec::from_iter(tables.split(',').map(str::trim).filter(|table| !table.is_empty()).map(named)).join(",")
 }
 
 /// The source for `--from`. `tables` are regular expressions, or nothing for all.
@@ -76,11 +131,7 @@ pub(super) fn source(text: &str, tables: &str) -> Result<End, String> {
         other => return Err(format!("{other} is none of postgres, mysql, mariadb and mongodb")),
     };
     let database = address.database()?;
-    let named =
-        |table: &str| if table.contains('.') { table.to_owned() } else { format!("{schema}.{table}") };
-    let tables: Vec<_> =
-        tables.split(',').map(str::trim).filter(|table| !table.is_empty()).map(named).collect();
-    let tables = tables.join(",");
+    let tables = table_list(tables, schema);
     if kind == "debezium-mongodb" {
         let uri = format!("{}://{}/?{}", address.scheme, address.server, address.query);
         // MongoDB's own tools log in at the database of the address.
@@ -103,6 +154,10 @@ pub(super) fn source(text: &str, tables: &str) -> Result<End, String> {
         ("database.password", &address.password),
         (database_key, database),
         ("table.include.list", &tables),
+        (
+            if kind == "debezium-postgres" { "database.sslmode" } else { "database.ssl.mode" },
+            address.tls()?.map_or("", |tls| tls.word(address.scheme)),
+        ),
     ];
     Ok(address.end(kind, "database.", &settings))
 }
@@ -110,11 +165,13 @@ pub(super) fn source(text: &str, tables: &str) -> Result<End, String> {
 /// The sink for `--to`.
 pub(super) fn sink(text: &str) -> Result<End, String> {
     let address = Address::read(text)?;
-    let Address { scheme, user, password, server, path, query } = &address;
+    let Address { scheme, user, password, server, path, .. } = &address;
     let protocol = match *scheme {
         "clickhouse" | "clickhouses" => {
             let (host, port) = address.host_and_port();
-            let is_encrypted = *scheme == "clickhouses" || port == "8443";
+            let is_encrypted = address
+                .tls()?
+                .map_or_else(|| *scheme == "clickhouses" || port == "8443", |tls| tls > Tls::Disabled);
             let usual_port = if is_encrypted { "8443" } else { "8123" };
             let settings = [
                 ("hostname", host),
@@ -127,6 +184,9 @@ pub(super) fn sink(text: &str) -> Result<End, String> {
             return Ok(address.end("clickhouse", "", &settings));
         }
         "iceberg+http" | "iceberg+https" => {
+            if *scheme == "iceberg+http" && address.tls()? > Some(Tls::Preferred) {
+                return Err("write iceberg+https for TLS".to_owned());
+            }
             let uri = format!("{}://{server}/{path}", &scheme["iceberg+".len()..]);
             let login = if user.is_empty() { String::new() } else { format!("{user}:{password}") };
             let settings =
@@ -141,7 +201,7 @@ pub(super) fn sink(text: &str) -> Result<End, String> {
             ));
         }
     };
-    let url = format!("jdbc:{protocol}://{server}/{}?{query}", address.database()?);
+    let url = format!("jdbc:{protocol}://{server}/{}?{}", address.database()?, address.jdbc_query()?);
     let settings = [
         ("connection.url", url.trim_end_matches('?')),
         ("connection.username", user),
@@ -195,5 +255,27 @@ mod tests {
             "jdbc connection.url=jdbc:postgresql://db/copy?sslmode=disable connection.username=me insert"
         ));
         assert!(!words(sink("me:secret@db")).contains("secret"));
+    }
+
+    #[test]
+    fn url_that_asks_for_tls_gets_it() {
+        for (found, expected) in [
+            (source("mysql://db/shop?ssl-mode=REQUIRED", ""), "database.ssl.mode=required"),
+            (source("mariadb://db/shop?ssl=true", ""), "database.ssl.mode=trust"),
+            (source("postgres://db/shop?ssl=1&sslMode=verify-full", ""), "database.sslmode=verify-full"),
+            (source("mysql://db/shop?ssl=always", ""), "unknown value"),
+            (sink("mariadb://db/copy?a=b&ssl-mode=VERIFY_IDENTITY"), "copy?sslMode=verify-full&a=b "),
+            (sink("postgres://db/copy?ssl=true"), "copy?ssl=true "),
+            (sink("clickhouse://db?secure=true"), "port=8443 ssl=true"),
+        ] {
+            let found = words(found);
+            assert!(found.contains(expected), "{found}");
+        }
+    }
+
+    #[test]
+    fn spellings_of_one_database() {
+        assert!(is_same_database("postgres://a@LOCALHOST/shop", "postgresql://b@127.0.0.1:5432/shop"));
+        assert!(!is_same_database("postgres://db/shop", "postgres://db/copy"));
     }
 }

@@ -85,12 +85,37 @@ pub(super) async fn unreachable(
     worker: &Worker,
     arguments: &Arguments,
     words: &[&str],
+    with_schemas: bool,
 ) -> Result<Option<String>, Stop> {
-    let config = complete(worker, arguments, configuration(words, true)?, &legacy(worker).await?).await?;
-    let found = checked(worker, &config).await.unwrap_or_default();
+    let config = settings_of(worker, arguments, words, with_schemas).await?;
+    Ok(obstacle(&checked(worker, &config).await.unwrap_or_default()))
+}
+
+fn obstacle(found: &Value) -> Option<String> {
     let mut warnings = found["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str);
     let cause = warnings.find_map(|warning| warning.strip_prefix("the other system was not checked: "));
-    Ok(cause.or_else(|| found["refusal"].as_str()).map(str::to_owned))
+    cause.or_else(|| found["refusal"].as_str()).map(str::to_owned)
+}
+
+/// The settings that `create` would send.
+pub(super) async fn settings_of(
+    worker: &Worker,
+    arguments: &Arguments,
+    words: &[&str],
+    with_schemas: bool,
+) -> Result<ConnectorConfig, Stop> {
+    complete(worker, arguments, configuration(words, with_schemas)?, &legacy(worker).await?).await
+}
+
+/// Prints the warnings of a connector that might be created, and returns what keeps it from running.
+pub(super) async fn problems(worker: &Worker, config: &ConnectorConfig) -> Result<Vec<String>, Stop> {
+    let found = checked(worker, config).await?;
+    if let Some(cause) = variable_mistakes(config, &found).or_else(|| obstacle(&found)) {
+        return Ok(vec![cause]);
+    }
+
+    warn(config, &found);
+    Ok(errors(&found))
 }
 
 /// Has the worker check a configuration, without creating the connector.
@@ -262,7 +287,7 @@ fn validation(class: &str) -> String {
 }
 
 /// The result of the worker's validation, setting by setting.
-async fn checked(worker: &Worker, config: &ConnectorConfig) -> Result<Value, Stop> {
+pub(super) async fn checked(worker: &Worker, config: &ConnectorConfig) -> Result<Value, Stop> {
     let mut settings = config.settings.clone();
     settings.insert("name".to_owned(), config.name.clone().into());
     let target = validation(config.class().unwrap_or_default());

@@ -8,6 +8,7 @@ pub(crate) mod pipeline;
 mod retry;
 mod show;
 mod snapshot;
+mod tls_option;
 mod verify;
 
 use std::time::Duration;

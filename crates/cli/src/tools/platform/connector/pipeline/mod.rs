@@ -1,5 +1,9 @@
 //! `pipeline`: a source and a sink that keep a copy of a database, as one thing.
 
+mod definition;
+mod tables;
+mod update;
+
 use std::collections::BTreeMap;
 
 use ottla_cli_frame::{
@@ -7,10 +11,10 @@ use ottla_cli_frame::{
     Tool, write_columns,
 };
 use ottla_connect::rest::escape;
-use ottla_connect_core::PIPELINE;
+use ottla_connect_core::{MORE_TABLES, PIPELINE};
 use serde_json::Value;
 
-use super::address::{self, End};
+use self::definition::Definition;
 use super::{WORKER, Worker, create, delete_and_drop, show, snapshot, verify};
 use crate::tools::daily::lag::{lag, lags_of};
 
@@ -18,12 +22,14 @@ pub(crate) const TOOL: Tool = Tool {
     name: "pipeline",
     script: None,
     summary: "Keep a copy of a database in a warehouse, a lake or another database.",
-    description: "USAGE: ottla pipeline create NAME --from ADDRESS --to ADDRESS [source.KEY=VALUE…] [sink.KEY=VALUE…] | list | \
+    description: "USAGE: ottla pipeline create|check NAME --from ADDRESS --to ADDRESS [source.KEY=VALUE…] [sink.KEY=VALUE…] | \
+        update NAME (with the options and settings to change) | list | \
                   status|pause|resume|delete NAME | verify NAME [TABLE…]",
     syntax: Syntax::Options(&[
         FROM,
         TO,
         TABLES,
+        FORMAT,
         verify::MEND,
         WORKER,
         BOOTSTRAP_SERVER,
@@ -50,15 +56,21 @@ const TABLES: OptionSpec = OptionSpec::value(
     "The tables to copy, as names or regular expressions. By default all.",
 );
 
-/// A table can be replaced only if its events have an order.
-const SOURCE_SETTINGS: [&str; 2] =
-    ["topic.creation.default.partitions=1", "producer.override.compression.type=zstd"];
+const FORMAT: OptionSpec = OptionSpec::value(
+    "format",
+    "name",
+    "The format of the topics: json, the default, with a schema in each record; or avro, which is several times faster.",
+);
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let worker = Worker::of(arguments)?;
     let words: Vec<&str> = arguments.words().iter().map(String::as_str).collect();
     match words[..] {
         ["create", name, ref settings @ ..] => create(&worker, arguments, console, name, settings).await,
+        ["check", name, ref settings @ ..] => check(&worker, arguments, console, name, settings).await,
+        ["update", name, ref settings @ ..] => {
+            update::update(&worker, arguments, console, &parts(&worker, name).await?, settings).await
+        }
         ["list"] => {
             let row = |(name, parts): (String, Vec<Part>)| [name, summary(&parts)];
             let rows: Vec<_> = pipelines(&worker).await?.into_iter().map(row).collect();
@@ -89,6 +101,23 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     }
 }
 
+async fn definition(
+    worker: &Worker,
+    arguments: &Arguments,
+    name: &str,
+    settings: &[&str],
+) -> Result<Definition, Stop> {
+    let mut definition = Definition::read(arguments, name, settings)?;
+    if arguments.has(&TABLES) {
+        let [source, _] = &mut definition.parts;
+        let config = create::settings_of(worker, arguments, &source.words(), source.is_json).await?;
+        source.words.extend(
+            tables::qualified(worker, &config).await?.map(|list| format!("{}={list}", tables::TABLE_LIST)),
+        );
+    }
+    Ok(definition)
+}
+
 async fn create(
     worker: &Worker,
     arguments: &Arguments,
@@ -96,38 +125,10 @@ async fn create(
     name: &str,
     settings: &[&str],
 ) -> Result<(), Stop> {
-    if name.is_empty() || !name.bytes().all(|sign| sign.is_ascii_alphanumeric() || b"_-".contains(&sign)) {
-        return Err(Stop::Usage(
-            "the name of a pipeline has only letters, digits, _ and -, since its topics begin with it."
-                .to_owned(),
-        ));
-    }
-    let (Some(from), Some(to)) = (arguments.value(&FROM)?, arguments.value(&TO)?) else {
-        return Err(Stop::Usage("a pipeline needs --from and --to.".to_owned()));
-    };
-    let tables = arguments.value(&TABLES)?.unwrap_or_default();
-    let mut source =
-        address::source(from, tables).map_err(|cause| Stop::Usage(format!("--from: {cause}.")))?;
-    let mut sink = address::sink(to).map_err(|cause| Stop::Usage(format!("--to: {cause}.")))?;
-    source.settings.extend(SOURCE_SETTINGS.map(str::to_owned));
-    // The source's other topics have fewer parts.
-    sink.settings.push(format!(r"topics.regex={name}\.[^.]+\..+"));
-    for setting in settings {
-        let (end, setting) = match setting.split_once('.') {
-            Some(("source", setting)) => (&mut source, setting),
-            Some(("sink", setting)) => (&mut sink, setting),
-            _ => {
-                return Err(Stop::Usage(
-                    "each setting begins with source. or sink., as in source.slot.name=copy.".to_owned(),
-                ));
-            }
-        };
-        end.settings.push(setting.to_owned());
-    }
-    let (tag, sink_name) = (format!("{PIPELINE}={name}"), format!("{name}-sink"));
-    let words = |name: &str, end: &End| {
-        [name, end.kind, &tag].into_iter().map(str::to_owned).chain(end.settings.clone()).collect::<Vec<_>>()
-    };
+    let definition = definition(worker, arguments, name, settings).await?;
+    let [_, sink] = &definition.parts;
+    let sink_name = sink.words[0].clone();
+
     let known = worker.ask("GET", "/connectors", None).await?;
     if let Some(taken) = [name, &sink_name]
         .into_iter()
@@ -137,22 +138,16 @@ async fn create(
             "the connector {taken} exists: choose another name, or delete it"
         )));
     }
-    for (option, part, end) in [("--from", name, &source), ("--to", &*sink_name, &sink)] {
-        let words = words(part, end);
-        if let Some(cause) =
-            create::unreachable(worker, arguments, &words.iter().map(String::as_str).collect::<Vec<_>>())
-                .await?
-        {
-            return Err(Stop::Message(format!("{name} was not created: {option}: {cause}")));
+    for part in &definition.parts {
+        if let Some(cause) = create::unreachable(worker, arguments, &part.words(), part.is_json).await? {
+            return Err(Stop::Message(format!("{name} was not created: {}: {cause}", part.option)));
         }
     }
     let topics = arguments.admin().await?.list_topics().await.map_err(|error| Stop::Failed(error.into()))?;
     let has_topics = topics.iter().any(|topic| topic.name.starts_with(&format!("{name}.")));
     // The sink comes first: unlike the source, it leaves nothing behind in a database if the other one is refused.
-    for (part, end) in [(&*sink_name, &sink), (name, &source)] {
-        let words = words(part, end);
-        let words: Vec<_> = words.iter().map(String::as_str).collect();
-        let created = create::create(worker, arguments, console, &words, true).await;
+    for part in definition.parts.iter().rev() {
+        let created = create::create(worker, arguments, console, &part.words(), part.is_json).await;
         if created.is_err()
             && worker.ask("GET", &format!("/connectors/{}", escape(name)), None).await.is_err()
         {
@@ -161,10 +156,33 @@ async fn create(
         created?;
     }
     // No event of the first snapshot removes the rows that were deleted since an earlier pipeline of this name.
-    if has_topics {
+    if has_topics && !definition.starts_in_chunks() {
         snapshot::snapshot(worker, arguments, console, name, &[".*"]).await?;
     }
     Ok(writeln!(console.out(), "Its tables show with: ottla pipeline status {name}")?)
+}
+
+/// Checks both databases as `create` does, and changes nothing.
+async fn check(
+    worker: &Worker,
+    arguments: &Arguments,
+    console: &mut Console<'_>,
+    name: &str,
+    settings: &[&str],
+) -> Result<(), Stop> {
+    let mut is_ready = true;
+    for part in &definition(worker, arguments, name, settings).await?.parts {
+        let config = create::settings_of(worker, arguments, &part.words(), part.is_json).await?;
+        let problems = create::problems(worker, &config).await?;
+        is_ready &= problems.is_empty();
+        writeln!(
+            console.out(),
+            "{}: {}",
+            part.option,
+            if problems.is_empty() { "ready".to_owned() } else { problems.join("; ") }
+        )?;
+    }
+    if is_ready { Ok(()) } else { Err(Stop::Status(1)) }
 }
 
 /// A connector of a pipeline.
@@ -248,6 +266,7 @@ async fn status(arguments: &Arguments, console: &mut Console<'_>, parts: &[Part]
         } else {
             "stands still"
         };
+    let usual = if tables.contains_key(MORE_TABLES) { "follows changes, or waits" } else { usual };
     let row = |(topic, (lag, states)): (String, (i64, Vec<&str>))| {
         let table = topic.split_once('.').map_or(&*topic, |(_, table)| table);
         [table.to_owned(), lag.to_string(), states.first().copied().unwrap_or(usual).to_owned()]

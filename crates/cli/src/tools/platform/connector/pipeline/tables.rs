@@ -1,0 +1,41 @@
+//! Expressions in `--tables` such as `order.*`, which may mean a schema or the start of some tables' names.
+
+use ottla_cli_frame::Stop;
+use ottla_connect::connector_config::ConnectorConfig;
+use serde_json::Value;
+
+use super::super::{Worker, create};
+
+pub(super) const TABLE_LIST: &str = "table.include.list";
+
+fn may_lack_schema(expression: &str) -> bool {
+    expression.split('.').skip(1).all(|part| part.starts_with(['*', '+', '?']))
+}
+
+/// The source's list, with the default schema before each such expression that matches no table as it is.
+pub(super) async fn qualified(worker: &Worker, source: &ConnectorConfig) -> Result<Option<String>, Stop> {
+    let text = |key: &str| source.settings.get(key).and_then(Value::as_str);
+    let Some(mut list) = text(TABLE_LIST).map(str::to_owned) else { return Ok(None) };
+    let schema = text("database.include.list").unwrap_or("public");
+
+    for expression in list.clone().split(',').filter(|expression| may_lack_schema(expression)) {
+        let mut probe = source.clone();
+        probe.settings.insert(TABLE_LIST.to_owned(), expression.into());
+        let found = create::checked(worker, &probe).await.unwrap_or_default();
+        let mut warnings = found["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str);
+        if warnings.any(|warning| warning.starts_with("no table ")) {
+            list = format!("{list},{schema}.{expression}");
+        }
+    }
+    Ok(Some(list))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_plain_dot_separates_a_schema() {
+        assert_eq!(["order.*", "crm.people", r"crm\..*"].map(may_lack_schema), [true, false, false]);
+    }
+}

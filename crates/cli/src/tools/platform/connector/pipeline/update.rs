@@ -1,0 +1,163 @@
+//! `pipeline update`: changes the tables, addresses or settings of a pipeline, which keeps its position.
+
+use ottla_cli_frame::{Arguments, Console, Stop};
+use ottla_connect::connector_config::ConnectorConfig;
+use ottla_connect::rest::escape;
+use serde_json::{Map, Value};
+
+use super::super::address::{self, End};
+use super::super::{Worker, create, snapshot};
+use super::definition::split_settings;
+use super::tables::{TABLE_LIST, qualified};
+use super::{FORMAT, FROM, Part, TABLES, TO};
+
+type Settings = Map<String, Value>;
+
+/// The settings that say where a target is.
+const TARGET: [&str; 5] = ["connection.url", "hostname", "port", "database", "iceberg.catalog.uri"];
+
+/// The settings that name the database of a source.
+const DATABASE: [&str; 2] = ["database.dbname", "database.include.list"];
+
+pub(super) async fn update(
+    worker: &Worker,
+    arguments: &Arguments,
+    console: &mut Console<'_>,
+    parts: &[Part],
+    settings: &[&str],
+) -> Result<(), Stop> {
+    if arguments.has(&FORMAT) {
+        return Err(Stop::Usage("the format of a pipeline cannot change: create another one.".to_owned()));
+    }
+
+    let chosen = split_settings(settings)?;
+    let mut changes = Vec::new();
+    let mut has_new_target = false;
+    for part in parts {
+        let path = format!("/connectors/{}/config", escape(&part.name));
+        let old = worker.ask("GET", &path, None).await?.as_object().cloned().unwrap_or_default();
+        let (end, tables) = match part.is_sink() {
+            true => (arguments.value(&TO)?.map(address::sink), None),
+            false => {
+                (arguments.value(&FROM)?.map(|from| address::source(from, "")), arguments.value(&TABLES)?)
+            }
+        };
+        let refused = |cause| Stop::Message(format!("nothing was changed: {}: {cause}", part.name));
+        let new = end
+            .transpose()
+            .and_then(|end| updated(&old, end, tables, &chosen[usize::from(part.is_sink())]))
+            .map_err(refused)?;
+        if new == old {
+            continue;
+        }
+
+        let mut config = ConnectorConfig::default().with_name(&part.name);
+        config.settings = new;
+        if tables.is_some()
+            && let Some(list) = qualified(worker, &config).await?
+        {
+            config.settings.insert(TABLE_LIST.to_owned(), list.into());
+        }
+
+        let problems = create::problems(worker, &config).await?;
+        if !problems.is_empty() {
+            return Err(refused(problems.join("; ")));
+        }
+        has_new_target |= part.is_sink() && target(&old) != target(&config.settings);
+        changes.push((path, config));
+    }
+
+    if changes.is_empty() {
+        writeln!(console.out(), "Nothing has changed.")?;
+    }
+    for (path, config) in changes {
+        worker.ask("PUT", &path, Some(&config.settings.into())).await?;
+        writeln!(console.out(), "{}: updated", config.name)?;
+    }
+    if has_new_target {
+        snapshot::snapshot(worker, arguments, console, &parts[0].name, &[".*"]).await?;
+    }
+    Ok(())
+}
+
+fn target(settings: &Settings) -> [Option<&str>; TARGET.len()] {
+    TARGET.map(|key| settings.get(key)?.as_str()?.split('?').next())
+}
+
+/// A setting with an empty value is removed.
+fn updated(
+    old: &Settings,
+    end: Option<End>,
+    tables: Option<&str>,
+    chosen: &[&str],
+) -> Result<Settings, String> {
+    let text = |key: &str| old.get(key).and_then(Value::as_str);
+    let mut new = old.clone();
+    let mut words = Vec::new();
+    if let Some(end) = end {
+        if ConnectorConfig::of_kind("", end.kind).class() != text("connector.class") {
+            return Err("the address is of another kind of system: create another pipeline".to_owned());
+        }
+        new.remove("database.port");
+        words = end.settings;
+    }
+    if let Some(tables) = tables {
+        let key = if old.contains_key("mongodb.connection.string") { "collection" } else { "table" };
+        words.push(format!(
+            "{key}.include.list={}",
+            address::table_list(tables, text(DATABASE[1]).unwrap_or("public"))
+        ));
+    }
+
+    for word in words.iter().map(String::as_str).chain(chosen.iter().copied()) {
+        match word.split_once('=').ok_or("each setting has the form KEY=VALUE")? {
+            (key, "") => new.remove(key),
+            (key, value) => new.insert(key.to_owned(), value.into()),
+        };
+    }
+    if DATABASE
+        .iter()
+        .any(|key| new.get(*key) != old.get(*key) && !chosen.iter().any(|word| word.starts_with(key)))
+    {
+        return Err("the address names another database: create another pipeline".to_owned());
+    }
+    Ok(new)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn after(from: &str, tables: Option<&str>, chosen: &[&str]) -> Result<Value, String> {
+        let old = json!({
+            "connector.class": "io.debezium.connector.postgresql.PostgresConnector",
+            "database.dbname": "shop", "database.port": "6432", "database.password": "old", "slot.name": "own", "table.include.list": "public.a",
+        });
+        updated(old.as_object().unwrap(), address::source(from, "").ok(), tables, chosen).map(Value::from)
+    }
+
+    #[test]
+    fn new_address_keeps_the_other_settings() {
+        let new = after("postgres://me:new@db/shop", None, &[]).unwrap();
+        let keys = ["database.password", "database.port", "slot.name", "table.include.list"];
+        assert_eq!(keys.map(|key| new[key].as_str()), [Some("new"), None, Some("own"), Some("public.a")]);
+    }
+
+    #[test]
+    fn tables_and_settings_change() {
+        let new = after("", Some("a, b"), &["slot.name="]).unwrap();
+        assert_eq!(
+            (&new["table.include.list"], &new["slot.name"]),
+            (&json!("public.a,public.b"), &Value::Null)
+        );
+    }
+
+    #[test]
+    fn another_source_is_refused() {
+        for from in ["postgres://db/other", "mysql://db/shop"] {
+            assert!(after(from, None, &[]).unwrap_err().contains("another pipeline"));
+        }
+    }
+}
