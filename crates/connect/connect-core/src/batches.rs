@@ -12,6 +12,11 @@ use crate::{RefusedDelivery, Work};
 /// is left, and at last [`Sink::flush`](crate::Sink::flush), which writes nothing and may be called at any time. Each offset is
 /// committed with a [`note`](Self::note), which the next task gets by [`recall`](Self::recall).
 pub trait Batches: Send {
+    /// The partitions whose tables could not follow a written batch, and need new snapshots. It comes before each commit.
+    fn take_stale(&mut self) -> Vec<(ByteString, i32)> {
+        Vec::new()
+    }
+
     /// The longest time between two flushes.
     fn interval(&self) -> Duration;
 

@@ -490,6 +490,7 @@ impl Writing {
             letters.flush().await?;
         }
         let mut done = self.sink.flush().await?;
+        Box::pin(self.store_stale()).await?;
         for (partition, offset) in &mut done {
             *offset = self.pipeline.shifts.undo(partition, *offset);
         }

@@ -5,6 +5,7 @@
 
 mod client;
 mod debezium;
+mod keyless;
 pub mod keys;
 mod rows;
 mod sums;

@@ -9,9 +9,42 @@ use super::rows;
 use super::target::ClickHouse;
 use super::types::{quoted, spelling};
 use crate::tables::names::{listed, literal};
-use crate::tables::{Compared, Hashing, Row};
+use crate::tables::{Column, Compared, Hashing, Row};
+
+/// An expression for the table `t` with these rows.
+pub(super) fn inline_table<'a>(columns: &[Column], rows: impl IntoIterator<Item = &'a Row>) -> String {
+    let mut lines = Vec::new();
+    for row in rows {
+        lines.push(b'{');
+        rows::write_members(&mut lines, columns, &row.cells);
+        lines.extend(b"}\n");
+    }
+
+    let mut data = String::new();
+    for byte in lines {
+        match byte {
+            b'\\' | b'\'' | 0x80.. => _ = write!(data, "\\x{byte:02x}"),
+            _ => data.push(byte.into()),
+        }
+    }
+
+    let structure =
+        listed(columns.iter().map(|column| format!("{} {}", quoted(&column.name), spelling(column))));
+    format!("format(JSONEachRow, {}, '{data}') AS t", literal(&structure))
+}
 
 impl ClickHouse {
+    /// Runs a query that may have an [`inline_table`].
+    pub(super) async fn query_inline(&self, statement: &str) -> Result<Vec<Vec<String>>, TaskError> {
+        let size = (statement.len() + 1).to_string();
+        let settings = [
+            ("max_query_size", &*size),
+            ("max_ast_elements", "1000000"),
+            ("date_time_input_format", "best_effort"),
+        ];
+        self.client.query_with(statement, &settings).await
+    }
+
     /// `select` is a statement about `$rows`, which has the range, the key and the hash of each row.
     async fn sums(&self, compared: &Compared, select: &str, from: &str) -> Result<Vec<RowSum>, TaskError> {
         let text = |places: &[usize]| {
@@ -24,13 +57,7 @@ impl ClickHouse {
             text(&compared.places)
         );
         let statement = select.replacen("$rows", &rows, 1);
-        let size = (statement.len() + 1).to_string();
-        let settings = [
-            ("max_query_size", &*size),
-            ("max_ast_elements", "1000000"),
-            ("date_time_input_format", "best_effort"),
-        ];
-        let rows = self.client.query_with(&statement, &settings).await?;
+        let rows = self.query_inline(&statement).await?;
         let sums = rows.iter().map(|row| RowSum::read(row)).collect::<Option<_>>();
         sums.ok_or_else(|| TaskError::retriable("ClickHouse answers with no checksums".to_owned()))
     }
@@ -40,21 +67,7 @@ const ROWS: &str = "SELECT _ottla_r, _ottla_k, 1, _ottla_h FROM $rows";
 
 impl Hashing for ClickHouse {
     fn of_rows<'a>(&'a mut self, compared: &'a Compared, rows: &'a [Row]) -> Work<'a, Vec<RowSum>> {
-        let (columns, mut lines, mut data) = (&compared.table.columns, Vec::new(), String::new());
-        for row in rows {
-            lines.push(b'{');
-            rows::write_members(&mut lines, columns, &row.cells);
-            lines.extend(b"}\n");
-        }
-        for byte in lines {
-            match byte {
-                b'\\' | b'\'' | 0x80.. => _ = write!(data, "\\x{byte:02x}"),
-                _ => data.push(byte.into()),
-            }
-        }
-        let structure =
-            listed(columns.iter().map(|column| format!("{} {}", quoted(&column.name), spelling(column))));
-        let from = format!("format(JSONEachRow, {}, '{data}') AS t", literal(&structure));
+        let from = inline_table(&compared.table.columns, rows);
         Box::pin(async move { self.sums(compared, ROWS, &from).await })
     }
 

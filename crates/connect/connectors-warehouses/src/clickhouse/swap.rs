@@ -5,7 +5,7 @@ use ottla_connect_core::{TaskError, Work};
 use super::target::{ClickHouse, creation};
 use super::types::quoted;
 use crate::tables::names::literal;
-use crate::tables::{FRESH, Replacing, Table};
+use crate::tables::{FRESH, Partition, Replacing, Table};
 
 /// The comments of the sink's tables, before the name of their topic.
 const CREATED: &str = "Created by Ottla for ";
@@ -79,7 +79,30 @@ impl Replacing for ClickHouse {
         })
     }
 
+    fn removes_equal_rows(&self, _: &Table) -> bool {
+        true
+    }
+
+    fn take_stale(&mut self) -> Vec<Partition> {
+        std::mem::take(&mut self.stale)
+    }
+
+    fn feeds_views<'a>(&'a mut self, table: &'a str) -> Work<'a, bool> {
+        Box::pin(async move {
+            if !self.feeds_views.contains_key(table) {
+                let [database, name] = [&self.client.database, table].map(literal);
+                let query = format!(
+                    "SELECT 1 FROM system.tables WHERE database = {database} AND name = {name} AND notEmpty(dependencies_table)"
+                );
+                let found = self.client.query(&query).await?;
+                self.feeds_views.insert(table.to_owned(), !found.is_empty());
+            }
+            Ok(self.feeds_views[table])
+        })
+    }
+
     fn discard<'a>(&'a mut self, fresh: &'a str) -> Work<'a, ()> {
+        self.feeds_views.remove(fresh.trim_end_matches(FRESH));
         Box::pin(async move {
             match self.comment(fresh).await?.as_deref().map(owner) {
                 None => Ok(()),

@@ -9,14 +9,14 @@ use ottla_connect_data::SinkRecord;
 
 use super::client::{BadRow, Client};
 use super::types::{self, Years, quoted, spelling};
-use super::{debezium, keys, rows, swap};
+use super::{debezium, keyless, keys, rows, swap};
 use crate::tables::names::{TopicTables, listed, literal, plain, split_type};
 use crate::tables::service::Purpose;
 use crate::tables::settings::{EVOLVES, NAMES};
 use crate::tables::warehouse::Warehouse;
 use crate::tables::{
-    Abilities, Alteration, Batch, Cell, Change, Column, FRESH, Hashing, Mode, Outcome, Replacing, Table,
-    TableSettings, Target, Type,
+    Abilities, Alteration, Batch, Cell, Change, Column, FRESH, Hashing, Mode, Outcome, Partition, Replacing,
+    Table, TableSettings, Target, Type,
 };
 
 /// The columns that the sink fills in its own tables with a key.
@@ -59,6 +59,10 @@ pub(super) struct ClickHouse {
     /// Whether the server has the setting [`NESTING`], which came with 26.4.
     pub(super) can_separate_arrays: bool,
     pub(super) engines: HashMap<String, Engine>,
+    /// See [`Replacing::feeds_views`]. A table is looked up once for each snapshot.
+    pub(super) feeds_views: HashMap<String, bool>,
+    /// See [`Replacing::take_stale`].
+    pub(super) stale: Vec<Partition>,
     warnings: Warnings,
 }
 
@@ -100,6 +104,10 @@ impl Engine {
         let version = version.filter(|_| !has_own_version);
         let deleted = columns.next().filter(|_| version.is_some());
         Self { name: name.to_owned(), drops_repeats, version, deleted, has_own_version, ..Self::default() }
+    }
+
+    pub(super) fn has_replicas(&self) -> bool {
+        self.name.starts_with("Replicated") || self.name.starts_with("Shared")
     }
 
     pub(super) fn replaces(&self) -> bool {
@@ -169,13 +177,15 @@ impl ClickHouse {
             years: Years::From1900To2299,
             can_separate_arrays: false,
             engines: HashMap::new(),
+            feeds_views: HashMap::new(),
+            stale: Vec::new(),
             warnings: context.warnings.clone(),
         };
         Ok((target, settings))
     }
 
     /// Inserts the rows of batches at once. Returns the batch and the row that ClickHouse refuses, if any.
-    async fn insert(
+    pub(super) async fn insert(
         &self,
         table: &Table,
         batches: &[&Batch],
@@ -212,6 +222,27 @@ impl ClickHouse {
             .flat_map(|(place, batch)| batch.rows.iter().map(move |row| (place, row.offset)));
         let (place, offset) = rows.nth(index).ok_or_else(|| TaskError::retriable(cause.clone()))?;
         Ok(Some((place, offset, cause)))
+    }
+
+    async fn write_with_removals(&mut self, table: &Table, batch: &Batch) -> Result<Outcome, TaskError> {
+        let (rows, removed) = keyless::net(&batch.rows);
+        let added = Batch { rows, partition: batch.partition.clone(), handle: String::new(), ..*batch };
+        let outcome = self.write_one(table, &added).await?;
+
+        if outcome == Outcome::Stored {
+            let removal = self.remove(table, batch, &removed).await;
+            if let Err(TaskError::Again { cause, .. } | TaskError::Stop(cause)) = &removal {
+                self.warnings.condition(
+                    format!("removal:{}", table.name),
+                    format!("rows of {} cannot be deleted, which costs a new snapshot: {cause}", table.name),
+                );
+            }
+            match removal {
+                Ok(true) => self.warnings.end_condition(&format!("removal:{}", table.name)),
+                _ => self.stale.push(batch.partition.clone()),
+            }
+        }
+        Ok(outcome)
     }
 
     async fn write_one(&self, table: &Table, batch: &Batch) -> Result<Outcome, TaskError> {
@@ -378,6 +409,16 @@ impl Target for ClickHouse {
         Box::pin(async { adopted })
     }
 
+    fn handle<'a>(&'a mut self, table: &'a Table, batch: &'a Batch) -> Work<'a, String> {
+        Box::pin(async move {
+            Ok(if keyless::has_removals(table, batch) {
+                self.removal_handle(table, batch).await
+            } else {
+                String::new()
+            })
+        })
+    }
+
     fn write<'a>(&'a mut self, table: &'a Table, batches: &'a [&'a Batch]) -> Work<'a, Vec<Outcome>> {
         Box::pin(async move {
             // Versions make repeats harmless, so all partitions can share one part.
@@ -388,7 +429,10 @@ impl Target for ClickHouse {
             }
             let mut outcomes = Vec::new();
             for batch in batches {
-                outcomes.push(self.write_one(table, batch).await?);
+                outcomes.push(match keyless::has_removals(table, batch) {
+                    true => self.write_with_removals(table, batch).await?,
+                    false => self.write_one(table, batch).await?,
+                });
             }
             Ok(outcomes)
         })

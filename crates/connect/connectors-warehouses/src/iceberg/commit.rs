@@ -18,6 +18,9 @@ use super::snapshot::{Contents, Draft};
 use super::upserts::{Upserts, table_file};
 use crate::tables::Partition;
 
+/// A member beside the partitions of a topic: the table lacked a row that a record deletes. A swap replaces it with the offsets.
+const STALE: &str = "stale";
+
 const ATTEMPTS_MAX: u32 = 12;
 
 /// The files and offsets of a commit.
@@ -54,9 +57,13 @@ impl Offsets {
             Ok(offsets) => Ok(Self(json!(offsets))),
             Err(error) => {
                 Err(remote
-                    .stop(&format!("its property {property} has no offsets: {error}; mend or remove it")))
+                    .stop(&format!("its property {property} has no offsets: {error}; fix or remove it")))
             }
         }
+    }
+
+    pub(super) fn is_stale(&self, (topic, _): &Partition) -> bool {
+        !self.0[&**topic][STALE].is_null()
     }
 
     pub(super) fn next(&self, (topic, partition): &Partition) -> Option<i64> {
@@ -82,7 +89,7 @@ impl Commit<'_> {
                 doubtful.remove(taken);
                 break;
             }
-            let offsets = Offsets::of(remote)?;
+            let mut offsets = Offsets::of(remote)?;
             if let Some(((topic, partition), _)) =
                 self.moves.iter().find(|(partition, moved)| offsets.next(partition) != moved.from)
             {
@@ -113,6 +120,11 @@ impl Commit<'_> {
                     continue;
                 }
             };
+            if let Some(upserts) = &upserts
+                && upserts.lacks_rows().await?
+            {
+                self.moves.keys().for_each(|(topic, _)| offsets.0[&**topic][STALE] = 1.into());
+            }
             failure = self.send(remote, snapshot, offsets).await?;
             let Some(TaskError::Again { after, .. }) = &failure else {
                 if let Some(upserts) = upserts {

@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::avro::Datum;
 use super::bits::Bits;
 use super::reader::Extract;
-use super::runs::{Entry, Runs};
+use super::runs::{Cursor, Entry, Runs};
 use super::scalar::Scalar;
 use super::scratch::Scratch;
 
@@ -60,6 +60,17 @@ pub(super) struct Deletes {
     pub(super) files: Vec<(Arc<TableFile>, bool)>,
     /// The key of an entry is [`position`].
     pub(super) rows: Runs,
+    /// Whether a deletion in a table without a key has found no row.
+    pub(super) lacks_rows: bool,
+}
+
+/// What a change does to the rows that have its hash.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Matching {
+    /// It replaces or deletes them all.
+    Key,
+    /// The hash is that of all columns. A row joins them, and a deletion removes one.
+    Values,
 }
 
 /// Orders rows by the place of their file in [`Deletes::files`], and then by their number.
@@ -126,7 +137,12 @@ impl KeyIndex {
     }
 
     /// The rows that changes replace or delete, also among their own. The `file` of a change is a place in `files`, or [`NO_FILE`].
-    pub(super) fn resolve(&mut self, changes: &mut Runs, files: &[Arc<TableFile>]) -> io::Result<Deletes> {
+    pub(super) fn resolve(
+        &mut self,
+        changes: &mut Runs,
+        files: &[Arc<TableFile>],
+        matching: Matching,
+    ) -> io::Result<Deletes> {
         let known = self.rows.files.iter().map(|(number, indexed)| (&indexed.file, *number));
         let mut all: Vec<_> = known
             .chain(files.iter().zip(self.next_number..))
@@ -140,13 +156,24 @@ impl KeyIndex {
         let mut deletes = Deletes {
             files: all.into_iter().map(|(file, _)| (file, false)).collect(),
             rows: Runs::new(&self.scratch),
+            lacks_rows: false,
         };
         let mut delete = |entry: Entry| {
             let place = places[&entry.file];
             deletes.files[place].1 = true;
             deletes.rows.push(Entry { key: position(place, entry.row), ..entry })
         };
-        let (mut changes, mut stored) = (changes.cursor()?, self.entries.cursor()?);
+        let mut stored = self.entries.cursor()?;
+        if matching == Matching::Values {
+            let mut unmatched =
+                remove_stored(changes, &mut stored, &mut self.rows, &self.scratch, &mut delete)?;
+            deletes.lacks_rows = !remove_written(&mut unmatched, changes, |entry| {
+                delete(Entry { file: self.next_number + entry.file, ..entry })
+            })?;
+            return Ok(deletes);
+        }
+
+        let mut changes = changes.cursor()?;
         while let Some(mut change) = changes.next()? {
             stored.seek(change.key)?;
             while let Some(entry) = stored.next_up_to(change.key)? {
@@ -207,6 +234,45 @@ impl KeyIndex {
     fn add(&mut self, entry: Entry) -> io::Result<()> {
         self.entries.push_and_sift(entry, &mut |entry| self.rows.is_live(entry))
     }
+}
+
+/// Deletes a stored row for each deletion among the changes, and returns those that find none.
+fn remove_stored(
+    changes: &mut Runs,
+    stored: &mut Cursor<'_>,
+    rows: &mut Rows,
+    scratch: &Scratch,
+    mut delete: impl FnMut(Entry) -> io::Result<()>,
+) -> io::Result<Runs> {
+    let mut unmatched = Runs::new(scratch);
+    let mut changes = changes.cursor()?;
+    while let Some(change) = changes.next()? {
+        if change.file == NO_FILE {
+            match stored.find(change.key, &mut |entry| rows.is_live(entry))? {
+                Some(entry) => delete(entry)?,
+                None => unmatched.push(change)?,
+            }
+        }
+    }
+    Ok(unmatched)
+}
+
+/// Deletes a row of the changes for each of these deletions, and returns whether each has found one.
+fn remove_written(
+    deletions: &mut Runs,
+    changes: &mut Runs,
+    mut delete: impl FnMut(Entry) -> io::Result<()>,
+) -> io::Result<bool> {
+    let mut deletions = deletions.cursor()?;
+    let mut written = changes.cursor()?;
+    let mut has_all = true;
+    while let Some(deletion) = deletions.next()? {
+        match written.find(deletion.key, &mut |entry| Ok(entry.file != NO_FILE))? {
+            Some(entry) => delete(entry)?,
+            None => has_all = false,
+        }
+    }
+    Ok(has_all)
 }
 
 impl Rows {

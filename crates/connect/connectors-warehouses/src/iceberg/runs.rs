@@ -139,6 +139,17 @@ impl Cursor<'_> {
         Ok(Some(entry))
     }
 
+    /// The next entry with this key that `wants` takes.
+    pub(super) fn find(&mut self, key: u128, wants: &mut Sieve<'_>) -> io::Result<Option<Entry>> {
+        self.seek(key)?;
+        while let Some(entry) = self.next_up_to(key)? {
+            if wants(entry)? {
+                return Ok(Some(entry));
+            }
+        }
+        Ok(None)
+    }
+
     /// Skips the entries with lower keys.
     pub(super) fn seek(&mut self, key: u128) -> io::Result<()> {
         self.0.iter_mut().try_for_each(|source| source.seek(key))

@@ -12,7 +12,7 @@ use super::commit::{Commit, Move, Offsets, paths, pause};
 use super::data_file::OpenFile;
 use super::expiry::expire;
 use super::fresh;
-use super::index::{NO_FILE, hash};
+use super::index::{Matching, NO_FILE, hash};
 use super::manifest::DATA;
 use super::metadata::MAIN;
 use super::partitioning::Spec;
@@ -40,6 +40,11 @@ pub(super) struct TableWriter {
     /// The offsets that the table had when this task last read or wrote them.
     positions: HashMap<Partition, Option<i64>>,
     pending: Pending,
+
+    /// What has been committed, and not yet reported.
+    pub(super) stored: Vec<Stored>,
+    /// See [`Replacing::take_stale`](crate::tables::Replacing::take_stale).
+    pub(super) stale: Vec<Partition>,
 }
 
 /// What the next commit has.
@@ -72,6 +77,8 @@ impl TableWriter {
             upserts: None,
             positions: HashMap::new(),
             pending: Pending::default(),
+            stored: Vec::new(),
+            stale: Vec::new(),
         })
     }
 
@@ -148,16 +155,43 @@ impl TableWriter {
                 .stop(&format!("its key has {}, a list, map or struct: set other id-columns", nested.name)));
         }
         if !key.is_empty() && self.upserts.is_none() {
-            self.upserts = Some(Upserts::new(key, &self.remote.settings.scratch)?);
+            self.upserts = Some(Upserts::new(key, Matching::Key, &self.remote.settings.scratch)?);
         }
         Ok(())
     }
 
     pub(super) async fn position(&mut self, partition: &Partition) -> Result<Option<i64>, TaskError> {
         self.remote.reload().await?;
-        let next = Offsets::of(&self.remote)?.next(partition);
+        let offsets = Offsets::of(&self.remote)?;
+        self.stale.extend(offsets.is_stale(partition).then(|| partition.clone()));
+
+        let next = offsets.next(partition);
         self.positions.insert(partition.clone(), next);
         Ok(next)
+    }
+
+    /// A table without a key gets an index of whole rows at its first deletion, and loses it when its columns change.
+    pub(super) async fn prepare_removals(
+        &mut self,
+        batches: &[&Batch],
+        warnings: &Warnings,
+    ) -> Result<(), TaskError> {
+        let removes = batches.iter().flat_map(|batch| &batch.rows).any(|row| row.is_deletion);
+        if self.upserts.as_ref().map_or(!removes, |upserts| upserts.key == self.schema.fields) {
+            return Ok(());
+        }
+
+        // The new index learns of the pending rows from their files.
+        self.commit(warnings).await?;
+        let new = || {
+            Upserts::new(
+                self.schema.fields.iter().filter(|field| field.kind.parts().is_empty()).cloned().collect(),
+                Matching::Values,
+                &self.remote.settings.scratch,
+            )
+        };
+        self.upserts = removes.then(new).transpose()?;
+        Ok(())
     }
 
     pub(super) async fn write(&mut self, table: &Table, batches: &[&Batch]) -> Result<(), TaskError> {
@@ -201,10 +235,16 @@ impl TableWriter {
 
     /// For upserts the key of each row, as yet without a file.
     fn changes(&self, table: &Table, rows: &[&Row]) -> Result<Vec<Entry>, String> {
-        if self.upserts.is_none() {
-            return Ok(Vec::new());
-        }
-        let (places, mut values, mut buffer) = (table.key_places(), Vec::new(), Vec::new());
+        let places = match self.upserts.as_ref().map(|upserts| upserts.matching) {
+            None => return Ok(Vec::new()),
+            Some(Matching::Key) => table.key_places(),
+            Some(Matching::Values) => {
+                (0..table.columns.len()).filter(|place| !table.columns[*place].kind.is_nested()).collect()
+            }
+        };
+
+        let mut values = Vec::new();
+        let mut buffer = Vec::new();
         let mut changes = Vec::with_capacity(rows.len());
         for row in rows {
             for place in &places {
@@ -294,9 +334,9 @@ impl TableWriter {
     }
 
     /// Commits what is pending.
-    pub(super) async fn commit(&mut self, warnings: &Warnings) -> Result<Vec<Stored>, TaskError> {
+    pub(super) async fn commit(&mut self, warnings: &Warnings) -> Result<(), TaskError> {
         if self.pending.moves.is_empty() {
-            return Ok(Vec::new());
+            return Ok(());
         }
         self.upload_all().await?;
         let Pending { truncates, files, moves, .. } = std::mem::take(&mut self.pending);
@@ -307,6 +347,9 @@ impl TableWriter {
             upserts.forget_changes().await?;
         }
         self.positions.extend(moves.iter().map(|(partition, moved)| (partition.clone(), Some(moved.to))));
+        let offsets = Offsets::of(&self.remote)?;
+        self.stale.extend(moves.keys().filter(|partition| offsets.is_stale(partition)).cloned());
+
         let newest = &self.remote.metadata.specs[0];
         if newest.paths(&self.schema) == newest.paths(self.remote.metadata.schema()) {
             self.spec = newest.clone();
@@ -319,9 +362,11 @@ impl TableWriter {
                 format!("old snapshots of {table} do not expire: {cause}; if others expire them, set ottla.iceberg.expire=false"),
             ),
         }
-        Ok(moves
-            .into_iter()
-            .map(|(partition, moved)| Stored { table: table.clone(), partition, last: moved.to - 1 })
-            .collect())
+        self.stored.extend(moves.into_iter().map(|(partition, moved)| Stored {
+            table: table.clone(),
+            partition,
+            last: moved.to - 1,
+        }));
+        Ok(())
     }
 }

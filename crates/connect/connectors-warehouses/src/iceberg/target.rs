@@ -220,6 +220,10 @@ impl Target for Iceberg {
 
     fn write<'a>(&'a mut self, table: &'a Table, batches: &'a [&'a Batch]) -> Work<'a, Vec<Outcome>> {
         Box::pin(async move {
+            if table.key.is_empty() {
+                let warnings = self.warnings.clone();
+                self.table(&table.name)?.prepare_removals(batches, &warnings).await?;
+            }
             self.table(&table.name)?.write(table, batches).await?;
             Ok(vec![Outcome::Pending; batches.len()])
         })
@@ -229,7 +233,8 @@ impl Target for Iceberg {
         Box::pin(async move {
             let mut stored = Vec::new();
             for writer in self.tables.values_mut().filter(|_| flush_mode != FlushMode::None) {
-                stored.extend(writer.commit(&self.warnings).await?);
+                writer.commit(&self.warnings).await?;
+                stored.append(&mut writer.stored);
             }
             Ok(stored)
         })
@@ -280,6 +285,14 @@ impl Replacing for Iceberg {
             }
             fresh::swap(remote).await
         })
+    }
+
+    fn removes_equal_rows(&self, table: &Table) -> bool {
+        table.columns.iter().all(|column| !column.kind.is_nested())
+    }
+
+    fn take_stale(&mut self) -> Vec<Partition> {
+        self.tables.values_mut().flat_map(|writer| writer.stale.drain(..)).collect()
     }
 
     fn discard<'a>(&'a mut self, fresh: &'a str) -> Work<'a, ()> {

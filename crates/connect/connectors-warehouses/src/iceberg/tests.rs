@@ -21,7 +21,7 @@ use super::schema::{Field, Kind, elements};
 use super::settings::Settings;
 use super::target::Iceberg;
 use crate::tables::service::Purpose;
-use crate::tables::{Alteration, Batch, Cell, Column, FlushMode, Row, Table, Target, Type};
+use crate::tables::{Alteration, Batch, Cell, Column, FlushMode, Replacing, Row, Table, Target, Type};
 
 const NAME: &str = "shop.orders";
 
@@ -264,14 +264,15 @@ struct Task {
 }
 
 impl Task {
-    /// Writes a batch such as `1a 2-`, where a minus deletes. A `!` at its start truncates.
+    /// Writes a batch such as `1a 2-`, where a minus deletes by key, and `~1a` by values. A `!` at its start truncates.
     async fn write(&mut self, changes: &str) {
         let first = self.next;
         let row = |(offset, change): (i64, &str)| {
-            let (id, state) = change.split_at(change.len() - 1);
+            let values = change.trim_start_matches('~');
+            let (id, state) = values.split_at(values.len() - 1);
             let mut cells = vec![Cell::Integer(id.parse().unwrap()), Cell::Text(state.to_owned())];
             cells.resize(self.table.columns.len(), Cell::Null);
-            Row { offset, is_deletion: state == "-", cells }
+            Row { offset, is_deletion: state == "-" || change.starts_with('~'), cells }
         };
         let rows: Vec<_> =
             (first..).zip(changes.trim_start_matches('!').split_whitespace()).map(row).collect();
@@ -532,4 +533,19 @@ fn tables_of_a_record() {
     ];
     assert_eq!(tables("t", &expressions), "a.y");
     assert!(settings(&expressions[..3]).is_err(), "a.y would get nothing");
+}
+
+#[tokio::test]
+async fn a_deletion_without_a_key_removes_one_equal_row_or_marks_the_table() {
+    let lake = Lake::new();
+    let mut task = lake.task(0, &[], &[]).await;
+    task.write("1a 1a 1a 1b").await;
+    task.write("~1a 2a 2a ~2a").await;
+    assert_eq!(task.target.settle(FlushMode::Due).await.unwrap().len(), 2);
+    task.commit("~1a ~2a").await;
+    assert_eq!((lake.rows(), task.target.take_stale().len()), ("1a 1b".to_owned(), 0));
+
+    task.commit("~2a").await;
+    assert_eq!(task.target.take_stale().len(), 1);
+    assert_eq!(lake.task(0, &[], &[]).await.target.take_stale().len(), 1, "the next task learns of it, too");
 }

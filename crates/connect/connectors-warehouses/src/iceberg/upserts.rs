@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use super::avro::Datum;
 use super::columns::Layout;
 use super::data_file::{DELETED_PATH, DELETED_ROW, OpenFile};
-use super::index::{Deletes, KeyIndex, TableFile, position};
+use super::index::{Deletes, KeyIndex, Matching, TableFile, position};
 use super::manifest::{DATA, DELETES, Manifest, file};
 use super::reader::{Extract, unreadable};
 use super::remote::Remote;
@@ -26,7 +26,8 @@ const GROUP_BYTES: usize = 2 << 20;
 /// What a task knows about the keys of a table.
 pub(super) struct Upserts {
     /// The columns of the key.
-    key: Vec<Field>,
+    pub(super) key: Vec<Field>,
+    pub(super) matching: Matching,
     scratch: Scratch,
     /// Only [`Self::on_disk`] locks it.
     disk: Arc<Mutex<Disk>>,
@@ -54,11 +55,12 @@ pub(super) fn delete_fields() -> [Field; 2] {
 }
 
 impl Upserts {
-    pub(super) fn new(key: Vec<Field>, scratch: &Scratch) -> Result<Self, TaskError> {
+    pub(super) fn new(key: Vec<Field>, matching: Matching, scratch: &Scratch) -> Result<Self, TaskError> {
         let index = KeyIndex::new(scratch).map_err(|error| scratch.failed(&error))?;
         let disk = Arc::new(Mutex::new(Disk { index, changes: Runs::new(scratch), deletes: None }));
         Ok(Self {
             key,
+            matching,
             scratch: scratch.clone(),
             disk,
             snapshot: None,
@@ -196,8 +198,9 @@ impl Upserts {
         files: &[Arc<TableFile>],
     ) -> Result<Vec<(i32, Datum)>, TaskError> {
         let files = files.to_vec();
+        let matching = self.matching;
         let partitions = self.on_own_disk(move |disk| {
-            let deletes = disk.deletes.insert(disk.index.resolve(&mut disk.changes, &files)?);
+            let deletes = disk.deletes.insert(disk.index.resolve(&mut disk.changes, &files, matching)?);
             Ok(partitions(&deletes.files))
         });
         let layout = Arc::new(Layout::new(&delete_fields()).map_err(TaskError::Stop)?);
@@ -217,6 +220,11 @@ impl Upserts {
             written.push((sample.spec, described));
         }
         Ok(written)
+    }
+
+    /// See [`Deletes::lacks_rows`].
+    pub(super) async fn lacks_rows(&self) -> Result<bool, TaskError> {
+        self.on_own_disk(|disk| Ok(disk.deletes.as_ref().is_some_and(|deletes| deletes.lacks_rows))).await
     }
 
     /// The last attempt has made this snapshot. The index takes its keys without reading the files again.

@@ -37,14 +37,14 @@ pub(crate) struct Batch {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Row {
     pub(crate) offset: i64,
-    /// Then only the key's cells have values.
+    /// Then only the key's cells have values, or all if the table has no key.
     pub(crate) is_deletion: bool,
     /// One for each column of the table, in that order.
     pub(crate) cells: Vec<Cell>,
 }
 
 impl Row {
-    fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         ROW_BYTES + self.cells.iter().map(Cell::bytes).sum::<usize>()
     }
 
@@ -111,9 +111,9 @@ impl OpenBatch {
     /// Takes the rows with these ascending offsets out of a sealed batch. Returns whether it had them all.
     pub(super) fn remove(&mut self, offsets: &[i64]) -> bool {
         let rows = &mut self.batch.rows;
-        let count = rows.len();
+        let had_all =
+            offsets.iter().all(|offset| rows.binary_search_by_key(offset, |row| row.offset).is_ok());
         rows.retain(|row| offsets.binary_search(&row.offset).is_err());
-        let had_all = count - rows.len() == offsets.len();
         rows.extend(offsets.iter().filter_map(|offset| self.replaced.remove(offset)));
         rows.sort_by_key(|row| row.offset);
         had_all

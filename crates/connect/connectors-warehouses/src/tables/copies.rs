@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use ottla_connect_core::{CopyRoute, Destination, TaskError, TroubleKind};
 use ottla_connect_data::{SinkRecord, Value};
+use ottla_debezium::envelope::member;
 
 use super::change::{self, Action, Change, DOCUMENT_ID, Field};
 use super::column::{Column, Table, Type};
@@ -85,8 +86,40 @@ impl Writer {
         Ok(Destination::Fresh(name.clone()))
     }
 
+    /// Adds a change for the fresh table, and for the old one if that feeds views.
+    pub(super) async fn add_during_copy(
+        &mut self,
+        name: &str,
+        record: &SinkRecord,
+        change: Change<'_>,
+    ) -> Result<(), Refusal> {
+        let operation = member(&record.record.value.value, "op").and_then(Value::as_str);
+        let is_insert = operation == Some("c") || change.is_keyed && matches!(operation, Some("u" | "d"));
+        let feeds_views = match self.target.replacing().filter(|_| is_insert) {
+            Some(target) => target.feeds_views(name).await?,
+            None => false,
+        };
+        let for_views = feeds_views.then(|| change.clone());
+        self.add_change(&fresh_name(name), record, change).await?;
+
+        // The old table may be unable to hold the row, of which the swap warns.
+        if let Some(change) = for_views
+            && let Err(Refusal::Task(error)) = Box::pin(self.add_change(name, record, change)).await
+        {
+            return Err(error.into());
+        }
+        Ok(())
+    }
+
     pub(super) async fn swap_copy(&mut self, name: &str) -> Result<bool, TaskError> {
         let Some(target) = self.target.replacing() else { return Ok(false) };
+        if target.feeds_views(name).await? {
+            let text = format!(
+                "a new snapshot has replaced {name}, whose materialized views have not seen the rows of the snapshot: if the table had missed changes, rebuild the views"
+            );
+            self.warnings.incident(format!("{name}:views"), text);
+        }
+
         let is_swapped = target.swap(name, &fresh_name(name)).await?;
         [name, &fresh_name(name)].into_iter().for_each(|name| self.forget(name));
         self.warnings.end_incidents(format!("*:{name}"));

@@ -11,6 +11,7 @@ mod column;
 mod convert;
 mod copies;
 pub(crate) mod json;
+mod keyless;
 mod lane;
 mod meaning;
 pub(crate) mod names;

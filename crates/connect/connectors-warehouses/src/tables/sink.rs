@@ -15,7 +15,7 @@ use super::batch::{Batch, Partition};
 use super::lane::Lane;
 use super::settings::{Mode, TableSettings};
 use super::sums::TableSums;
-use super::target::{Abilities, FlushMode, Outcome, Stored, Target};
+use super::target::{Abilities, FlushMode, Outcome, Replacing, Stored, Target};
 use super::writer::{Refusal, Writer};
 
 /// The longest time between two flushes.
@@ -281,6 +281,10 @@ impl Batches for TableSink {
 
     fn read_up_to(&mut self, partition: &Partition, offset: i64) {
         self.writer.lanes.get_mut(partition).into_iter().for_each(|lane| lane.read_up_to(offset));
+    }
+
+    fn take_stale(&mut self) -> Vec<Partition> {
+        self.writer.target.replacing().map(Replacing::take_stale).unwrap_or_default()
     }
 
     fn take_found_positions(&mut self) -> Vec<FoundPosition> {

@@ -130,6 +130,24 @@ pub(crate) trait Replacing: Send {
 
     /// Drops a fresh table if it is there.
     fn discard<'a>(&'a mut self, fresh: &'a str) -> Work<'a, ()>;
+
+    /// Whether it takes deletions for this table without a key, which is its own. Each removes one row that has the same cells.
+    fn removes_equal_rows(&self, table: &Table) -> bool {
+        let _ = table;
+        false
+    }
+
+    /// The partitions whose tables could not follow such deletions since the last call. After a crash, it names them again if
+    /// their records come again.
+    fn take_stale(&mut self) -> Vec<Partition> {
+        Vec::new()
+    }
+
+    /// Whether views see only what is written to the table under this name, so that it needs the changes during a new snapshot, too.
+    fn feeds_views<'a>(&'a mut self, table: &'a str) -> Work<'a, bool> {
+        let _ = table;
+        Box::pin(async { Ok(false) })
+    }
 }
 
 /// What a target can do.

@@ -15,7 +15,7 @@ use super::cell::Cell;
 use super::change::{self, Action, Change, DOCUMENT_ID};
 use super::column::{Alteration, Column, Table, Type};
 use super::convert::Flaw;
-use super::copies::{FRESH, fresh_name, is_document};
+use super::copies::{FRESH, is_document};
 use super::lane::Lane;
 use super::row::{Layout, Reading, Rules};
 use super::settings::{Mode, TableSettings};
@@ -90,27 +90,41 @@ impl Writer {
         for name in names {
             let mut change = change::read(&self.settings, record)?;
             self.target.adapt(&name, record, &mut change)?;
-            let name = if self.route(record).is_fresh { fresh_name(&name) } else { name };
-            if change.action == Action::Nothing {
-                continue;
-            }
-            if !self.tables.contains_key(&name) {
-                match Box::pin(self.open(&name, record, &mut change)).await {
-                    Ok(true) => {}
-                    Ok(false) => continue,
-                    Err(Refusal::Task(error)) => return Err(self.trouble(&name, record, error)),
-                    Err(other) => return Err(other),
-                }
-            }
-            if !self.lanes[&record.original].positions.contains_key(&name) {
-                Box::pin(self.find_position(&name, record, &change)).await?;
-            }
-            if self.lanes[&record.original].positions[&name].is_none_or(|position| record.offset >= position)
-            {
-                self.apply(&name, record, change).await?;
+            match self.route(record).is_fresh {
+                _ if change.action == Action::Nothing => {}
+                true => self.add_during_copy(&name, record, change).await?,
+                false => self.add_change(&name, record, change).await?,
             }
         }
         Ok(())
+    }
+
+    pub(super) async fn add_change(
+        &mut self,
+        name: &str,
+        record: &SinkRecord,
+        mut change: Change<'_>,
+    ) -> Result<(), Refusal> {
+        if !self.tables.contains_key(name) {
+            match Box::pin(self.open(name, record, &mut change)).await {
+                Ok(true) => {}
+                Ok(false) => return Ok(()),
+                Err(Refusal::Task(error)) => return Err(self.trouble(name, record, error)),
+                Err(other) => return Err(other),
+            }
+        }
+
+        if !self.lanes[&record.original].positions.contains_key(name) {
+            Box::pin(self.find_position(name, record, &change)).await?;
+        }
+        if self.lanes[&record.original].positions[name].is_some_and(|position| record.offset < position) {
+            return Ok(());
+        }
+
+        let Some(removal) = self.removal(name, record, &change) else {
+            return self.apply(name, record, change).await;
+        };
+        Box::pin(self.apply_removal(name, record, change, removal)).await
     }
 
     /// The table cannot take the record. Only a new one helps against an error that would end the task for good.
@@ -255,7 +269,7 @@ impl Writer {
         Ok(())
     }
 
-    async fn apply(
+    pub(super) async fn apply(
         &mut self,
         name: &str,
         record: &SinkRecord,
@@ -328,7 +342,7 @@ impl Writer {
     }
 
     /// The row of a change, for which the table is altered as far as it can be.
-    async fn read(
+    pub(super) async fn read(
         &mut self,
         name: &str,
         record: &SinkRecord,
@@ -518,6 +532,6 @@ fn known<'a>(tables: &'a mut HashMap<String, KnownTable>, name: &str) -> &'a mut
     tables.get_mut(name).expect("the table was opened before")
 }
 
-fn lane<'a>(lanes: &'a mut BTreeMap<Partition, Lane>, partition: &Partition) -> &'a mut Lane {
+pub(super) fn lane<'a>(lanes: &'a mut BTreeMap<Partition, Lane>, partition: &Partition) -> &'a mut Lane {
     lanes.get_mut(partition).expect("the sink has found the lane before")
 }

@@ -16,8 +16,8 @@ use std::time::Duration;
 use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerRecord};
 use ottla_connect_core::{
-    COPY_HEADER, CopyMark, CopyRoute, CopyStep, Destination, REPEAT_HEADER, REQUESTED_REPEAT, SKIP_HEADER,
-    Sealing, TaskError, Trouble, TroubleKind, copy_step, rounded_rows,
+    Batches, COPY_HEADER, CopyMark, CopyRoute, CopyStep, Destination, REPEAT_HEADER, REQUESTED_REPEAT,
+    SKIP_HEADER, Sealing, TaskError, Trouble, TroubleKind, copy_step, rounded_rows,
 };
 use ottla_connect_data::topics::{CopyState, Filling, Settings, StatusRecord};
 use ottla_connect_data::{ByteString, SinkRecord};
@@ -305,6 +305,21 @@ impl Writing {
             }
         }
         self.store_copies().await
+    }
+
+    /// Stores which tables could not follow their batches, before an offset passes those.
+    pub(super) async fn store_stale(&mut self) -> Result<(), TaskError> {
+        for (topic, _) in self.sink.batches().map(Batches::take_stale).unwrap_or_default() {
+            if let Some(copy) = self.copies.topics.get_mut(&topic) {
+                copy.need(
+                    "it has no key, and a row that the source has changed could not be removed".to_owned(),
+                    true,
+                );
+            }
+        }
+        let is_unstored =
+            self.copies.topics.values().any(|copy| copy.state.need.is_some() && copy.stored.need.is_none());
+        if is_unstored { self.store_copies().await } else { Ok(()) }
     }
 
     pub(super) async fn store_copies(&mut self) -> Result<(), TaskError> {
