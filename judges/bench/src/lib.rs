@@ -35,6 +35,7 @@ pub mod mqtt;
 pub mod nexmark;
 pub mod node;
 pub mod partitions;
+pub mod pipeline;
 pub mod production;
 pub mod questions;
 pub mod registry;

@@ -20,6 +20,7 @@ use ottla_bench::mqtt::{self, MqttOptions};
 use ottla_bench::nexmark::{self, NexmarkOptions};
 use ottla_bench::node::{self, NodeOptions};
 use ottla_bench::partitions::{self, PartitionsOptions};
+use ottla_bench::pipeline::{self, PipelineOptions};
 use ottla_bench::production::batches::{self, BatchesOptions};
 use ottla_bench::production::capacity::{self, CapacityOptions};
 use ottla_bench::production::{self, ProductionOptions};
@@ -100,6 +101,8 @@ enum SideBySide {
     EventTime(EventTimeOptions),
     /// The built-in connector for PostgreSQL, compared with Debezium
     Connectors(ConnectorsOptions),
+    /// A pipeline into PostgreSQL, compared with PostgreSQL's subscription and Debezium
+    Pipeline(PipelineOptions),
     /// The mirror of another cluster, compared with `MirrorMaker` 2
     Mirror(MirrorOptions),
     /// Reads of remote segments, compared with local reads and with Aiven's plugin in Apache Kafka
@@ -141,6 +144,7 @@ fn main() -> anyhow::Result<()> {
             SideBySide::IdleViews(options) => idle_views::run(options),
             SideBySide::ViewReads(options) => view_reads::run(options),
             SideBySide::Connectors(options) => connectors::run(options),
+            SideBySide::Pipeline(options) => pipeline::run(options),
             SideBySide::Mirror(options) => mirror::run(options),
             SideBySide::Tiered(options) => tiered::run(options),
             SideBySide::Zones(options) => zones::run(options),

@@ -74,6 +74,13 @@ class ClickHouse(Engine):
         print(text.decode(), flush=True)
         return self.run(request, text.decode(), None)
 
+    def control(self, request: Request) -> Any:
+        if request.path != "/judge/sql":
+            return super().control(request)
+        with self.connect() as session:
+            session.query(f"use {DATABASE}")
+            return {"output": session.query(request.json()["sql"], "TabSeparated").bytes().decode()}
+
     def refusal(self, blow: Blow) -> Exception:
         if blow == Blow.THROTTLE:
             return exception(252, "Too many parts (3001). Merges are processing significantly slower than inserts. (TOO_MANY_PARTS)")

@@ -15,7 +15,7 @@ const PATIENCE: Duration = Duration::from_secs(1200);
 const DELAY_MAX: Duration = Duration::from_secs(2);
 
 impl Pipeline<'_> {
-    fn in_copy(&self, statement: &str) -> anyhow::Result<String> {
+    pub(super) fn in_copy(&self, statement: &str) -> anyhow::Result<String> {
         let Copy::Database(copy) = &self.copy else { bail!("the copy is in no database") };
         Ok(copy.run(&[statement])?.lines().last().unwrap_or_default().to_owned())
     }
@@ -28,7 +28,7 @@ impl Pipeline<'_> {
             .unwrap_or_default()
     }
 
-    fn crash(&mut self) -> anyhow::Result<()> {
+    pub(super) fn crash(&mut self) -> anyhow::Result<()> {
         self.node.kill()?;
         self.node.start_again()
     }

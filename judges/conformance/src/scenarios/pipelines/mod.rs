@@ -3,7 +3,10 @@
 
 mod cases;
 mod ends;
+mod in_place;
 mod large;
+mod operations;
+mod under_load;
 
 use std::process::Command;
 use std::time::Duration;
@@ -32,6 +35,32 @@ const JDBC: Target = Target::Database(Product::Postgres);
 
 const QUICK: [(Product, Target); 2] = [(Product::Postgres, Target::ClickHouse), (Product::MariaDb, JDBC)];
 
+/// A name, a check, its sources and targets, and how many of these run with `--quick`.
+type Check = (&'static str, fn(&mut Pipeline<'_>) -> anyhow::Result<()>, &'static [(Product, Target)], usize);
+
+const ENDS: &[(Product, Target)] = &[
+    (Product::Postgres, JDBC),
+    (Product::MariaDb, Target::Database(Product::MariaDb)),
+    (Product::Postgres, Target::ClickHouse),
+    (Product::MySql, Target::Iceberg),
+];
+
+const CHECKS: [Check; 6] = [
+    ("recovery: changes in place", in_place::run, ENDS, 2),
+    ("recovery: a lost position", operations::lose_position, ENDS, 1),
+    ("recovery: a day of operations", operations::run, &[(Product::Postgres, JDBC)], 1),
+    ("recovery: a materialized view", operations::feed_view, &[(Product::Postgres, Target::ClickHouse)], 0),
+    ("Avro", live_in_avro, ENDS, 0),
+    ("a snapshot under load", under_load::run, &[(Product::Postgres, JDBC)], 0),
+];
+
+const AVRO: &str = "--format=avro";
+
+fn live_in_avro(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
+    pipeline.options.push(AVRO);
+    pipeline.live()
+}
+
 /// The name of each pipeline, and so the start of its tables' names.
 const NAME: &str = "p";
 
@@ -56,6 +85,14 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
             report.check(&name, || Pipeline::start(bed, source, JDBC)?.start_without_rows());
         }
     }
+    for (what, check, ends, quick) in CHECKS {
+        for &(source, target) in bed.pick(ends, &ends[..quick]) {
+            let name = format!("{what} ({source:?}, {target:?})");
+            if bed.selects(&name) {
+                report.check(&name, || check(&mut Pipeline::start(bed, source, target)?));
+            }
+        }
+    }
     if bed.selects("a large table") {
         report.check("a large table", || large::run(Pipeline::start(bed, Product::Postgres, JDBC)?));
     }
@@ -67,6 +104,8 @@ struct Pipeline<'a> {
     node: Node<'a>,
     source: Source,
     copy: Copy,
+    /// Further words for `ottla pipeline create`.
+    options: Vec<&'static str>,
 }
 
 impl<'a> Pipeline<'a> {
@@ -75,7 +114,7 @@ impl<'a> Pipeline<'a> {
         let node = Node::start_named(bed, &name, NODE_SETTINGS)?;
         let (source, copy) =
             (Source::start(bed, product, node.dir())?, Copy::start(bed, target, &node.dir().join("copy"))?);
-        Ok(Self { bed, node, source, copy })
+        Ok(Self { bed, node, source, copy, options: Vec::new() })
     }
 
     fn ottla(&self, words: &[&str]) -> anyhow::Result<Output> {
@@ -89,7 +128,8 @@ impl<'a> Pipeline<'a> {
         let to = self.copy.words()?;
         let words = ["pipeline", "create", NAME, "--from", &self.source.address]
             .into_iter()
-            .chain(to.iter().map(String::as_str));
+            .chain(to.iter().map(String::as_str))
+            .chain(self.options.iter().copied());
         self.ottla(&words.collect::<Vec<_>>())?.ok().map(drop)
     }
 

@@ -143,6 +143,11 @@ impl Engine {
         Ok(counts.iter().find(|(name, _)| name.eq_ignore_ascii_case(table)).map_or(0, |(_, count)| *count))
     }
 
+    /// Runs a statement as a user of ClickHouse, and returns its output.
+    pub(crate) fn clickhouse(&self, sql: &str) -> anyhow::Result<String> {
+        Ok(serde_json::from_value(self.control("POST /judge/sql", &json!({"sql": sql}))?["output"].take())?)
+    }
+
     fn control(&self, line: &str, body: &Value) -> anyhow::Result<Value> {
         let (status, answer) = ask(self.port, line, body).context("the engine does not answer")?;
         ensure!(status == 200, "the engine answers {line} with {status}: {answer}");

@@ -1,0 +1,117 @@
+//! What operators and analysts do to a running pipeline.
+
+use anyhow::{bail, ensure};
+use ottla_rival::process::until_within;
+
+use super::ends::{Copy, Product};
+use super::{NAME, PATIENCE, Pipeline};
+
+fn table(name: &str) -> String {
+    format!(
+        "create table {name} (id int primary key, n int, note text); insert into {name} values (1, 1, 'a'), (2, 2, 'b')"
+    )
+}
+
+pub(super) fn lose_position(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
+    pipeline.source.run(&[table("orders"), table("emptied")])?;
+    pipeline.create()?;
+    pipeline.await_equal(&["orders", "emptied"])?;
+
+    pipeline.node.kill()?;
+    pipeline.source.run(&["delete from orders where id = 1", "delete from emptied", &table("later")])?;
+    until_within(PATIENCE, || match pipeline.source.product {
+        Product::Postgres => Ok(pipeline
+            .source
+            .run(&["select pg_drop_replication_slot(slot_name) from pg_replication_slots"])
+            .is_ok()),
+        _ => Ok(!pipeline
+            .source
+            .run(&["flush binary logs", "purge binary logs before '2037-01-01'", "show binary logs"])?
+            .contains(".00000")),
+    })?;
+    pipeline.node.start_again()?;
+
+    pipeline.await_equal(&["orders", "emptied", "later"])?;
+    pipeline.await_calm()
+}
+
+pub(super) fn run(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
+    let from = pipeline.source.address.clone();
+    pipeline.source.run(&[table("orders"), table("people")])?;
+    let refusal = pipeline.ottla(&["pipeline", "check", NAME, "--from", &from, "--to", &from])?.stderr;
+    ensure!(refusal.contains("one database"), "{refusal}");
+
+    pipeline.options.push("--tables=order.*");
+    pipeline.create()?;
+    pipeline.await_equal(&["orders"])?;
+
+    let refusal = pipeline.ottla(&["pipeline", "update", NAME, "source.database.password=wrong"])?.stderr;
+    ensure!(refusal.contains("nothing was changed"), "{refusal}");
+    pipeline.source.run(&["create role second superuser login password 'other'"])?;
+    let from = from.replace("postgres:secret", "second:other");
+    pipeline.ottla(&["pipeline", "update", NAME, "--from", &from, "--tables", "order.*,people"])?.ok()?;
+    pipeline.await_equal(&["people"])?;
+
+    pipeline.in_copy("drop table p_public_people")?;
+    pipeline.source.run(&["insert into people values (3)"])?;
+    migrate_under_views(pipeline)?;
+    pipeline.await_equal(&["people"])?;
+
+    pipeline.ottla(&["connector", "stop", NAME])?.ok()?;
+    until_within(PATIENCE, || Ok(pipeline.status()?.contains("STOPPED")))?;
+    pipeline.source.run(&[
+        &*table("order_lines"),
+        "alter table people add twice int generated always as (n * 2) stored",
+    ])?;
+    let found = pipeline.ottla(&["pipeline", "verify", NAME])?.stdout;
+    ensure!(
+        found.contains("order_lines: differs: the table has not arrived")
+            && found.contains("people.twice is not copied"),
+        "{found}"
+    );
+    Ok(())
+}
+
+/// The views keep their permissions, and gain none.
+fn migrate_under_views(pipeline: &Pipeline<'_>) -> anyhow::Result<()> {
+    pipeline.in_copy(
+        "create role analyst; create role guest; create view report as select * from p_public_orders; \
+         create view summary as select max(n) from report; grant select on summary to analyst; \
+         alter default privileges grant select on tables to guest",
+    )?;
+    pipeline.source.run(&[
+        "alter table orders alter n type bigint, drop note",
+        "insert into orders values (3, 5000000000)",
+    ])?;
+    until_within(PATIENCE, || Ok(pipeline.status()?.contains("It stays for a view")))?;
+    pipeline.await_equal(&["orders"])?;
+
+    let found = pipeline.in_copy(
+        "set role analyst; select max, has_table_privilege('guest', 'report', 'select') from summary",
+    )?;
+    ensure!(found == "5000000000\tf", "{found}");
+    Ok(())
+}
+
+/// ClickHouse's materialized views see only the inserts into the table that they name.
+pub(super) fn feed_view(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
+    pipeline.source.run(&[&*table("orders"), "insert into orders select generate_series(3, 200)"])?;
+    pipeline.options.push("source.ottla.snapshot.max.rows.per.second=20");
+    pipeline.create()?;
+    pipeline.await_equal(&["orders"])?;
+
+    let Copy::Warehouse(_, engine) = &pipeline.copy else { bail!("the copy is in no warehouse") };
+    engine.clickhouse(
+        "create materialized view seen engine = MergeTree order by id as select id from p_public_orders",
+    )?;
+    pipeline.ottla(&["connector", "snapshot", NAME, "public.orders"])?.ok()?;
+    until_within(PATIENCE, || Ok(engine.clickhouse("exists p_public_orders__ottla_new")?.trim() == "1"))?;
+    pipeline.source.run(&["insert into orders values (1000)"])?;
+    until_within(PATIENCE, || Ok(pipeline.status()?.contains("rebuild the views")))?;
+    pipeline.source.run(&["insert into orders values (1001)"])?;
+    pipeline.await_equal(&["orders"])?;
+
+    let seen = engine.clickhouse("select id from seen order by id")?;
+    ensure!(seen == "1000\n1001\n", "{seen}");
+    Ok(())
+}
