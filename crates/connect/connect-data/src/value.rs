@@ -261,7 +261,7 @@ mod tests {
 
     #[test]
     fn change_of_a_shared_struct_leaves_its_clones() {
-        let schema = Schema::of_fields([crate::Field::new("n", Schema::new(crate::Kind::Int32))]).shared();
+        let schema = Schema::of_fields([Field::new("n", Schema::new(Kind::Int32))]).shared();
         let own = Struct::new(schema, vec![1.into()]);
         let shared = own.clone().shared();
         let mut changed = shared.clone();

@@ -1,16 +1,17 @@
-//! The list of the connectors that run in the node, without Java, and the two that need no crate of their own.
+//! The list of the connectors that run in the node, without Java, and those for files.
 //!
 //! What a connector decides is pure: bytes, events and the time go in, records and requests come out. Sockets live in a thin shell beside it.
 
 pub mod file;
-pub mod redis;
 mod reference;
 
 use ottla_connect_core::{BuiltIn, RetainedLog};
 use ottla_connectors_databases::{jdbc, mysql, postgres};
 use ottla_connectors_http::{elasticsearch, http, pubsub, qdrant, salesforce, webhook};
 use ottla_connectors_mongodb as mongodb;
-use ottla_connectors_warehouses::{bigquery, clickhouse, iceberg, objects, redshift, snowflake};
+use ottla_connectors_warehouses::{
+    bigquery, clickhouse, iceberg, objects, opensearch, redis, redshift, snowflake,
+};
 
 pub use reference::reference_page;
 
@@ -40,6 +41,8 @@ pub static CONNECTORS: &[BuiltIn] = &[
     snowflake::BUILT_IN,
     bigquery::BUILT_IN,
     redshift::BUILT_IN,
+    opensearch::BUILT_IN,
+    redis::TABLES,
     pubsub::SOURCE,
     pubsub::SINK,
     salesforce::ROWS,

@@ -3,10 +3,10 @@
 use ottla_connect_core::{BuiltIn, COMMON_KEYS, ConfigKey, DefaultValue, SINK_KEYS, SOURCE_KEYS, Validator};
 use ottla_connectors_databases::{jdbc, mysql, postgres};
 use ottla_connectors_http::{elasticsearch, http, qdrant, webhook};
-use ottla_connectors_warehouses::{bigquery, clickhouse, objects, redshift, snowflake};
+use ottla_connectors_warehouses::{bigquery, clickhouse, objects, opensearch, redis, redshift, snowflake};
 use ottla_debezium as debezium;
 
-use crate::{CONNECTORS, file, redis};
+use crate::{CONNECTORS, file};
 
 const INTRODUCTION: &str = "# Settings of connectors
 
@@ -39,6 +39,8 @@ const SHORT_NAMES: &[(BuiltIn, &str)] = &[
     (http::BUILT_IN, "http"),
     (webhook::BUILT_IN, "webhook"),
     (redis::BUILT_IN, "redis"),
+    (opensearch::BUILT_IN, "opensearch-tables"),
+    (redis::TABLES, "redis-tables"),
     (file::SINK, "file"),
 ];
 
@@ -112,6 +114,8 @@ const CHAPTERS: &[Chapter] = &[
         java: ottla_connectors_warehouses::iceberg::keys::JAVA,
         ..chapter("Apache Iceberg", "[Topics to tables](../build/connect-iceberg.md) of a REST catalog. A key in the table counts before a `*` below it.", &[ottla_connectors_warehouses::iceberg::BUILT_IN])
     },
+    chapter("Tables in OpenSearch", "[An index for each table](../build/pipeline-targets.md#opensearch).", &[opensearch::BUILT_IN]),
+    chapter("Tables in Redis", "[A hash for each row](../build/pipeline-targets.md#redis).", &[redis::TABLES]),
     chapter("Files", "Lines of a file of the node to a topic, and records to lines.", &[file::SOURCE, file::SINK]),
 ];
 

@@ -7,10 +7,10 @@ use std::path::Path;
 use expect_test::expect_file;
 use fancy_regex::Regex;
 use ottla_connect_core::{BuiltIn, COMMON_KEYS, ConfigKey, SINK_KEYS, SOURCE_KEYS};
-use ottla_connectors::{CONNECTORS, file, redis, reference_page};
+use ottla_connectors::{CONNECTORS, file, reference_page};
 use ottla_connectors_databases::{jdbc, mysql, postgres};
 use ottla_connectors_http::{elasticsearch, http, qdrant, webhook};
-use ottla_connectors_warehouses::objects;
+use ottla_connectors_warehouses::{objects, redis};
 
 #[test]
 fn page_is_up_to_date() {
@@ -65,7 +65,7 @@ fn code_reads_only_declared_keys() {
         ("connectors-http/src/http", &[http::BUILT_IN]),
         ("connectors-http/src/webhook", &[webhook::BUILT_IN]),
         ("connectors-http/src/qdrant", &[qdrant::BUILT_IN]),
-        ("connectors/src/redis", &[redis::BUILT_IN]),
+        ("connectors-warehouses/src/redis", &[redis::BUILT_IN]),
         ("connectors-warehouses/src/objects", &[objects::S3, objects::GCS, objects::AZURE]),
         ("connectors/src/file", &[file::SOURCE, file::SINK]),
     ];

@@ -1,6 +1,6 @@
 """A mock of BigQuery's tables and of its Storage Write API, after their documentation, with Google's own messages and gRPC library.
 
-It keeps rows in memory and runs no SQL but TRUNCATE TABLE. The second port has gRPC.
+It keeps rows in memory and runs no SQL but TRUNCATE TABLE and the replacement of a table. The second port has gRPC.
 """
 
 import json
@@ -116,6 +116,7 @@ class BigQuery(Engine):
         self.logins, self.lock = Logins(), threading.RLock()
         self.stored: dict[str, StoredTable] = {}
         self.streams: dict[str, Stream] = {}
+        self.jobs: dict[str, Any] = {}
         self.token_uri = f"http://127.0.0.1:{self.port}/token"
         calls = {
             "CreateWriteStream": self.unary(self.create_stream, types.CreateWriteStreamRequest),
@@ -184,8 +185,23 @@ class BigQuery(Engine):
         if (method, path) == ("POST", TABLES):
             return self.create(body)
         if (method, path) == ("POST", f"projects/{PROJECT}/queries"):
-            return self.truncate(body["query"])
+            return {} if body.get("dryRun") else self.truncate(body["query"])
+        if method == "GET" and path.endswith("/rowAccessPolicies"):
+            return {}
         if table and method == "GET":
+            return table.resource
+        if (method, path) == ("POST", f"projects/{PROJECT}/jobs"):
+            return self.start_job(body)
+        if job := self.jobs.get(path.removeprefix(f"projects/{PROJECT}/jobs/")):
+            return job
+        if table and method == "DELETE":
+            del self.stored[path.removeprefix(TABLES + "/")]
+            return {}
+        if table and method == "PATCH" and "schema" not in body:
+            table.resource |= body
+            # Changes also find the rows from before the table had its key.
+            while table.key() and table.appended:
+                table.apply({**table.appended.pop(), "_CHANGE_TYPE": "UPSERT", "_CHANGE_SEQUENCE_NUMBER": None})
             return table.resource
         if table and method == "PATCH":
             fields = normalize(body["schema"]["fields"])
@@ -207,8 +223,28 @@ class BigQuery(Engine):
             raise ValueError("The primary key has too many columns, or one of a type that is not supported")
         if len(clustered) > 4 or any(kinds.get(column) not in CLUSTERED_TYPES for column in clustered):
             raise ValueError("Clustering has too many fields, or one of a type that is not supported")
+        table.resource |= {"creationTime": str(time.time_ns() // 10**6), "location": "EU"}
         self.stored[name] = table
         return table.resource
+
+    def start_job(self, job: dict[str, Any]) -> Any:
+        name, query = job["jobReference"]["jobId"], job["configuration"]["query"]["query"]
+        if name in self.jobs:
+            raise error(409, "duplicate", f"Already Exists: Job {name}")
+        found = re.fullmatch(r"CREATE OR REPLACE TABLE \S+\.(\w+)` LIKE (\S+\.(\w+)`) OPTIONS \(description = '(.*)'\) AS SELECT \* FROM \2", query)
+        if not found:
+            raise NotImplementedError(query)
+
+        source = self.stored[found[3]]
+        if any(self.stored.get(found[1], source).resource.get(part) != source.resource.get(part) for part in ("clustering", "timePartitioning")):
+            raise ValueError("Cannot replace a table with a different partitioning spec")
+        if "timePartitioning" in source.resource and "field" not in source.resource["timePartitioning"]:
+            raise ValueError("An ingestion-time partitioned table cannot be created from a query")
+        # The manual does not say that LIKE copies the key.
+        resource = {key: value for key, value in source.resource.items() if key != "tableConstraints"}
+        self.stored[found[1]] = StoredTable({**resource, "description": found[4]}, appended=source.rows())
+        self.jobs[name] = {"status": {"state": "DONE"}}
+        return {"status": {"state": "RUNNING"}}
 
     def truncate(self, query: str) -> Any:
         found = re.fullmatch(r"truncate table \S*?([\w-]+)`?;?", query, re.IGNORECASE)

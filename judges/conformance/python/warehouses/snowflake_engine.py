@@ -10,7 +10,7 @@ from urllib.parse import parse_qsl
 
 from logins import JWT_GRANT, Logins
 from serving import Answer, Blow, Engine, Refusal, Request, Table, texts
-from snowflake_tables import DATABASE, SCHEMA, SqlError, Tables, split
+from snowflake_tables import DATABASE, FULL_NAME, SCHEMA, SqlError, Tables, split
 
 ACCOUNT, USER, ROLE = "ACME-SHOP", "LOADER", "INGEST"
 
@@ -241,6 +241,9 @@ class Snowflake(Engine):
             if body.get("role", ROLE).upper() != ROLE:
                 raise SqlError(390189, "08004", f"Role '{body['role']}' specified in the connect string does not exist or not authorized.")
             results = [result_set(table) for table in self.data.run(statements, bindings)]
+            # The channels of a table end with it.
+            if gone := re.match(f"(?:DROP|CREATE OR REPLACE) TABLE .*?{FULL_NAME}", statements[0]):
+                self.channels = {key: channel for key, channel in self.channels.items() if channel.table != gone[1]}
         except SqlError as failure:
             print("failed:", failure, flush=True)
             return Answer(422, {"code": f"{failure.code:06}", "sqlState": failure.state, "message": str(failure)})

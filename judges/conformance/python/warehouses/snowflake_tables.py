@@ -18,6 +18,7 @@ from sqlglot.tokens import TokenType
 from serving import Table
 
 DATABASE, SCHEMA = "SHOP", "PUBLIC"
+FULL_NAME = f'"{DATABASE}"."{SCHEMA}"."([^"]+)"'
 
 # DuckDB would round the numbers in a VARIANT, so all but small integers are stored as text with this in front.
 NUMBER_MARK = "number-with-all-digits:"
@@ -46,6 +47,8 @@ class Tables:
         self.descriptions: dict[str, list[tuple[str, str, bool]]] = {}
         self.known_names: list[str] | None = None
         self.merges: dict[str, str] = {}
+        # fakesnow shows no comments, and clones no constraints.
+        self.comments: dict[str, str] = {}
 
     def run(self, statements: list[str], bindings: list[Any]) -> list[Table]:
         """Runs the statements of one request. A transaction that they leave open is rolled back."""
@@ -70,8 +73,25 @@ class Tables:
         if verb in ("CREATE", "ALTER", "DROP"):
             self.descriptions = {table: columns for table, columns in self.descriptions.items() if table.upper() not in statement.upper()}
             self.known_names = None
+        if "INFORMATION_SCHEMA.POLICY_REFERENCES(" in statement:
+            return ["1"], []
+        if clone := re.fullmatch(f"CREATE OR REPLACE TABLE {FULL_NAME} CLONE {FULL_NAME} COPY GRANTS", statement):
+            return self.clone(clone[1], clone[2])
+        if comment := re.fullmatch(f".*?{FULL_NAME}.* COMMENT = '(.*)'", statement):
+            self.comments[comment[1]] = comment[2]
+
         cursor.execute(statement, bindings or None)
-        return cursor._arrow_table.column_names, cursor.fetchall()
+        names, rows = cursor._arrow_table.column_names, cursor.fetchall()
+        if statement.startswith("SHOW TABLES"):
+            place = names.index("comment")
+            rows = [(*row[:place], self.comments.get(row[names.index("name")], ""), *row[place + 1 :]) for row in rows]
+        return names, rows
+
+    def clone(self, table: str, source: str) -> Table:
+        columns = ", ".join(f"{quoted(name)} {kind}{'' if is_nullable else ' NOT NULL'}" for name, kind, is_nullable in self.columns(source))
+        self.comments[table] = self.comments.get(source, "")
+        self.run_one(f"CREATE OR REPLACE TABLE {quoted(table)} ({columns})", [])
+        return self.run_one(f"INSERT INTO {quoted(table)} SELECT * FROM {quoted(source)}", [])
 
     def columns(self, table: str) -> list[tuple[str, str, bool]]:
         """Name, type and whether it may be null, for each column; none if there is no such table."""

@@ -7,6 +7,7 @@ use ottla_schema::SchemaType;
 
 use super::super::ConverterError;
 use super::super::registry::RegistryConverter;
+use super::write_value::write_whole_value;
 use super::*;
 
 type AvroConverter = RegistryConverter<AvroFormat>;
@@ -42,14 +43,8 @@ fn as_confluents_converter() {
                 assert_eq!(parsed.canonical(), text, "{name}");
                 if !input.value.is_null() {
                     let mut bytes = Vec::new();
-                    write_value::write_value(
-                        options,
-                        avro_of(&parsed).unwrap(),
-                        schema,
-                        &input.value,
-                        &mut bytes,
-                    )
-                    .unwrap();
+                    write_whole_value(options, avro_of(&parsed).unwrap(), schema, &input.value, &mut bytes)
+                        .unwrap();
                     assert_eq!(Some(&*hex::encode(&bytes)), line("bytes"), "{name}");
                 }
                 parsed
@@ -58,7 +53,8 @@ fn as_confluents_converter() {
         if let (Some(bytes), Some(out)) = (line("bytes"), line("out")) {
             let avro = avro_of(&parsed).unwrap();
             let schema = read_schema::connect_schema(options, avro, VERSION).unwrap();
-            let value = read_value::read_value(avro, schema.as_ref(), &unhex(bytes)).unwrap();
+            let value = read_value::read_value(avro, schema.as_ref(), &unhex(bytes), &mut Default::default())
+                .unwrap();
             let expected = json.read(Some(&Bytes::from(out.to_owned()))).unwrap();
             assert_eq!(SchemaAndValue { schema, value }, expected, "{name}");
         }
@@ -184,14 +180,20 @@ fn wrong_values_are_errors() {
     let schema = Schema::new(ConnectKind::Int32);
     let parsed = write_schema::avro_schema(options, Some(&schema)).unwrap();
     let avro = avro_of(&parsed).unwrap();
-    let written = write_value::write_value(options, avro, Some(&schema), &"x".into(), &mut Vec::new());
+    let written = write_whole_value(options, avro, Some(&schema), &"x".into(), &mut Vec::new());
     assert_eq!(
         written.unwrap_err().to_string(),
         "Invalid type for INT32: class java.lang.String as Avro's int"
     );
     for bytes in ["", "ff", "0202"] {
         assert!(
-            read_value::read_value(avro, Some(&schema.clone().shared()), &unhex(bytes)).is_err(),
+            read_value::read_value(
+                avro,
+                Some(&schema.clone().shared()),
+                &unhex(bytes),
+                &mut Default::default()
+            )
+            .is_err(),
             "{bytes}"
         );
     }

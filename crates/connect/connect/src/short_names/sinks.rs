@@ -73,6 +73,8 @@ pub(crate) fn defaults(kind: &str, given: &Settings) -> Vec<Setting> {
         | "SnowflakeStreamingSink"
         | "BigQuerySink"
         | "RedshiftSink"
+        | "OpenSearchTableSink"
+        | "RedisTableSink"
         | "IcebergSink" => {
             defaults.extend([KEY_FIELDS, VIEWS, GUESSES]);
             defaults.extend(ENVELOPES);

@@ -123,6 +123,18 @@ pub const SHORT_NAMES: &[ShortName] = &[
         defaults: &[],
     },
     ShortName {
+        name: "opensearch-tables",
+        about: "changes of tables to indices of OpenSearch",
+        class: "io.ottla.connect.opensearch.OpenSearchTableSinkConnector",
+        defaults: &[COPIES],
+    },
+    ShortName {
+        name: "redis-tables",
+        about: "changes of tables to hashes of Redis",
+        class: "io.ottla.connect.redis.RedisTableSinkConnector",
+        defaults: &[COPIES],
+    },
+    ShortName {
         name: "file",
         about: "topics to lines of a file",
         class: "org.apache.kafka.connect.file.FileStreamSinkConnector",

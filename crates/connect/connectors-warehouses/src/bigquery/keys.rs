@@ -8,7 +8,7 @@ use ottla_connectors_http::cloud::google::CREDENTIALS;
 use ottla_connectors_http::cloud::trust::{TRUSTSTORE, TRUSTSTORE_PASSWORD};
 use ottla_debezium::unavailable::PLACEHOLDER;
 
-use crate::tables::settings::{COORDINATES, EVOLVES, INTERVAL, MODE, TYPES};
+use crate::tables::settings::{COORDINATES, EVOLVES, INTERVAL, MODE, REPLACES, TYPES};
 
 pub(super) const CLASS: ConnectorClass = ConnectorClass {
     class: "com.wepay.kafka.connect.bigquery.BigQuerySinkConnector",
@@ -49,7 +49,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     ConfigKey::new("clusteringPartitionFieldNames", ConfigType::List, "The columns by which new tables are clustered. Without them, the key counts.").importance(Importance::Low),
     ConfigKey::new(ENDPOINT, ConfigType::String, "The REST API. With http:// and without keyfile, as for an emulator, there is no login.").with_default("https://bigquery.googleapis.com").importance(Importance::Low),
     ConfigKey::new(STORAGE_ENDPOINT, ConfigType::String, "The Storage Write API, with its port.").with_default("https://bigquerystorage.googleapis.com:443").importance(Importance::Low),
-    MODE, TYPES, INTERVAL, EVOLVES, GUESS_COLUMNS, COORDINATES, PLACEHOLDER, CREDENTIALS, TRUSTSTORE, TRUSTSTORE_PASSWORD,
+    MODE, TYPES, INTERVAL, EVOLVES, REPLACES, GUESS_COLUMNS, COORDINATES, PLACEHOLDER, CREDENTIALS, TRUSTSTORE, TRUSTSTORE_PASSWORD,
 ];
 
 /// Keys of the Java class that are accepted, and have no effect here.

@@ -9,6 +9,7 @@ mod rest;
 mod rows;
 mod schema;
 mod storage;
+mod swap;
 mod target;
 
 use ottla_connect_core::BuiltIn;

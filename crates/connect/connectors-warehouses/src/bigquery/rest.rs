@@ -51,6 +51,7 @@ impl Rest {
         };
         let cause = || refusal(&self.http, &answer);
         match answer.status {
+            200 | 204 if method == "DELETE" => Ok(Ok(Value::Null)),
             200 => serde_json::from_slice(&answer.body).map(Ok).map_err(|_| TaskError::retriable(cause())),
             status if expected.contains(&status) => Ok(Err(cause())),
             403 => {

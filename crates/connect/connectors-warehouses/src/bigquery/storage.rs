@@ -58,6 +58,11 @@ impl Storage {
         Self { channel, login, calls: HashMap::new() }
     }
 
+    /// Ends the calls for the table with this resource name.
+    pub(super) fn disconnect(&mut self, table: &str) {
+        self.calls.retain(|stream, _| !stream.starts_with(&format!("{table}/")));
+    }
+
     /// The header of the login, and the one by which Google finds the region.
     async fn headers(&self, field: &str, resource: &str) -> Result<Vec<(&'static str, String)>, TaskError> {
         let mut headers = self.login.headers().await?;

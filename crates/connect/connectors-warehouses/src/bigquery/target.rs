@@ -17,11 +17,11 @@ use super::storage::{Appended, Rows, Storage};
 use super::{rows, schema};
 use crate::tables::names::{TopicTables, plain};
 use crate::tables::service::{self, Purpose};
-use crate::tables::settings::MODE;
+use crate::tables::settings::{MODE, REPLACES};
 use crate::tables::warehouse::Warehouse;
 use crate::tables::{
-    Abilities, Action, Alteration, Batch, Cell, Change, Column, Field, Mode, Outcome, Partition, Table,
-    TableSettings, Target, Type,
+    Abilities, Action, Alteration, Batch, Cell, Change, Column, Field, Mode, Outcome, Owners, Partition,
+    Replacing, Table, TableSettings, Target, Type,
 };
 
 /// A batch is one request, which may have 20 MB.
@@ -43,9 +43,12 @@ static KAFKA_DATA: LazyLock<Arc<Schema>> = LazyLock::new(|| {
 
 /// The name of a table is `TABLE`, or `DATASET:TABLE`.
 pub(super) struct BigQuery {
-    rest: Rest,
+    /// See [`REPLACES`].
+    replaces: bool,
+    pub(super) owners: Owners,
+    pub(super) rest: Rest,
     storage: Storage,
-    project: String,
+    pub(super) project: String,
     dataset: String,
     shape: Shape,
     /// The primary key of each table that was described.
@@ -88,6 +91,9 @@ impl Warehouse for BigQuery {
                 )
                 .await?;
         }
+        if purpose == Purpose::Inspection && target.replaces {
+            target.dry_run("SELECT 1").await?;
+        }
         target.rest.login.token().await?;
         Ok((target, settings))
     }
@@ -119,6 +125,8 @@ impl BigQuery {
         );
         let channel = channel.map_err(|cause| TaskError::Stop(format!("{STORAGE_ENDPOINT}: {cause}")))?;
         let target = Self {
+            replaces: values.is_true(REPLACES.name),
+            owners: Owners::default(),
             rest: Rest {
                 http: service::connect(ENDPOINT, values.text(ENDPOINT), options)?,
                 login: login.clone(),
@@ -147,7 +155,7 @@ impl BigQuery {
         format!("projects/{}/datasets/{dataset}/tables/{table}", self.project)
     }
 
-    fn path(&self, name: &str) -> String {
+    pub(super) fn path(&self, name: &str) -> String {
         self.resource(name)
             .split('/')
             .map(|part| encode_form(part).replace('+', "%20"))
@@ -155,9 +163,61 @@ impl BigQuery {
             .join("/")
     }
 
-    async fn truncate(&self, name: &str) -> Result<(), TaskError> {
+    pub(super) async fn create_table(
+        &self,
+        table: &Table,
+        description: Option<String>,
+    ) -> Result<(), TaskError> {
+        if table.key.len() > KEY_COLUMNS_MAX {
+            return Err(TaskError::Stop(format!(
+                "the key for {} has more than {KEY_COLUMNS_MAX} columns, which BigQuery does not take",
+                table.name
+            )));
+        }
+        let (dataset, name) = self.dataset_and_table(&table.name);
+        let mut resource = json!({
+            "tableReference": {"projectId": self.project, "datasetId": dataset, "tableId": name},
+            "schema": {"fields": table.columns.iter().map(schema::field).collect::<Value>()},
+        });
+        // A changed row has no one time of arrival, nor has one that a swap has written.
+        let has_arrivals = table.key.is_empty() && description.is_none();
+        if let Some(description) = description {
+            resource["description"] = description.into();
+        }
+        if !table.key.is_empty() {
+            resource["tableConstraints"] = json!({"primaryKey": {"columns": table.key}});
+        }
+        if let Some(partitioning) =
+            self.shape.partitioning.as_ref().filter(|by| has_arrivals || by.get("field").is_some())
+        {
+            resource["timePartitioning"] = partitioning.clone();
+        }
+        let sorts = |column: &&Column| {
+            table.is_key(column) && !matches!(column.kind, Type::Bytes | Type::Time | Type::Float64)
+        };
+        let key = table.columns.iter().filter(sorts).take(4).map(|column| column.name.clone()).collect();
+        let clustering = if self.shape.clustering.is_empty() { &key } else { &self.shape.clustering };
+        if !clustering.is_empty() {
+            resource["clustering"] = json!({"fields": clustering});
+        }
+        let path = format!("projects/{}/datasets/{}/tables", self.project, encode_form(dataset));
+        self.rest.call("POST", &path, Some(&resource), &[409]).await.map(drop)
+    }
+
+    /// The name of a table in SQL.
+    pub(super) fn quoted(&self, name: &str) -> String {
         let (dataset, table) = self.dataset_and_table(name);
-        let query = json!({"query": format!("TRUNCATE TABLE `{}.{dataset}.{table}`", self.project), "useLegacySql": false, "timeoutMs": 200_000});
+        format!("`{}.{dataset}.{table}`", self.project)
+    }
+
+    /// Streams and connections belong to the table that had this name when they began.
+    pub(super) fn forget_streams(&mut self, name: &str) {
+        self.streams.retain(|(table, _), _| table != name);
+        self.storage.disconnect(&self.resource(name));
+    }
+
+    async fn truncate(&self, name: &str) -> Result<(), TaskError> {
+        let query = json!({"query": format!("TRUNCATE TABLE {}", self.quoted(name)), "useLegacySql": false, "timeoutMs": 200_000});
         let path = format!("projects/{}/queries", self.project);
         let answer = match self.rest.attempt("POST", &path, Some(&query), &[400, 403]).await? {
             Ok(answer) => answer,
@@ -369,7 +429,7 @@ impl Target for BigQuery {
 
     fn describe<'a>(&'a mut self, name: &'a str) -> Work<'a, Option<Table>> {
         Box::pin(async move {
-            let Some(found) = self.rest.call("GET", &self.path(name), None, &[404]).await? else {
+            let Some(found) = self.load(name).await? else {
                 return Ok(None);
             };
             let key: Vec<String> =
@@ -385,41 +445,7 @@ impl Target for BigQuery {
     }
 
     fn create<'a>(&'a mut self, table: &'a Table) -> Work<'a, ()> {
-        Box::pin(async move {
-            if table.key.len() > KEY_COLUMNS_MAX {
-                return Err(TaskError::Stop(format!(
-                    "the key for {} has more than {KEY_COLUMNS_MAX} columns, which BigQuery does not take",
-                    table.name
-                )));
-            }
-            let (dataset, name) = self.dataset_and_table(&table.name);
-            let mut resource = json!({
-                "tableReference": {"projectId": self.project, "datasetId": dataset, "tableId": name},
-                "schema": {"fields": table.columns.iter().map(schema::field).collect::<Value>()},
-            });
-            if !table.key.is_empty() {
-                resource["tableConstraints"] = json!({"primaryKey": {"columns": table.key}});
-            }
-            // A changed row has no one time of arrival.
-            if let Some(partitioning) = self
-                .shape
-                .partitioning
-                .as_ref()
-                .filter(|by| table.key.is_empty() || by.get("field").is_some())
-            {
-                resource["timePartitioning"] = partitioning.clone();
-            }
-            let sorts = |column: &&Column| {
-                table.is_key(column) && !matches!(column.kind, Type::Bytes | Type::Time | Type::Float64)
-            };
-            let key = table.columns.iter().filter(sorts).take(4).map(|column| column.name.clone()).collect();
-            let clustering = if self.shape.clustering.is_empty() { &key } else { &self.shape.clustering };
-            if !clustering.is_empty() {
-                resource["clustering"] = json!({"fields": clustering});
-            }
-            let path = format!("projects/{}/datasets/{}/tables", self.project, encode_form(dataset));
-            self.rest.call("POST", &path, Some(&resource), &[409]).await.map(drop)
-        })
+        Box::pin(self.create_table(table, None))
     }
 
     fn alter<'a>(&'a mut self, table: &'a Table, alterations: &'a [Alteration]) -> Work<'a, ()> {
@@ -442,6 +468,10 @@ impl Target for BigQuery {
             }
             Ok(())
         })
+    }
+
+    fn replacing(&mut self) -> Option<&mut dyn Replacing> {
+        if self.replaces { Some(self) } else { None }
     }
 
     fn adopt<'a>(&'a mut self, table: &'a Table) -> Work<'a, ()> {

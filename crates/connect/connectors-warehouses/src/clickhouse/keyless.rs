@@ -66,7 +66,13 @@ fn integer_conditions(table: &Table, removed: &[(&Row, usize)]) -> String {
 impl ClickHouse {
     /// See [`Target::handle`](crate::tables::Target::handle).
     pub(super) async fn removal_handle(&self, table: &Table, batch: &Batch) -> String {
-        for removed in net(&batch.rows).1.chunks(STATEMENT_ROWS) {
+        // An added row may be stored as a removed one is: a list is empty in the place of null.
+        let (added, removed) = net(&batch.rows);
+        if !added.is_empty() && table.columns.iter().any(|column| !column.is_nullable) {
+            return String::new();
+        }
+
+        for removed in removed.chunks(STATEMENT_ROWS) {
             if !self.removal(table, removed).await.is_ok_and(|removal| removal.survivors == Some(Vec::new()))
             {
                 return String::new();
@@ -86,7 +92,12 @@ impl ClickHouse {
             let Removal { condition, survivors } = self.removal(table, removed).await?;
             let rows = match survivors {
                 _ if batch.is_repeat && batch.handle == REPEATABLE => Vec::new(),
-                Some(rows) if !batch.is_repeat => rows,
+                // Materialized views would count the rows twice.
+                Some(rows)
+                    if !batch.is_repeat && (rows.is_empty() || !self.has_views(&table.name).await?) =>
+                {
+                    rows
+                }
                 _ => return Ok(false),
             };
 
@@ -98,6 +109,16 @@ impl ClickHouse {
                     self.on_cluster
                 ))
                 .await?;
+            // A user's profile can make DELETE return early, and a later batch would take its rows for survivors.
+            if !self
+                .client
+                .query(&format!("SELECT 1 FROM {} WHERE {condition} LIMIT 1", quoted(&table.name)))
+                .await?
+                .is_empty()
+            {
+                return Ok(false);
+            }
+
             let token = format!("{}-{}-equal-{part}", batch.partition.0, batch.stamp);
             if self.insert(table, &[&Batch { rows, ..Batch::default() }], Some(&token)).await?.is_some() {
                 return Ok(false);

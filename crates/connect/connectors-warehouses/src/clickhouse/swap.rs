@@ -5,10 +5,9 @@ use ottla_connect_core::{TaskError, Work};
 use super::target::{ClickHouse, creation};
 use super::types::quoted;
 use crate::tables::names::literal;
-use crate::tables::{FRESH, Partition, Replacing, Table};
+use crate::tables::{CREATED, DISOWNED, FRESH, Partition, Replacing, Table};
 
-/// The comments of the sink's tables, before the name of their topic.
-const CREATED: &str = "Created by Ottla for ";
+/// In the place of [`CREATED`] for a fresh table.
 const FILLED: &str = "Filled by Ottla for ";
 
 /// The topic for which the sink has created a table with this comment.
@@ -23,6 +22,14 @@ impl ClickHouse {
         let question =
             format!("SELECT comment FROM system.tables WHERE database = {database} AND name = {table}");
         Ok(self.client.query(&question).await?.into_iter().flatten().next())
+    }
+
+    pub(super) async fn has_views(&self, table: &str) -> Result<bool, TaskError> {
+        let [database, name] = [&self.client.database, table].map(literal);
+        let query = format!(
+            "SELECT 1 FROM system.tables WHERE database = {database} AND name = {name} AND notEmpty(dependencies_table)"
+        );
+        Ok(!self.client.query(&query).await?.is_empty())
     }
 
     async fn set_comment(&self, table: &str, comment: &str) -> Result<(), TaskError> {
@@ -47,7 +54,7 @@ impl Replacing for ClickHouse {
 
     fn disown<'a>(&'a mut self, table: &'a str) -> Work<'a, ()> {
         self.engines.get_mut(table).into_iter().for_each(|engine| engine.owner = None);
-        Box::pin(self.set_comment(table, "Created by Ottla"))
+        Box::pin(self.set_comment(table, DISOWNED))
     }
 
     fn swap<'a>(&'a mut self, table: &'a str, fresh: &'a str) -> Work<'a, bool> {
@@ -90,12 +97,8 @@ impl Replacing for ClickHouse {
     fn feeds_views<'a>(&'a mut self, table: &'a str) -> Work<'a, bool> {
         Box::pin(async move {
             if !self.feeds_views.contains_key(table) {
-                let [database, name] = [&self.client.database, table].map(literal);
-                let query = format!(
-                    "SELECT 1 FROM system.tables WHERE database = {database} AND name = {name} AND notEmpty(dependencies_table)"
-                );
-                let found = self.client.query(&query).await?;
-                self.feeds_views.insert(table.to_owned(), !found.is_empty());
+                let has_views = self.has_views(table).await?;
+                self.feeds_views.insert(table.to_owned(), has_views);
             }
             Ok(self.feeds_views[table])
         })

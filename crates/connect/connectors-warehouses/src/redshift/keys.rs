@@ -7,7 +7,7 @@ use ottla_connectors_databases::databases::postgres::SslMode;
 use ottla_connectors_databases::jdbc::keys::needs_java;
 use ottla_debezium::unavailable::PLACEHOLDER;
 
-use crate::tables::settings::{COORDINATES, EVOLVES, INTERVAL, MODE, NAMES, TYPES};
+use crate::tables::settings::{COORDINATES, EVOLVES, INTERVAL, MODE, NAMES, REPLACES, TYPES};
 
 pub(super) const CLASS: ConnectorClass = ConnectorClass {
     class: "io.confluent.connect.aws.redshift.RedshiftSinkConnector",
@@ -34,7 +34,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     ConfigKey::new("fields.whitelist", ConfigType::List, "The fields to write besides the key. Without a list, all are written.").with_default("").importance(Importance::Low),
     ConfigKey::new("ottla.redshift.sslmode", ConfigType::String, "As PostgreSQL's sslmode. Without it: verify-full, and prefer for a host on this machine.").valid_if(Validator::OneOf(SslMode::NAMES)).importance(Importance::Low),
     ConfigKey::new("ottla.redshift.sslrootcert", ConfigType::String, "A file with the certificates to accept, instead of the system's.").importance(Importance::Low),
-    MODE, TYPES, NAMES, INTERVAL, EVOLVES, GUESS_COLUMNS, COORDINATES, PLACEHOLDER,
+    MODE, TYPES, NAMES, INTERVAL, EVOLVES, REPLACES, GUESS_COLUMNS, COORDINATES, PLACEHOLDER,
 ];
 
 /// Keys of the Java class that are accepted, and have no effect here.

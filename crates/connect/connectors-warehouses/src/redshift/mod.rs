@@ -4,6 +4,7 @@
 
 pub mod keys;
 mod sql;
+mod swap;
 mod target;
 
 use ottla_connect_core::BuiltIn;

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ottla_connect_core::{KeyValues, TaskContext, TaskError, Work};
+use ottla_connect_core::{KeyValues, TaskContext, TaskError, Warnings, Work};
 use ottla_connect_data::SinkRecord;
 use ottla_connectors_databases::databases::postgres::{
     Address, Connection, ConnectionError, Row, ServerError, SslMode, TlsFiles, quoted,
@@ -13,15 +13,15 @@ use ottla_connectors_databases::databases::postgres::{
 use super::{keys, sql};
 use crate::tables::names::{listed, literal, plain};
 use crate::tables::service::Purpose;
-use crate::tables::settings::{MODE, NAMES};
+use crate::tables::settings::{MODE, NAMES, REPLACES};
 use crate::tables::warehouse::Warehouse;
 use crate::tables::{
-    Abilities, Action, Alteration, Batch, Cell, Change, Column, Field, Mode, Outcome, Partition,
-    Row as TableRow, Table, TableSettings, Target, Type, fields,
+    Abilities, Action, Alteration, Batch, Cell, Change, Column, Field, FlushMode, Mode, Outcome, Owners,
+    Partition, Replacing, Row as TableRow, Stored, Table, TableSettings, Target, Type, fields,
 };
 
 /// Redshift cuts longer names.
-const NAME_BYTES_MAX: usize = 127;
+pub(super) const NAME_BYTES_MAX: usize = 127;
 
 /// A statement may wait in a queue, and for locks.
 const STATEMENT_LIMIT: Duration = Duration::from_secs(600);
@@ -32,11 +32,19 @@ const SEARCHED_ROWS_MAX: usize = 20;
 const KAFKA_COLUMNS: [&str; 3] = ["__connect_topic", "__connect_partition", "__connect_offset"];
 
 pub(super) struct Redshift {
+    /// See [`REPLACES`].
+    replaces: bool,
+    pub(super) owners: Owners,
+    pub(super) warnings: Warnings,
     connection: Connection,
+    /// How long a statement may take.
+    pub(super) limit: Duration,
+    /// Whether the next reply would be that of an earlier statement.
+    is_unanswered: bool,
     purpose: Purpose,
     connector: String,
     /// That of the tables and of `ottla_offsets`.
-    schema: String,
+    pub(super) schema: String,
     shape: Shape,
     /// For each table and partition, the position that this task has seen or stored last.
     positions: HashMap<(String, Partition), Option<i64>>,
@@ -59,12 +67,18 @@ impl Warehouse for Redshift {
 
     /// Reads the settings, and logs in.
     async fn open(context: &TaskContext, purpose: Purpose) -> Result<(Self, TableSettings), TaskError> {
-        let (address, schema, shape, settings) = read(&KeyValues::new(keys::KEYS, &context.settings)?);
+        let values = KeyValues::new(keys::KEYS, &context.settings)?;
+        let (address, schema, shape, settings) = read(&values);
         let connection =
             Connection::open_session(&address, &[("client_encoding", "UTF8"), ("application_name", "Ottla")])
                 .await;
         let connection = connection.map_err(|error| failure(purpose, &error))?;
         let mut target = Self {
+            limit: STATEMENT_LIMIT,
+            is_unanswered: false,
+            replaces: values.is_true(REPLACES.name),
+            owners: Owners::default(),
+            warnings: context.warnings.clone(),
             connection,
             purpose,
             connector: context.connector.clone(),
@@ -93,17 +107,30 @@ impl Warehouse for Redshift {
 }
 
 impl Redshift {
-    /// After an error the task ends, and with its connection the transaction.
-    async fn run(&mut self, statement: &str) -> Result<Vec<Row>, TaskError> {
-        self.try_run(statement).await?.map_err(|error| failure(self.purpose, &error))
+    /// An error ends the transaction, since the task may go on with its other tables.
+    pub(super) async fn run(&mut self, statement: &str) -> Result<Vec<Row>, TaskError> {
+        let rows = self.try_run(statement).await?;
+        if rows.as_ref().is_err_and(|error| error.server().is_some()) {
+            drop(self.try_run("ROLLBACK").await);
+        }
+        rows.map_err(|error| failure(self.purpose, &error))
     }
 
     async fn try_run(&mut self, statement: &str) -> Result<Result<Vec<Row>, ConnectionError>, TaskError> {
-        tokio::time::timeout(STATEMENT_LIMIT, self.connection.query(statement)).await.map_err(|_| {
+        let limit = self.limit;
+        if std::mem::replace(&mut self.is_unanswered, true) {
+            return Err(TaskError::retriable("Redshift has not answered an earlier statement".to_owned()));
+        }
+
+        let answer = tokio::time::timeout(limit, self.connection.query(statement)).await;
+        self.is_unanswered = !answer
+            .as_ref()
+            .is_ok_and(|rows| rows.as_ref().err().is_none_or(|error| error.server().is_some()));
+        answer.map_err(|_| {
             TaskError::retriable(format!(
                 "Redshift has not answered a statement in {} s: if a lost session holds the lock of ottla_offsets, end it with \
                  pg_terminate_backend",
-                STATEMENT_LIMIT.as_secs()
+                limit.as_secs()
             ))
         })
     }
@@ -176,7 +203,34 @@ impl Redshift {
         Ok(refused)
     }
 
-    fn table(&self, name: &str) -> String {
+    pub(super) async fn create_table(
+        &mut self,
+        table: &Table,
+        comment: Option<String>,
+    ) -> Result<(), TaskError> {
+        let offsets = self.table("ottla_offsets");
+        self.run(&format!("BEGIN; LOCK {offsets}")).await?;
+
+        if self.describe(&table.name).await?.is_none() {
+            let key = Some(listed(table.key.iter().map(|name| quoted(name)))).filter(|key| !key.is_empty());
+            let parts = listed(
+                table
+                    .columns
+                    .iter()
+                    .map(sql::definition)
+                    .chain(key.map(|key| format!("PRIMARY KEY ({key})"))),
+            );
+            self.run(&format!("CREATE TABLE {} ({parts})", self.table(&table.name))).await?;
+            if let Some(comment) = comment {
+                self.set_comment(&table.name, &comment).await?;
+            }
+            // These belong to a table that was dropped.
+            self.run(&format!("DELETE FROM {offsets} WHERE target = {}", literal(&table.name))).await?;
+        }
+        self.run("COMMIT").await.map(drop)
+    }
+
+    pub(super) fn table(&self, name: &str) -> String {
         format!("{}.{}", quoted(&self.schema), quoted(name))
     }
 
@@ -343,6 +397,10 @@ impl Target for Redshift {
 
     fn describe<'a>(&'a mut self, name: &'a str) -> Work<'a, Option<Table>> {
         Box::pin(async move {
+            if self.replaces {
+                self.read_comment(name).await?;
+            }
+
             let place =
                 format!("table_schema = {} AND table_name = {}", literal(&self.schema), literal(name));
             let query = format!(
@@ -371,25 +429,7 @@ impl Target for Redshift {
     }
 
     fn create<'a>(&'a mut self, table: &'a Table) -> Work<'a, ()> {
-        Box::pin(async move {
-            let offsets = self.table("ottla_offsets");
-            self.run(&format!("BEGIN; LOCK {offsets}")).await?;
-            if self.describe(&table.name).await?.is_none() {
-                let key =
-                    Some(listed(table.key.iter().map(|name| quoted(name)))).filter(|key| !key.is_empty());
-                let parts = listed(
-                    table
-                        .columns
-                        .iter()
-                        .map(sql::definition)
-                        .chain(key.map(|key| format!("PRIMARY KEY ({key})"))),
-                );
-                self.run(&format!("CREATE TABLE {} ({parts})", self.table(&table.name))).await?;
-                // These belong to a table that was dropped.
-                self.run(&format!("DELETE FROM {offsets} WHERE target = {}", literal(&table.name))).await?;
-            }
-            self.run("COMMIT").await.map(drop)
-        })
+        Box::pin(self.create_table(table, None))
     }
 
     fn alter<'a>(&'a mut self, table: &'a Table, alterations: &'a [Alteration]) -> Work<'a, ()> {
@@ -407,6 +447,17 @@ impl Target for Redshift {
             }
             Ok(())
         })
+    }
+
+    fn replacing(&mut self) -> Option<&mut dyn Replacing> {
+        if self.replaces { Some(self) } else { None }
+    }
+
+    fn settle(&mut self, _: FlushMode) -> Work<'_, Vec<Stored>> {
+        // After an error in a swap the task goes on, but only a new one gets a new connection.
+        let error =
+            self.is_unanswered.then(|| TaskError::retriable("the connection to Redshift is lost".to_owned()));
+        Box::pin(async { error.map_or(Ok(Vec::new()), Err) })
     }
 
     fn adopt<'a>(&'a mut self, _: &'a Table) -> Work<'a, ()> {
@@ -443,7 +494,7 @@ fn is_about_a_value(error: &ServerError) -> bool {
     error.code.starts_with("22") || error.code == "23502" || ["8001", "8007"].into_iter().any(has_code)
 }
 
-fn text(row: &Row, place: usize) -> &str {
+pub(super) fn text(row: &Row, place: usize) -> &str {
     row.get(place).and_then(Option::as_deref).unwrap_or_default()
 }
 

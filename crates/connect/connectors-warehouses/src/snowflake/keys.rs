@@ -7,7 +7,7 @@ use ottla_connectors_databases::jdbc::keys::needs_java;
 use ottla_connectors_http::cloud::trust::{TRUSTSTORE, TRUSTSTORE_PASSWORD};
 use ottla_debezium::unavailable::PLACEHOLDER;
 
-use crate::tables::settings::{COORDINATES, EVOLVES, INTERVAL, MODE, NAMES, TYPES};
+use crate::tables::settings::{COORDINATES, EVOLVES, INTERVAL, MODE, NAMES, REPLACES, TYPES};
 
 pub(super) const CLASS: ConnectorClass = ConnectorClass {
     class: "com.snowflake.kafka.connector.SnowflakeStreamingSinkConnector",
@@ -56,7 +56,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     ConfigKey::new("jvm.proxy.port", ConfigType::Int, "Its port.").importance(Importance::Low),
     ConfigKey::new("jvm.proxy.username", ConfigType::String, "The user for the proxy.").importance(Importance::Low),
     ConfigKey::new("jvm.proxy.password", ConfigType::Password, "That user's password.").importance(Importance::Low),
-    MODE, TYPES, NAMES, INTERVAL, EVOLVES, GUESS_COLUMNS, COORDINATES, PLACEHOLDER, TRUSTSTORE, TRUSTSTORE_PASSWORD,
+    MODE, TYPES, NAMES, INTERVAL, EVOLVES, REPLACES, GUESS_COLUMNS, COORDINATES, PLACEHOLDER, TRUSTSTORE, TRUSTSTORE_PASSWORD,
 ];
 
 /// Keys of the Java class that are accepted, and have no effect here.

@@ -9,6 +9,7 @@ pub mod keys;
 mod merge;
 mod naming;
 mod rows;
+mod swap;
 mod target;
 mod types;
 

@@ -17,11 +17,11 @@ use super::naming::{resolved, sanitized};
 use super::{rows, types};
 use crate::tables::names::{TopicTables, listed, literal, plain};
 use crate::tables::service::{Purpose, compressed};
-use crate::tables::settings::{EVOLVES, NAMES};
+use crate::tables::settings::{EVOLVES, NAMES, REPLACES};
 use crate::tables::warehouse::Warehouse;
 use crate::tables::{
-    Abilities, Action, Alteration, Batch, Cell, Change, Column, Field, FlushMode, Mode, Outcome, Partition,
-    Row, Stored, Table, TableSettings, Target, Type, json,
+    Abilities, Action, Alteration, Batch, Cell, Change, Column, Field, FlushMode, Mode, Outcome, Owners,
+    Partition, Replacing, Row, Stored, Table, TableSettings, Target, Type, json,
 };
 
 const CONTENT: &str = "RECORD_CONTENT";
@@ -41,7 +41,10 @@ static JSON_TEXT: LazyLock<Schema> =
     LazyLock::new(|| Schema::new(Kind::String).named("io.debezium.data.Json"));
 
 pub(super) struct Snowflake {
-    client: Client,
+    /// See [`REPLACES`].
+    replaces: bool,
+    pub(super) owners: Owners,
+    pub(super) client: Client,
     /// The beginning of the names of channels.
     connector: String,
     shape: Shape,
@@ -266,6 +269,8 @@ impl Snowflake {
                 .then(|| parts.map(|part| values.is_true(&format!("snowflake.{part}")))),
         };
         let target = Self {
+            replaces: values.is_true(REPLACES.name),
+            owners: Owners::default(),
             client: Client::new(&values, purpose)?,
             connector: sanitized(&context.connector),
             shape,
@@ -275,6 +280,45 @@ impl Snowflake {
             asks_tables: values.optional(EVOLVES.name).is_none(),
         };
         Ok((target, settings))
+    }
+
+    pub(super) fn creation(&self, table: &Table) -> String {
+        let key = Some(listed(table.key.iter().map(|name| quoted(name)))).filter(|key| !key.is_empty());
+        let parts =
+            listed(table.columns.iter().map(definition).chain(key.map(|key| format!("PRIMARY KEY ({key})"))));
+        let evolution = if self.asks_tables { " ENABLE_SCHEMA_EVOLUTION = TRUE" } else { "" };
+        // With the log, a merge would skip a row that fails, and succeed.
+        let logging = if table.key.is_empty() { " ERROR_LOGGING = TRUE" } else { "" };
+        format!("CREATE TABLE IF NOT EXISTS {} ({parts}){evolution}{logging}", self.client.table(&table.name))
+    }
+
+    /// A column of `SHOW TABLES`; none if the table is missing.
+    pub(super) async fn property(&mut self, table: &str, name: &str) -> Result<Option<String>, TaskError> {
+        let schema = format!("{}.{}", quoted(&self.client.database), quoted(&self.client.schema));
+        let found =
+            self.client.run(&format!("SHOW TABLES LIKE {} IN SCHEMA {schema}", literal(table))).await?;
+        Ok(found
+            .rows
+            .iter()
+            .find(|row| found.value(row, "name") == table)
+            .map(|row| found.value(row, name).to_owned()))
+    }
+
+    /// Forgets the channels of a table whose rows are of no more use, and drops its changes.
+    pub(super) async fn drop_feed(&mut self, table: &str) -> Result<(), TaskError> {
+        self.feeds.remove(table);
+        // A user's table may have that name.
+        if self
+            .describe(&changes_of(table))
+            .await?
+            .is_none_or(|found| [merge::CHANNEL, merge::KEPT].iter().any(|name| found.place(name).is_none()))
+        {
+            return Ok(());
+        }
+        self.client
+            .run(&format!("DROP TABLE IF EXISTS {}", self.client.table(&changes_of(table))))
+            .await
+            .map(drop)
     }
 
     /// Merges what an earlier task has streamed. It may have added columns, too.
@@ -356,6 +400,10 @@ impl Target for Snowflake {
 
     fn describe<'a>(&'a mut self, name: &'a str) -> Work<'a, Option<Table>> {
         Box::pin(async move {
+            if self.replaces {
+                self.read_comment(name).await?;
+            }
+
             let Ok(found) =
                 self.client.try_run(&format!("DESCRIBE TABLE {}", self.client.table(name))).await?
             else {
@@ -387,33 +435,16 @@ impl Target for Snowflake {
     }
 
     fn create<'a>(&'a mut self, table: &'a Table) -> Work<'a, ()> {
-        let key = Some(listed(table.key.iter().map(|name| quoted(name)))).filter(|key| !key.is_empty());
-        let parts =
-            listed(table.columns.iter().map(definition).chain(key.map(|key| format!("PRIMARY KEY ({key})"))));
-        let evolution = if self.asks_tables { " ENABLE_SCHEMA_EVOLUTION = TRUE" } else { "" };
-        // With the log, a merge would skip a row that fails, and succeed.
-        let logging = if table.key.is_empty() { " ERROR_LOGGING = TRUE" } else { "" };
-        let statement = format!(
-            "CREATE TABLE IF NOT EXISTS {} ({parts}){evolution}{logging}",
-            self.client.table(&table.name)
-        );
+        let statement = self.creation(table);
         Box::pin(async move { self.client.run(&statement).await.map(drop) })
     }
 
     fn alter<'a>(&'a mut self, table: &'a Table, alterations: &'a [Alteration]) -> Work<'a, ()> {
         Box::pin(async move {
-            if self.asks_tables {
-                let schema = format!("{}.{}", quoted(&self.client.database), quoted(&self.client.schema));
-                let found = self
-                    .client
-                    .run(&format!("SHOW TABLES LIKE {} IN SCHEMA {schema}", literal(&table.name)))
-                    .await?;
-                if found.rows.iter().any(|row| {
-                    found.value(row, "name") == table.name
-                        && found.value(row, "enable_schema_evolution") == "N"
-                }) {
-                    return Ok(());
-                }
+            if self.asks_tables
+                && self.property(&table.name, "enable_schema_evolution").await?.as_deref() == Some("N")
+            {
+                return Ok(());
             }
             for alteration in alterations {
                 let name = quoted(&alteration.column().name);
@@ -428,6 +459,10 @@ impl Target for Snowflake {
             }
             Ok(())
         })
+    }
+
+    fn replacing(&mut self) -> Option<&mut dyn Replacing> {
+        if self.replaces { Some(self) } else { None }
     }
 
     fn adopt<'a>(&'a mut self, table: &'a Table) -> Work<'a, ()> {

@@ -122,6 +122,7 @@ impl Writer {
 
         let is_swapped = target.swap(name, &fresh_name(name)).await?;
         [name, &fresh_name(name)].into_iter().for_each(|name| self.forget(name));
+        self.swapped.insert(name.to_owned());
         self.warnings.end_incidents(format!("*:{name}"));
         Ok(is_swapped)
     }
@@ -137,6 +138,7 @@ impl Writer {
 
     fn forget(&mut self, name: &str) {
         self.tables.remove(name);
+        self.swapped.remove(name);
         self.lanes.values_mut().for_each(|lane| _ = lane.positions.remove(name));
     }
 

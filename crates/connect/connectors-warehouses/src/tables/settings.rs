@@ -34,6 +34,9 @@ pub(crate) const COORDINATES: ConfigKey = ConfigKey::new("ottla.table.coordinate
 #[rustfmt::skip]
 pub(crate) const NAMES: ConfigKey = ConfigKey::new("ottla.table.names", ConfigType::String, "The table of a topic for which the settings name none. class: as the Java class calls it. plain: the topic with _ for dots and dashes, so that SQL needs no quotes.").with_default("class").valid_if(Validator::OneOf(&["class", "plain"]));
 
+#[rustfmt::skip]
+pub(crate) const REPLACES: ConfigKey = ConfigKey::new("ottla.table.replace", ConfigType::Boolean, "Whether a new snapshot fills a second table, which then replaces the one that the sink has created. Pipelines set it.").with_default("false");
+
 /// How the table writer works.
 #[derive(Debug, Clone)]
 pub(crate) struct TableSettings {

@@ -1,6 +1,6 @@
 //! The sink that the runtime drives: it decides when batches end, and has the target write them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::time::{Duration, SystemTime};
 
 use bytestring::ByteString;
@@ -51,6 +51,7 @@ pub(crate) fn start(
         partition_counts,
         found_positions,
         fresh,
+        swapped: HashSet::new(),
         warnings,
         routes,
     };
@@ -182,6 +183,18 @@ impl Sink for TableSink {
             for Stored { table, partition, last } in target.settle(flush_mode).await? {
                 lanes.get_mut(&partition).into_iter().for_each(|lane| lane.stored(&table, last));
             }
+            if let Some(target) = target.replacing() {
+                target
+                    .find_losses(
+                        lanes
+                            .iter()
+                            .filter(|(_, lane)| !lane.is_new())
+                            .map(|(partition, _)| partition.clone())
+                            .collect(),
+                    )
+                    .await?;
+            }
+
             let done = lanes
                 .iter()
                 .filter_map(|(partition, lane)| Some((partition.clone(), lane.done()?)))

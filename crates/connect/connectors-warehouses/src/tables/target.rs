@@ -137,10 +137,16 @@ pub(crate) trait Replacing: Send {
         false
     }
 
-    /// The partitions whose tables could not follow such deletions since the last call. After a crash, it names them again if
+    /// The partitions whose tables could not follow such deletions, or have lost rows, since the last call. After a crash, it names them again if
     /// their records come again.
     fn take_stale(&mut self) -> Vec<Partition> {
         Vec::new()
+    }
+
+    /// Looks whether the target has lost rows of these partitions, which [`Self::take_stale`] then names. Comes before each commit.
+    fn find_losses(&mut self, partitions: Vec<Partition>) -> Work<'_, ()> {
+        drop(partitions);
+        Box::pin(async { Ok(()) })
     }
 
     /// Whether views see only what is written to the table under this name, so that it needs the changes during a new snapshot, too.

@@ -46,6 +46,8 @@ pub(super) struct Writer {
     pub(super) found_positions: Vec<FoundPosition>,
     /// The tables that have been described since the records at hand were read, even if they were missing.
     pub(super) fresh: HashSet<String>,
+    /// The tables that this task has replaced.
+    pub(super) swapped: HashSet<String>,
     pub(super) warnings: Warnings,
     pub(super) routes: HashMap<ByteString, CopyRoute>,
 }
@@ -153,7 +155,8 @@ impl Writer {
         }
         let mut described = self.target.describe(name).await?;
         let lane = &self.lanes[&record.original];
-        let had_rows = !lane.is_new() && lane.resumed_at > Some(0) && !self.target.routes_by_value();
+        let had_rows = self.swapped.contains(name)
+            || !lane.is_new() && lane.resumed_at > Some(0) && !self.target.routes_by_value();
         let can_ask = self.route(record).can_ask && !self.is_shared(name, record);
         if described.is_none()
             && (self.route(record).is_fresh || had_rows && can_ask && self.settings.creates)

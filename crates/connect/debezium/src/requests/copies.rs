@@ -365,14 +365,14 @@ mod tests {
         let (mut requests, warnings) = (Requests::default(), Warnings::default());
         let events = test_events(&[("ottla.snapshot.anew", "ask")]);
         requests.need("public.t", Need::new(NeedKind::Migration, "public.t was altered"));
-        requests.show(&events, "shop", &warnings, Timestamp(0));
+        requests.show(&events, "shop", &warnings, Timestamp(0), None);
         assert_eq!(
             warnings.texts(),
             ["public.t was altered. To copy it anew, run ottla connector snapshot shop public.t"]
         );
         requests.need("public.t", Need::new(NeedKind::Order, "a user asks"));
         requests.begin_copy(&events.anew, Timestamp(0));
-        requests.show(&events, "shop", &warnings, Timestamp(0));
+        requests.show(&events, "shop", &warnings, Timestamp(0), None);
         assert_eq!((warnings.texts(), &*warnings.tables()[0].0), (Vec::new(), "shop.public.t"));
     }
 
@@ -457,7 +457,7 @@ mod tests {
 
     #[test]
     fn first_snapshot_begins_with_the_small_tables() {
-        let events = crate::test_events(&[("ottla.snapshot.anew", "ask")]);
+        let events = test_events(&[("ottla.snapshot.anew", "ask")]);
         let mut requests = Requests::default();
         let warnings = Warnings::default();
         requests.need_all(&["s.large", "s.small"].map(|name| (name.to_owned(), true)), false, &events);
@@ -477,7 +477,7 @@ mod tests {
 
     #[test]
     fn lost_position_restarts_a_running_snapshot() {
-        let events = crate::test_events(&[("ottla.snapshot.anew", "auto")]);
+        let events = test_events(&[("ottla.snapshot.anew", "auto")]);
         let mut requests = Requests::default();
         for is_lost in [false, true] {
             requests.need_all(&[("s.t".to_owned(), true)], is_lost, &events);

@@ -12,6 +12,7 @@ use ottla_rival::{Database, Kind, Server, ports};
 use super::super::copy::warehouses::Warehouse;
 use super::super::copy::warehouses::engine::{Engine, Program};
 use super::cases::{self, Case};
+use super::stores::Store;
 use crate::clients::{from_conda, own_or_from_conda};
 use crate::process::{execute_ok, until};
 use crate::test_bed::TestBed;
@@ -176,6 +177,10 @@ impl Source {
 pub(super) enum Target {
     ClickHouse,
     Iceberg,
+    /// Snowflake, BigQuery or Redshift.
+    Mock(Warehouse),
+    OpenSearch,
+    Redis,
     /// Through `jdbc`.
     Database(Product),
 }
@@ -184,6 +189,7 @@ pub(super) enum Target {
 pub(super) enum Copy {
     Warehouse(Target, Box<Engine>),
     Database(Source),
+    Store(Store),
 }
 
 impl Copy {
@@ -194,6 +200,8 @@ impl Copy {
         match target {
             Target::ClickHouse => engine(Warehouse::ClickHouse),
             Target::Iceberg => engine(Warehouse::Iceberg),
+            Target::Mock(warehouse) => engine(warehouse),
+            Target::OpenSearch | Target::Redis => Ok(Self::Store(Store::start(bed, target, dir)?)),
             Target::Database(product) => Ok(Self::Database(Source::start(bed, product, dir)?)),
         }
     }
@@ -202,6 +210,7 @@ impl Copy {
     pub(super) fn words(&self) -> anyhow::Result<Vec<String>> {
         let (target, engine) = match self {
             Self::Database(database) => return Ok(vec![format!("--to={}", database.address)]),
+            Self::Store(store) => return Ok(vec![format!("--to={}", store.address)]),
             Self::Warehouse(target, engine) => (*target, engine),
         };
         let settings = engine.settings()?;
@@ -212,6 +221,16 @@ impl Copy {
                 .unwrap_or_default()
         };
         let address = match target {
+            Target::Mock(Warehouse::Snowflake) => format!(
+                "snowflake://{}@127.0.0.1:{}/shop?role={}",
+                value("snowflake.user.name"),
+                engine.port,
+                value("snowflake.role.name")
+            ),
+            Target::Mock(Warehouse::BigQuery) => format!("bigquery://acme/shop?keyfile={}", value("keyfile")),
+            Target::Mock(_) => {
+                format!("redshift://postgres:secret@127.0.0.1:{}/dev", value("aws.redshift.port"))
+            }
             Target::Iceberg => {
                 format!("iceberg+http://{}@127.0.0.1:{}", value("iceberg.catalog.credential"), engine.port)
             }
@@ -223,13 +242,28 @@ impl Copy {
                 value("database")
             ),
         };
-        Ok(vec![format!("--to={address}"), "sink.ottla.table.interval.ms=500".to_owned()])
+
+        // No address has a private key, or the endpoints of a mock.
+        let is_extra = |setting: &&String| {
+            ["ottla.snowflake", "ottla.bigquery", "snowflake.url", "snowflake.private"]
+                .iter()
+                .any(|key| setting.starts_with(key))
+        };
+        let mut words = vec![format!("--to={address}"), "sink.ottla.table.interval.ms=500".to_owned()];
+        words.extend(settings.iter().filter(is_extra).map(|setting| format!("sink.{setting}")));
+        Ok(words)
     }
 
     /// Those of these tables that exist.
     pub(super) fn tables(&self, names: &[String]) -> anyhow::Result<BTreeMap<String, Rows>> {
         let engine = match self {
             Self::Warehouse(_, engine) => engine,
+            Self::Store(store) => {
+                return Ok(names
+                    .iter()
+                    .filter_map(|name| Some((name.clone(), store.rows(name).ok()?)))
+                    .collect());
+            }
             Self::Database(database) => {
                 return Ok(names
                     .iter()
@@ -247,11 +281,10 @@ impl Copy {
         let mut tables = BTreeMap::new();
         // A table may be replaced while it is read.
         for table in engine.tables().unwrap_or_default() {
-            let rows = table
-                .rows
-                .iter()
-                .map(|row| table.columns.iter().cloned().zip(row.iter().map(text)).collect());
-            let name = names.iter().find(|name| table.name.replace('.', "_").ends_with(*name));
+            let rows = table.rows.iter().map(|row| {
+                table.columns.iter().map(|name| name.to_lowercase()).zip(row.iter().map(text)).collect()
+            });
+            let name = names.iter().find(|name| table.name.to_lowercase().replace('.', "_").ends_with(*name));
             tables.extend(name.map(|name| (name.clone(), rows.collect())));
         }
         Ok(tables)

@@ -6,6 +6,7 @@ mod ends;
 mod in_place;
 mod large;
 mod operations;
+mod stores;
 mod under_load;
 
 use std::process::Command;
@@ -19,6 +20,7 @@ use self::ends::{Copy, Product, Source, Target, difference};
 use super::Scenario;
 use super::connectors::Node;
 use super::copy::NODE_SETTINGS;
+use super::copy::warehouses::Warehouse;
 use crate::report::Report;
 use crate::test_bed::TestBed;
 
@@ -45,7 +47,18 @@ const ENDS: &[(Product, Target)] = &[
     (Product::MySql, Target::Iceberg),
 ];
 
-const CHECKS: [Check; 6] = [
+/// The targets that make no checksums.
+const UNVERIFIED: &[(Product, Target)] = &[
+    (Product::Postgres, Target::Redis),
+    (Product::Postgres, Target::OpenSearch),
+    (Product::Postgres, Target::Mock(Warehouse::Redshift)),
+    (Product::Postgres, Target::Mock(Warehouse::BigQuery)),
+    (Product::MariaDb, Target::Mock(Warehouse::Snowflake)),
+];
+
+const CHECKS: [Check; 8] = [
+    ("further targets", migrate_without_verify, UNVERIFIED, 0),
+    ("recovery: a flushed cache", stores::flush_redis, &[(Product::Postgres, Target::Redis)], 0),
     ("recovery: changes in place", in_place::run, ENDS, 2),
     ("recovery: a lost position", operations::lose_position, ENDS, 1),
     ("recovery: a day of operations", operations::run, &[(Product::Postgres, JDBC)], 1),
@@ -55,6 +68,21 @@ const CHECKS: [Check; 6] = [
 ];
 
 const AVRO: &str = "--format=avro";
+
+fn migrate_without_verify(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
+    let mut cases = pipeline.source.cases();
+    // Redshift holds no text beyond 65,535 bytes.
+    cases.retain(|case| {
+        case.0 != "large_row"
+            || !matches!(pipeline.copy, Copy::Warehouse(Target::Mock(Warehouse::Redshift), _))
+    });
+    pipeline.options.push(AVRO);
+    pipeline.play(&cases)?;
+
+    // The table has been replaced, and must follow changes as before.
+    pipeline.source.run(&["delete from other_key where n = 10", "insert into keyless values (9, 9)"])?;
+    pipeline.await_equal(&["other_key", "keyless"])
+}
 
 fn live_in_avro(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
     pipeline.options.push(AVRO);
@@ -181,8 +209,8 @@ impl<'a> Pipeline<'a> {
         self.await_equal(&["orders"])
     }
 
-    fn live(&self) -> anyhow::Result<()> {
-        let cases = self.source.cases();
+    /// Returns the names of the tables.
+    fn play(&self, cases: &[Case]) -> anyhow::Result<Vec<&'static str>> {
         let filled = |case: &Case, statement: &str| statement.replace('@', case.0);
         self.source.run(&cases.iter().map(|case| filled(case, case.1)).collect::<Vec<_>>())?;
         self.create()?;
@@ -196,6 +224,11 @@ impl<'a> Pipeline<'a> {
         self.await_calm()?;
         // A table that was equal early may have been replaced since.
         self.await_equal(&names)?;
+        Ok(names)
+    }
+
+    fn live(&self) -> anyhow::Result<()> {
+        let names = self.play(&self.source.cases())?;
         self.ottla(&[&["pipeline", "verify", NAME], &names[..]].concat())?.ok()?;
         self.verify_finds_rows()?;
         // The topics stay, and lack the changes of that check.

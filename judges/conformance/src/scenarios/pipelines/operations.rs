@@ -45,7 +45,7 @@ pub(super) fn run(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
     pipeline.create()?;
     pipeline.await_equal(&["orders"])?;
 
-    let refusal = pipeline.ottla(&["pipeline", "update", NAME, "source.database.password=wrong"])?.stderr;
+    let refusal = pipeline.ottla(&["pipeline", "update", NAME, "source.database.user=nobody"])?.stderr;
     ensure!(refusal.contains("nothing was changed"), "{refusal}");
     pipeline.source.run(&["create role second superuser login password 'other'"])?;
     let from = from.replace("postgres:secret", "second:other");

@@ -76,6 +76,10 @@ pub(super) fn model_hub(bed: &TestBed, dir: &Path) -> anyhow::Result<Servers> {
 }
 
 pub(super) fn opensearch(_: &TestBed, dir: &Path) -> anyhow::Result<Servers> {
+    opensearch_at(9200, dir)
+}
+
+pub(crate) fn opensearch_at(port: u16, dir: &Path) -> anyhow::Result<Servers> {
     // The server's user may not have access to the work directory.
     let uid = fs::metadata("/proc/self")?.uid();
     let environment = Path::new("/tmp").join(format!("ottla-judges-{uid}-opensearch"));
@@ -102,5 +106,6 @@ pub(super) fn opensearch(_: &TestBed, dir: &Path) -> anyhow::Result<Servers> {
     server.env("OPENSEARCH_JAVA_OPTS", "-Xms256m -Xmx256m -XX:TieredStopAtLevel=1");
     server
         .args(["-Ediscovery.type=single-node", "-Ecluster.routing.allocation.disk.threshold_enabled=false"]);
-    Ok(Box::new((Server::start(server, 9200, &dir.join("opensearch.log"))?, lock)))
+    server.arg(format!("-Ehttp.port={port}"));
+    Ok(Box::new((Server::start(server, port, &dir.join("opensearch.log"))?, lock)))
 }

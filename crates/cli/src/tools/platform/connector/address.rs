@@ -29,8 +29,10 @@ impl<'a> Address<'a> {
         let (scheme, rest) =
             text.split_once("://").ok_or("it must look like postgres://USER:PASSWORD@HOST:PORT/DATABASE")?;
         // People paste passwords as they are, also with / or ? in them.
-        let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
-        let (user, password) = login.split_once(':').unwrap_or((login, ""));
+        let (login, rest) = rest.rsplit_once('@').filter(|_| scheme != "bigquery").unwrap_or(("", rest));
+        // Redis's own client reads a single word as the password.
+        let alone = if scheme.starts_with("redis") { ("", login) } else { (login, "") };
+        let (user, password) = login.split_once(':').unwrap_or(alone);
         let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (server, path) = rest.split_once('/').unwrap_or((rest, ""));
         if server.is_empty() {
@@ -193,11 +195,14 @@ pub(super) fn sink(text: &str) -> Result<End, String> {
                 [("iceberg.catalog.uri", uri.trim_end_matches('/')), ("iceberg.catalog.credential", &login)];
             return Ok(address.end("iceberg", "iceberg.catalog.", &settings));
         }
+        "snowflake" | "bigquery" | "redshift" => return warehouse(&address),
+        "opensearch+http" | "opensearch+https" | "redis" | "rediss" => return store(&address),
         "postgres" | "postgresql" => "postgresql",
         "mysql" | "mariadb" => scheme,
         other => {
             return Err(format!(
-                "{other} is none of clickhouse, clickhouses, iceberg+http, iceberg+https, postgres, mysql and mariadb"
+                "{other} is none of clickhouse, clickhouses, iceberg+http, iceberg+https, postgres, mysql, mariadb, snowflake, \
+                 bigquery, redshift, opensearch+http, opensearch+https, redis and rediss"
             ));
         }
     };
@@ -211,6 +216,77 @@ pub(super) fn sink(text: &str) -> Result<End, String> {
         ("delete.enabled", "true"),
     ];
     Ok(end("jdbc", &settings))
+}
+
+fn warehouse(address: &Address<'_>) -> Result<End, String> {
+    let Address { scheme, user, password, server, .. } = address;
+    let (host, port) = address.host_and_port();
+    let (database, schema) = address.database()?.split_once('/').unwrap_or((&address.path, ""));
+
+    let mut end = match *scheme {
+        "snowflake" if !password.is_empty() => {
+            return Err(
+                "Snowflake needs a key pair: remove the password, and set sink.snowflake.private.key"
+                    .to_owned(),
+            );
+        }
+        "snowflake" => {
+            let url = if host.contains(".snowflakecomputing.") || !port.is_empty() {
+                (*server).to_owned()
+            } else {
+                format!("{host}.snowflakecomputing.com")
+            };
+            let settings = [
+                ("snowflake.url.name", &*url),
+                ("snowflake.user.name", user),
+                ("snowflake.database.name", database),
+                ("snowflake.schema.name", if schema.is_empty() { "PUBLIC" } else { schema }),
+            ];
+            let mut end = address.end("snowflake", "ottla.snowflake.", &settings);
+            for setting in &mut end.settings {
+                *setting = setting.replace("ottla.snowflake.role=", "snowflake.role.name=");
+            }
+            end
+        }
+        "bigquery" => address.end("bigquery", "", &[("project", server), ("defaultDataset", database)]),
+        _ => {
+            let names = if schema.is_empty() { String::new() } else { format!("{schema}.${{topic}}") };
+            let settings = [
+                ("aws.redshift.domain", host),
+                ("aws.redshift.port", port),
+                ("aws.redshift.database", database),
+                ("aws.redshift.user", user),
+                ("aws.redshift.password", password),
+                ("table.name.format", &names),
+                ("ottla.redshift.sslmode", address.tls()?.map_or("", |tls| tls.word(scheme))),
+            ];
+            address.end("redshift", "ottla.redshift.", &settings)
+        }
+    };
+    end.settings.push("ottla.table.replace=true".to_owned());
+    Ok(end)
+}
+
+fn store(address: &Address<'_>) -> Result<End, String> {
+    let Address { scheme, user, password, server, path, .. } = address;
+    let is_encrypted =
+        matches!(*scheme, "rediss" | "opensearch+https") || address.tls()? > Some(Tls::Preferred);
+    let url = |protocol: &str| format!("{protocol}{}://{server}/{path}", if is_encrypted { "s" } else { "" });
+
+    if scheme.starts_with("opensearch") {
+        let settings = [
+            ("connection.url", &*url("http")),
+            ("connection.username", user),
+            ("connection.password", password),
+        ];
+        return Ok(address.end("opensearch-tables", "connection.", &settings));
+    }
+
+    Ok(address.end(
+        "redis-tables",
+        "redis.",
+        &[("redis.uri", &url("redis")), ("redis.username", user), ("redis.password", password)],
+    ))
 }
 
 fn end(kind: &'static str, settings: &[(&str, &str)]) -> End {
@@ -277,5 +353,31 @@ mod tests {
     fn spellings_of_one_database() {
         assert!(is_same_database("postgres://a@LOCALHOST/shop", "postgresql://b@127.0.0.1:5432/shop"));
         assert!(!is_same_database("postgres://db/shop", "postgres://db/copy"));
+    }
+
+    #[test]
+    fn warehouses_and_stores_get_their_own_settings() {
+        for (address, expected) in [
+            (
+                "snowflake://u@acme-x/shop?role=r",
+                "snowflake.url.name=acme-x.snowflakecomputing.com snowflake.role.name=r",
+            ),
+            (
+                "bigquery://acme/shop?keyfile=/a@b",
+                "project=acme defaultDataset=shop keyfile=/a@b ottla.table.replace=true",
+            ),
+            (
+                "redshift://u:p@h/dev/raw?sslmode=require",
+                "table.name.format=raw.${topic} ottla.redshift.sslmode=require",
+            ),
+            ("opensearch+http://u:p@h:9200?ssl=true", "connection.url=https://h:9200/ connection.password=p"),
+            ("rediss://p@h/2", "redis.uri=rediss://h/2 redis.password=p"),
+        ] {
+            let settings = sink(address).unwrap().settings;
+            assert!(
+                expected.split(' ').all(|setting| settings.contains(&setting.to_owned())),
+                "{settings:?}"
+            );
+        }
     }
 }

@@ -312,7 +312,7 @@ impl Writing {
         for (topic, _) in self.sink.batches().map(Batches::take_stale).unwrap_or_default() {
             if let Some(copy) = self.copies.topics.get_mut(&topic) {
                 copy.need(
-                    "it has no key, and a row that the source has changed could not be removed".to_owned(),
+                    "the target may have lost rows, or could not remove one that has no key".to_owned(),
                     true,
                 );
             }

@@ -48,7 +48,8 @@ const FROM: OptionSpec = OptionSpec::value(
 const TO: OptionSpec = OptionSpec::value(
     "to",
     "address",
-    "The target, such as clickhouse://USER:PASSWORD@HOST/DATABASE; also clickhouses, iceberg+http, iceberg+https, postgres, mysql and mariadb.",
+    "The target, such as clickhouse://USER:PASSWORD@HOST/DATABASE; also clickhouses, iceberg+http, iceberg+https, postgres, mysql, \
+     mariadb, snowflake, bigquery, redshift, opensearch+http, opensearch+https, redis and rediss.",
 );
 const TABLES: OptionSpec = OptionSpec::value(
     "tables",

@@ -14,7 +14,22 @@ use super::{FORMAT, FROM, Part, TABLES, TO};
 type Settings = Map<String, Value>;
 
 /// The settings that say where a target is.
-const TARGET: [&str; 5] = ["connection.url", "hostname", "port", "database", "iceberg.catalog.uri"];
+const TARGET: [&str; 14] = [
+    "aws.redshift.domain",
+    "aws.redshift.database",
+    "table.name.format",
+    "snowflake.url.name",
+    "snowflake.database.name",
+    "snowflake.schema.name",
+    "project",
+    "defaultDataset",
+    "redis.uri",
+    "connection.url",
+    "hostname",
+    "port",
+    "database",
+    "iceberg.catalog.uri",
+];
 
 /// The settings that name the database of a source.
 const DATABASE: [&str; 2] = ["database.dbname", "database.include.list"];
@@ -98,7 +113,14 @@ fn updated(
         if ConnectorConfig::of_kind("", end.kind).class() != text("connector.class") {
             return Err("the address is of another kind of system: create another pipeline".to_owned());
         }
-        new.remove("database.port");
+        new.retain(|key, _| {
+            !["database.port", "aws.redshift.port", "redis.username"].contains(&key.as_str())
+        });
+        if end.kind == "redshift"
+            && text("table.name.format").is_some_and(|format| format.ends_with(".${topic}"))
+        {
+            new.remove("table.name.format");
+        }
         words = end.settings;
     }
     if let Some(tables) = tables {

@@ -1,8 +1,12 @@
 //! The settings of the Redis sink.
 
-use ottla_connect_core::{ConfigKey, ConfigType, ConnectorClass, ConnectorKind, Importance, Validator};
+use ottla_connect_core::{
+    ConfigKey, ConfigType, ConnectorClass, ConnectorKind, GUESS_COLUMNS, Importance, Validator,
+};
 use ottla_connect_data::topics::Settings;
 use ottla_debezium::unavailable::PLACEHOLDER;
+
+use crate::tables::settings::{self as table, COORDINATES, EVOLVES, INTERVAL, MODE};
 
 /// The connector as the runtime knows it.
 pub(super) const CLASS: ConnectorClass = ConnectorClass {
@@ -17,14 +21,35 @@ const TYPES: &[&str] = &["HASH", "JSON", "TIMESERIES", "STRING", "STREAM", "LIST
 const COMMANDS: &[&str] =
     &["HSET", "JSONSET", "TSADD", "SET", "XADD", "LPUSH", "RPUSH", "SADD", "ZADD", "DEL"];
 
+/// The settings of the connection, and then those of one connector.
+macro_rules! keys {
+    ($($own:expr),* $(,)?) => { &[
+        ConfigKey::new("redis.uri", ConfigType::String, "The address as redis://USER:PASSWORD@HOST:PORT/DATABASE, or rediss:// for TLS.").with_default(""),
+        ConfigKey::new("redis.host", ConfigType::String, "The host, if there is no redis.uri.").with_default("localhost").importance(Importance::High),
+        ConfigKey::new("redis.port", ConfigType::Int, "The port, if there is no redis.uri.").with_default("6379").valid_if(Validator::AtLeast(1)).importance(Importance::High),
+        ConfigKey::new("redis.username", ConfigType::String, "The user. It counts only with redis.password.").with_default(""),
+        ConfigKey::new("redis.password", ConfigType::Password, "The password.").with_default(""),
+        ConfigKey::new("redis.timeout", ConfigType::Long, "How many seconds Redis may take to answer.").with_default("60").valid_if(Validator::AtLeast(1)),
+        ConfigKey::new("redis.tls", ConfigType::Boolean, "Whether the connection is encrypted.").with_default("false"),
+        ConfigKey::new("redis.insecure", ConfigType::Boolean, "Whether any certificate is accepted. Then the connection is encrypted, but may lead to someone else.").with_default("false"),
+        ConfigKey::new("redis.cacert", ConfigType::String, "A file in PEM with the certificates to trust, instead of the system's.").with_default(""),
+        ConfigKey::new("redis.key.file", ConfigType::String, "A file in PEM with the client's private key.").with_default(""),
+        ConfigKey::new("redis.key.cert", ConfigType::String, "A file in PEM with the client's certificate.").with_default(""),
+        ConfigKey::new("redis.key.password", ConfigType::Password, "The password of redis.key.file.").with_default(""),
+        $($own,)*
+    ] };
+}
+
+pub(super) const TABLE_CLASS: ConnectorClass = ConnectorClass {
+    class: "io.ottla.connect.redis.RedisTableSinkConnector",
+    kind: ConnectorKind::Sink,
+    version: env!("CARGO_PKG_VERSION"),
+    keys: keys![MODE, table::TYPES, INTERVAL, EVOLVES, GUESS_COLUMNS, COORDINATES, PLACEHOLDER],
+    needs_java: |_| None,
+};
+
 #[rustfmt::skip]
-pub(super) const KEYS: &[ConfigKey] = &[
-    ConfigKey::new("redis.uri", ConfigType::String, "The address as redis://USER:PASSWORD@HOST:PORT/DATABASE, or rediss:// for TLS.").with_default(""),
-    ConfigKey::new("redis.host", ConfigType::String, "The host, if there is no redis.uri.").with_default("localhost").importance(Importance::High),
-    ConfigKey::new("redis.port", ConfigType::Int, "The port, if there is no redis.uri.").with_default("6379").valid_if(Validator::AtLeast(1)).importance(Importance::High),
-    ConfigKey::new("redis.username", ConfigType::String, "The user. It counts only with redis.password.").with_default(""),
-    ConfigKey::new("redis.password", ConfigType::Password, "The password.").with_default(""),
-    ConfigKey::new("redis.timeout", ConfigType::Long, "How many seconds Redis may take to answer.").with_default("60").valid_if(Validator::AtLeast(1)),
+pub(super) const KEYS: &[ConfigKey] = keys![
     ConfigKey::new("redis.type", ConfigType::String, "What records become: a string, hash or JSON document of their key, or an element of the topic's stream, list, set, sorted set or time series.").with_default("STREAM").valid_if(Validator::OneOfAnyCase(TYPES)).importance(Importance::High),
     ConfigKey::new("redis.keyspace", ConfigType::String, "The first part of keys; ${topic} stands for the topic. Empty for the record's key alone.").with_default("${topic}"),
     ConfigKey::new("redis.separator", ConfigType::String, "What stands between the keyspace and the record's key.").with_default(":"),
@@ -32,12 +57,6 @@ pub(super) const KEYS: &[ConfigKey] = &[
     ConfigKey::new("redis.multiexec", ConfigType::Boolean, "Whether the records of a batch are written in a transaction.").with_default("false"),
     ConfigKey::new("redis.wait.replicas", ConfigType::Int, "How many replicas must have the records.").with_default("0").valid_if(Validator::AtLeast(0)),
     ConfigKey::new("redis.wait.timeout", ConfigType::Long, "How many milliseconds the replicas may take.").with_default("1000").valid_if(Validator::AtLeast(0)),
-    ConfigKey::new("redis.tls", ConfigType::Boolean, "Whether the connection is encrypted.").with_default("false"),
-    ConfigKey::new("redis.insecure", ConfigType::Boolean, "Whether any certificate is accepted. Then the connection is encrypted, but may lead to someone else.").with_default("false"),
-    ConfigKey::new("redis.cacert", ConfigType::String, "A file in PEM with the certificates to trust, instead of the system's.").with_default(""),
-    ConfigKey::new("redis.key.file", ConfigType::String, "A file in PEM with the client's private key.").with_default(""),
-    ConfigKey::new("redis.key.cert", ConfigType::String, "A file in PEM with the client's certificate.").with_default(""),
-    ConfigKey::new("redis.key.password", ConfigType::Password, "The password of redis.key.file.").with_default(""),
     PLACEHOLDER,
     ConfigKey::new("redis.charset", ConfigType::String, "The character set of keys and values. All but UTF-8 and US-ASCII need Java.").with_default("UTF-8").importance(Importance::Low),
     ConfigKey::new("redis.pool", ConfigType::Int, "No effect here: a task has one connection.").with_default("8").importance(Importance::Low),

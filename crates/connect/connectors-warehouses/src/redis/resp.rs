@@ -47,6 +47,30 @@ impl Command {
 }
 
 impl Reply {
+    /// The text of a string; none for other replies.
+    pub(super) fn text(&self) -> Option<&str> {
+        match self {
+            Self::Bytes(Some(bytes)) => str::from_utf8(bytes).ok(),
+            _ => None,
+        }
+    }
+
+    /// The elements of a list; none for other replies.
+    pub(super) fn elements(&self) -> &[Self] {
+        match self {
+            Self::List(Some(replies)) => replies,
+            _ => &[],
+        }
+    }
+
+    /// Its error, or the first one of a transaction.
+    pub(super) fn error(&self) -> Option<&str> {
+        match self {
+            Self::Error(error) => Some(error),
+            other => other.elements().iter().find_map(Self::error),
+        }
+    }
+
     /// The first reply of a buffer with its length, or none if it has not arrived as a whole.
     pub(super) fn decode(buffer: &[u8]) -> Result<Option<(Self, usize)>, Malformed> {
         decode(buffer, DEPTH_MAX)

@@ -1,7 +1,5 @@
 //! The task: it sends the commands for records and reads the replies.
 
-use std::io;
-
 use bytestring::ByteString;
 use ottla_connect_core::Progress;
 use ottla_connect_core::{Refused, Sink, SinkOffsets, TaskContext, TaskError, Warnings, Work};
@@ -9,7 +7,7 @@ use ottla_connect_data::SinkRecord;
 use ottla_debezium::unavailable::FULL_IDENTITY;
 use serde_json::json;
 
-use super::connection::Connection;
+use super::connection::{Connection, call, retriable_error};
 use super::judge::{Replies, of_transaction, refused};
 use super::resp::{Command, Reply};
 use super::settings::RedisSettings;
@@ -99,24 +97,8 @@ impl RedisSink {
         }
     }
 
-    /// Sends commands over the open connection, or a new one.
     async fn call(&mut self, commands: &[Command]) -> Result<Vec<Reply>, TaskError> {
-        let mut open = self.connection.take();
-        if let Some(connection) = &mut open
-            && connection.is_closed().await
-        {
-            open = None;
-        }
-        let mut connection = match open {
-            Some(connection) => connection,
-            None => Connection::open(&self.settings)
-                .await
-                .map_err(|error| retriable_error(&self.settings, error))?,
-        };
-        let replies: io::Result<_> = connection.call(commands).await;
-        let replies = replies.map_err(|error| retriable_error(&self.settings, error))?;
-        self.connection = Some(connection);
-        Ok(replies)
+        call(&mut self.connection, &self.settings, commands).await
     }
 
     /// Stores the offsets as the Java connector does, which reads them when it starts. Redis has the records by now, so a failure
@@ -152,12 +134,6 @@ impl RedisSink {
             self.warnings.incident(format!("unavailable:{topic}:{field}"), text);
         }
     }
-}
-
-fn retriable_error(settings: &RedisSettings, cause: impl ToString) -> TaskError {
-    let address = &settings.address;
-    let cause = format!("Redis at {}:{}: {}", address.host, address.port, cause.to_string());
-    TaskError::retriable(cause)
 }
 
 fn offsets_command(offsets: &SinkOffsets) -> Command {

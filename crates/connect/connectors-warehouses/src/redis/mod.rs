@@ -21,6 +21,8 @@ mod keys;
 mod resp;
 mod settings;
 mod sink;
+mod swap;
+mod target;
 
 use ottla_connect_core::{BuiltIn, Checks, Sink, StartTask, TaskContext, Work, changed_without_effect};
 
@@ -37,6 +39,9 @@ pub const BUILT_IN: BuiltIn = BuiltIn {
         ..Checks::NONE
     },
 };
+
+/// The connector that keeps a hash for each row of a table.
+pub const TABLES: BuiltIn = crate::tables::warehouse::built_in::<target::Redis>(keys::TABLE_CLASS);
 
 fn start_task(context: TaskContext) -> Work<'static, Box<dyn Sink>> {
     Box::pin(async move { Ok(Box::new(sink::RedisSink::new(&context)?) as Box<dyn Sink>) })

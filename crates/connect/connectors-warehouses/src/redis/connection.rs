@@ -4,6 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::{Buf as _, BytesMut};
+use ottla_connect_core::TaskError;
 use ottla_http::encrypt;
 use ottla_link::{SocketOptions, Transport, open, resolve};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -108,6 +109,33 @@ impl Connection {
             }
         }
     }
+}
+
+/// Sends commands over the open connection, or a new one.
+pub(super) async fn call(
+    kept: &mut Option<Connection>,
+    settings: &RedisSettings,
+    commands: &[Command],
+) -> Result<Vec<Reply>, TaskError> {
+    let mut open = kept.take();
+    if let Some(connection) = &mut open
+        && connection.is_closed().await
+    {
+        open = None;
+    }
+    let mut connection = match open {
+        Some(connection) => connection,
+        None => Connection::open(settings).await.map_err(|error| retriable_error(settings, error))?,
+    };
+
+    let replies = connection.call(commands).await.map_err(|error| retriable_error(settings, error))?;
+    *kept = Some(connection);
+    Ok(replies)
+}
+
+pub(super) fn retriable_error(settings: &RedisSettings, cause: impl ToString) -> TaskError {
+    let address = &settings.address;
+    TaskError::retriable(format!("Redis at {}:{}: {}", address.host, address.port, cause.to_string()))
 }
 
 fn late(limit: Duration) -> io::Error {
