@@ -133,7 +133,7 @@ impl AnewSettings {
         tracing::warn!(cause, "all tables get a new snapshot");
         if !self.is_pipeline {
             let text = format!(
-                "{cause}. All tables get a new snapshot, which corrects their copies, but not the history of changes in their topics"
+                "{cause}. All tables get a new snapshot, which corrects the copies of those with a topic of their own, but not the history of changes in their topics"
             );
             warnings.incident("loss", text);
         }

@@ -17,7 +17,7 @@ use super::fault::Fault;
 use super::row::{Cells, Row};
 use super::scratch::{self, SCRATCH};
 use super::sink::JdbcSink;
-use super::sums::expressions;
+use super::sums::{exact_value, expressions};
 use super::table::{Table, TableName};
 
 /// The positions that are stored in the database.
@@ -208,7 +208,11 @@ impl JdbcSink {
         let places = BTreeSet::from_iter(
             removals.iter().flat_map(|row| &row.cells).map(|(place, _)| *place).filter(|place| *place != key),
         );
-        let (_, hash) = expressions(dialect, &[], &Vec::from_iter(places.iter().map(|place| name(*place))));
+        let (_, hash) = expressions(
+            dialect,
+            &[],
+            &Vec::from_iter(places.iter().map(|place| exact_value(dialect, table, *place))),
+        );
         let cell = |text: &str| dialect.cell(&table.columns[key].form, text.into()).ok();
 
         let rows = removals.iter().map(|row| Row::clone(row)).collect();

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ottla_connect_core::{CopySums, KEY_RANGES, KEY_TEXT_MAX, RowSum, TaskError, Work};
 use ottla_connect_data::SinkRecord;
 
+use super::capacity::Capacity;
 use super::change::{self, Action};
 use super::copies::{EVENT_COLUMN, failed};
 use super::dialect::Dialect;
@@ -63,7 +64,7 @@ impl<'a> TableSums<'a> {
             |place: &usize| table.columns[*place].name != EVENT_COLUMN && !table.columns[*place].is_generated;
         [&mut key, &mut places].into_iter().for_each(|places| places.retain(is_compared));
         let names = |places: &[usize]| {
-            places.iter().map(|place| dialect.quoted(&table.columns[*place].name)).collect::<Vec<_>>()
+            places.iter().map(|place| exact_value(dialect, &table, *place)).collect::<Vec<_>>()
         };
         let (key, hash) =
             expressions(dialect, &names(if key.is_empty() { &places } else { &key }), &names(&places));
@@ -123,6 +124,15 @@ fn hashed(dialect: Dialect, text: &str) -> String {
     match dialect {
         Dialect::Postgres => format!("pg_catalog.hashtextextended({text} COLLATE \"C\", 0)"),
         Dialect::MySql(_) => format!("CAST(CONV(LEFT(SHA2({text}, 256), 15), 16, 10) AS SIGNED)"),
+    }
+}
+
+/// The expression for a column whose text differs for all values. MySQL prints only six digits of a `FLOAT`.
+pub(super) fn exact_value(dialect: Dialect, table: &Table, place: usize) -> String {
+    let name = dialect.quoted(&table.columns[place].name);
+    match (dialect, &table.columns[place].capacity) {
+        (Dialect::MySql(_), Capacity::Float32) => format!("({name} + 0e0)"),
+        _ => name,
     }
 }
 

@@ -35,7 +35,7 @@ const KEY_BYTES_MAX: usize = 3072;
 #[derive(Debug)]
 pub(super) enum Note {
     /// Rows before and after their changes.
-    Rows { table: Arc<Table>, rows: Vec<[Option<Vec<Value>>; 2]>, was_empty: bool },
+    Rows { table: Arc<Table>, rows: Vec<[Option<Vec<Value>>; 2]>, was_empty: bool, cascades: bool },
     /// A snapshot has read all rows of this table.
     Read(String),
     /// Rows of this table have changed without events.
@@ -232,7 +232,7 @@ impl Cascades {
             match note {
                 Note::Read(table) => self.index.end_table(&table)?,
                 Note::Changed(table) => self.index.forget_table(&table)?,
-                Note::Rows { table, rows, was_empty } => {
+                Note::Rows { table, rows, was_empty, cascades } => {
                     if was_empty {
                         self.begin_table(&table, stream)?;
                         self.index.end_table(&table.full_name())?;
@@ -244,7 +244,8 @@ impl Cascades {
                     )?;
 
                     let deleted = Vec::from_iter(
-                        rows.into_iter().filter_map(|[before, after]| before.filter(|_| after.is_none())),
+                        rows.into_iter()
+                            .filter_map(|[before, after]| before.filter(|_| cascades && after.is_none())),
                     );
                     self.deleted.extend((!deleted.is_empty()).then_some(Deleted::Rows(table, deleted)));
                     while let Some(deleted) = self.deleted.pop() {
@@ -269,6 +270,18 @@ impl Cascades {
                 Some((child, parents)) => self.queue_rows(&child, cascade, &parents)?,
                 None => Coverage::None,
             };
+            // SET NULL is an update of the child, which may cascade in turn.
+            let is_set = |column: &String| {
+                !cascade.deletes_rows
+                    && cascade.own_columns.iter().any(|own| own.eq_ignore_ascii_case(column))
+            };
+            let updated = stream
+                .inventory
+                .children(name)
+                .iter()
+                .filter(|(_, next)| next.follows_updates && next.columns.iter().any(is_set));
+            unknown.extend(updated.map(|(name, _)| name.clone()));
+
             match coverage {
                 Coverage::None => unknown.push(name.clone()),
                 // A row that the snapshot has not reached may have had children.

@@ -131,6 +131,7 @@ impl BinlogSource {
         let facts = catalog::facts(&mut queries).await;
         let facts = facts.map_err(|error| refused(error, &settings))?;
         let stored = stored.map(Position::read);
+        let may_recover = stored.as_ref().is_some_and(|stored| facts.may_recover(stored, &settings));
         let plan = facts.plan(&settings, stored.as_ref()).map_err(TaskError::Stop)?;
         let mut requests = stored.as_ref().map(|stored| stored.requests.clone()).unwrap_or_default();
         let (prefix, signals) = (&settings.events.prefix, &settings.signals);
@@ -182,8 +183,7 @@ impl BinlogSource {
             }
             Plan::GoOn => match Box::pin(source.stream(stored, None)).await {
                 Err(OpenError::Lost(sentence))
-                    if source.settings.snapshot == SnapshotMode::WhenNeeded
-                        || source.settings.events.anew.recovers() =>
+                    if source.settings.snapshot == SnapshotMode::WhenNeeded || may_recover =>
                 {
                     Box::pin(source.recover(&sentence, requests)).await?
                 }

@@ -116,12 +116,20 @@ impl ServerFacts {
             (SnapshotMode::Always, _) => Ok(Plan::Snapshot { has_rows: true }),
             (SnapshotMode::InitialOnly, _) if stored.is_some() => Ok(Plan::Done),
             (SnapshotMode::WhenNeeded, Some(loss)) => Ok(Plan::Recover(loss)),
-            (_, Some(loss)) if settings.events.anew.recovers() => Ok(Plan::Recover(loss)),
+            (_, Some(loss)) if stored.is_some_and(|stored| self.may_recover(stored, settings)) => {
+                Ok(Plan::Recover(loss))
+            }
             (_, Some(loss)) => Err(loss),
             _ if stored.is_some() => Ok(Plan::GoOn),
             (SnapshotMode::Never, None) => Ok(Plan::FromBeginning),
             _ => Ok(Plan::Snapshot { has_rows }),
         }
+    }
+
+    /// Whether a loss starts new snapshots by itself. A wrong address must not replace the copies.
+    pub(super) fn may_recover(&self, stored: &Position, settings: &Settings) -> bool {
+        settings.events.anew.recovers()
+            && super::proof::Proof::of(stored).is_none_or(|proof| proof.server == self.identity)
     }
 
     /// The position without transactions, if they do not count: MySQL remembers them after `gtid_mode` was turned off.

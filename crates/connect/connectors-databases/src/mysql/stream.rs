@@ -676,6 +676,7 @@ impl Stream {
         let is_parent = rows.kind == super::binlog::RowsKind::Delete && self.inventory.has_children(&name);
         let table = table.clone().filter(|_| is_child || is_parent)?;
 
+        let cascades = rows.checks_foreign_keys;
         let values = |row: Option<Vec<_>>| {
             row.filter(|row| table.is_current(row))
                 .map(|row| table.values(&row, &self.settings))
@@ -688,7 +689,12 @@ impl Stream {
             .into_iter()
             .map(|(before, after)| Some([values(before)?, values(after)?]));
         let rows = rows.collect::<Option<_>>()?;
-        self.notes.as_mut()?.push(Note::Rows { table, rows, was_empty: self.inventory.is_empty(&name) });
+        self.notes.as_mut()?.push(Note::Rows {
+            table,
+            rows,
+            cascades,
+            was_empty: self.inventory.is_empty(&name),
+        });
         Some(())
     }
 

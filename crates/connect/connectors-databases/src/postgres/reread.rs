@@ -66,9 +66,15 @@ impl PostgresSource {
         let Some(request) = streaming.stream.due().filter(|_| self.reader.is_ready()).cloned() else {
             return Ok(None);
         };
-        if !are_visible(&mut self.queries, &streaming.stream.recent).await? {
-            return Ok(None);
+        for sent in
+            [streaming.stream.inherited.as_ref(), Some(&streaming.stream.recent)].into_iter().flatten()
+        {
+            if !are_visible(&mut self.queries, sent).await? {
+                return Ok(None);
+            }
         }
+        streaming.stream.inherited = None;
+
         // Each chunk needs a mark in the log.
         let is_copy = streaming.stream.position.requests.copy().is_some();
         let read = if request.is_blocking

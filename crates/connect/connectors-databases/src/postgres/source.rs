@@ -29,7 +29,7 @@ use super::snapshot::Snapshot;
 use super::start::{ServerFacts, SlotFacts, slot_question, went_back};
 use super::stream::{OTHER_TRANSACTIONS, Outcome, Stream, StreamError};
 use super::table::{ColumnError, Table, TableFacts};
-use super::visibility::RecentTransactions;
+use super::visibility::{AWAITING_STANDBY, RecentTransactions};
 use super::watch::Watch;
 use crate::chunks::ChunkReader;
 use crate::databases::DecodeError;
@@ -331,6 +331,12 @@ impl PostgresSource {
         );
         let mut stream = Stream::new(Arc::clone(&self.settings), &self.run_id, types, position);
         stream.proof = proof;
+        for row in self.queries.query(AWAITING_STANDBY).await? {
+            if let Some(transaction) = row.first().and_then(|id| id.as_deref()?.parse().ok()) {
+                stream.inherited.get_or_insert_default().add(transaction);
+            }
+        }
+
         self.phase = Phase::Streaming(Box::new(Streaming {
             stream,
             feed,

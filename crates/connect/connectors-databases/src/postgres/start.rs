@@ -150,9 +150,12 @@ impl ServerFacts {
         }
         self.check_server(settings)?;
         let loss = loss.or_else(|| self.loss(settings, stored?));
+        // A wrong address must not replace the copies.
+        let recovers = settings.events.anew.recovers()
+            && stored.and_then(|stored| stored.system.as_deref()).is_none_or(|system| system == self.system);
         if let Some(loss) = &loss
             && !is_new
-            && !settings.events.anew.recovers()
+            && !recovers
             && !matches!(settings.snapshot, SnapshotMode::WhenNeeded | SnapshotMode::Always)
         {
             return Err(with_remedy(loss));

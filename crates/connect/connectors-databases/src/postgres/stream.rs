@@ -39,6 +39,8 @@ pub struct Stream {
     pub(super) is_in_transaction: bool,
     /// The last transactions.
     pub(super) recent: RecentTransactions,
+    /// Those that an earlier task may have sent, until they are visible.
+    pub(super) inherited: Option<RecentTransactions>,
     /// The rows of a table that is read again, while they wait.
     pub(super) chunk: Option<WaitingChunk>,
     /// The rest of a chunk whose window has closed. No message is handled until it is sent.
@@ -129,6 +131,7 @@ impl Stream {
             origin: Origin::default(),
             is_in_transaction: false,
             recent: RecentTransactions::default(),
+            inherited: None,
             chunk: None,
             sending: None,
             captured: None,

@@ -23,6 +23,10 @@ pub(super) struct VisibleTransactions {
     running: Vec<u32>,
 }
 
+/// The transactions that may be in the log while they wait for a standby. A role sees the states of other roles only with a permission.
+pub(super) const AWAITING_STANDBY: &str = "SELECT backend_xid FROM pg_catalog.pg_stat_activity WHERE backend_xid IS NOT NULL \
+    AND datname = current_database() AND (wait_event = 'SyncRep' OR state IS NULL AND current_setting('synchronous_standby_names') <> '')";
+
 impl RecentTransactions {
     pub(super) fn add(&mut self, transaction: u32) {
         if self.0.len() == COUNT_MAX {

@@ -1,9 +1,10 @@
 //! Changes that must cost no new snapshot, also through kills: rows without a key, cascades, and attached partitions.
 
 use anyhow::ensure;
+use ottla_rival::process::until_within;
 
 use super::ends::Product;
-use super::{AVRO, NAME, Pipeline};
+use super::{AVRO, NAME, PATIENCE, Pipeline};
 
 const TABLES: [&str; 6] = ["tags", "carts", "items", "notes", "visits", "replies"];
 
@@ -83,4 +84,23 @@ pub(super) fn run(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
         "a table has got a new snapshot: {offsets}"
     );
     Ok(())
+}
+
+/// A cascade behind SET NULL, a deletion that does not cascade, and floats that MariaDB prints alike.
+pub(super) fn run_indirect(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
+    let tables = ["notes", "clicks"];
+    pipeline.source.run(&SCHEMA)?;
+    pipeline.source.run(&[&*inserts(1),
+"create table clicks (id int primary key, cart int, foreign key (cart) references visits (cart) on update cascade)",
+"insert into clicks values (1, 1); create table floats (x float); insert into floats values (1234567), (1234568)"])?;
+    pipeline.create()?;
+    pipeline.await_equal(&tables)?;
+    pipeline.await_calm()?;
+
+    pipeline.source.run(&[
+        "begin; set foreign_key_checks = 0; replace into carts values (1); set foreign_key_checks = 1",
+        "insert into notes values (2, 'b1'); delete from carts; delete from floats where x > 1234567; commit",
+    ])?;
+    pipeline.await_equal(&tables)?;
+    until_within(PATIENCE, || Ok(pipeline.in_copy("select sum(x + 0e0) from p_shop_floats")? == "1234567"))
 }

@@ -56,7 +56,14 @@ const UNVERIFIED: &[(Product, Target)] = &[
     (Product::MariaDb, Target::Mock(Warehouse::Snowflake)),
 ];
 
-const CHECKS: [Check; 8] = [
+const CHECKS: [Check; 10] = [
+    ("recovery: a stalled standby", operations::restart_behind_standby, &[(Product::Postgres, JDBC)], 0),
+    (
+        "recovery: indirect changes",
+        in_place::run_indirect,
+        &[(Product::MariaDb, Target::Database(Product::MariaDb))],
+        0,
+    ),
     ("further targets", migrate_without_verify, UNVERIFIED, 0),
     ("recovery: a flushed cache", stores::flush_redis, &[(Product::Postgres, Target::Redis)], 0),
     ("recovery: changes in place", in_place::run, ENDS, 2),

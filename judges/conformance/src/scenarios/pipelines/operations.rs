@@ -90,7 +90,40 @@ fn migrate_under_views(pipeline: &Pipeline<'_>) -> anyhow::Result<()> {
         "set role analyst; select max, has_table_privilege('guest', 'report', 'select') from summary",
     )?;
     ensure!(found == "5000000000\tf", "{found}");
+
+    pipeline.in_copy("create view visible as select id from report where n is null")?;
+    pipeline.source.run(&["alter table orders rename n to m"])?;
+    until_within(PATIENCE, || Ok(pipeline.status()?.contains("change or drop that view")))?;
+    ensure!(pipeline.in_copy("select count(*) from visible")? == "0", "a view shows rows that it hid");
+    pipeline.in_copy("drop view report cascade")?;
+    pipeline.await_equal(&["orders"])?;
     Ok(())
+}
+
+/// A commit that waits for a standby is in the log, and later chunks still see its old rows.
+pub(super) fn restart_behind_standby(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
+    pipeline.source.run(&[
+        &*table("orders"),
+        &table("marks"),
+        "insert into orders select generate_series(3, 2000); analyze",
+    ])?;
+    pipeline.options.push("source.ottla.snapshot.max.rows.per.second=10");
+    pipeline.create()?;
+    pipeline.await_equal(&["marks"])?;
+
+    pipeline.source.run(&["create extension dblink", "alter system set synchronous_standby_names = absent", "select pg_reload_conf(), pg_sleep(2)",
+"select dblink_connect('c', 'host=127.0.0.1 dbname=shop user=postgres port=' || current_setting('port'))",
+"select dblink_send_query('c', 'set synchronous_commit = on; delete from orders where id = 1990; delete from marks')"])?;
+    until_within(PATIENCE, || Ok(pipeline.in_copy("select count(*) from p_public_marks")? == "0"))?;
+    pipeline.ottla(&["pipeline", "update", NAME, "source.ottla.snapshot.max.rows.per.second="])?.ok()?;
+
+    pipeline.source.run(&[
+        "select pg_sleep(8)",
+        "alter system reset synchronous_standby_names",
+        "select pg_reload_conf()",
+    ])?;
+    until_within(PATIENCE, || Ok(pipeline.source.rows("marks")?.is_empty()))?;
+    pipeline.await_equal(&["orders"])
 }
 
 /// ClickHouse's materialized views see only the inserts into the table that they name.

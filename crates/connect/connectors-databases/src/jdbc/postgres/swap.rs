@@ -32,10 +32,20 @@ FOR found IN SELECT DISTINCT v.oid, v.reloptions FROM pg_depend d JOIN pg_rewrit
 END LOOP;";
 
 /// Gives `new` an empty column for each one that the source has dropped and that a view still uses.
+///
+/// Views must only pass it on, for which a definition has a line of its own. A condition on an empty column could reveal rows.
 const VIEWED_COLUMNS: &str = "
     FOR found IN SELECT DISTINCT a.attname, format_type(a.atttypid, a.atttypmod) AS kind FROM pg_attribute a
         JOIN pg_depend d ON d.classid = 'pg_rewrite'::regclass AND d.refobjid = old AND d.refobjsubid = a.attnum
         WHERE a.attrelid = old AND NOT EXISTS (SELECT FROM pg_attribute n WHERE n.attrelid = new AND n.attname = a.attname) LOOP
+        FOR step IN WITH RECURSIVE users(id) AS (
+                SELECT old::oid UNION SELECT r.ev_class FROM users JOIN pg_depend d ON d.refobjid = id AND d.refclassid = 'pg_class'::regclass
+                JOIN pg_rewrite r ON r.oid = d.objid AND d.classid = 'pg_rewrite'::regclass)
+            SELECT id::regclass FROM users, pg_get_viewdef(id) AS body WHERE body ~ '[.][*]|(FROM|JOIN) [^[:space:]]+ [^[:space:]]+[(]'
+                OR strpos(body, quote_ident(found.attname)) > 0 AND body ~ 'SELECT.*SELECT'
+                OR strpos(regexp_replace(body, '^ *(SELECT )?[^ (]+$', '', 'gn'), quote_ident(found.attname)) > 0 LOOP
+            RAISE 'the source no longer has the column %, on which the view % may depend: change or drop that view', found.attname, step;
+        END LOOP;
         EXECUTE format('ALTER TABLE %s ADD %I %s', new, found.attname, found.kind);
     END LOOP;";
 

@@ -11,6 +11,9 @@ use crate::databases::reader::Reader;
 use crate::mysql::column_type as of;
 use crate::mysql::datum::{Datum, Day};
 
+/// The flag for a session with `foreign_key_checks=0`.
+const NO_FOREIGN_KEY_CHECKS: u64 = 2;
+
 /// Changed rows of one table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rows {
@@ -18,6 +21,8 @@ pub struct Rows {
     pub table: u64,
     /// What happened to the rows.
     pub kind: RowsKind,
+    /// Without that, nothing cascades.
+    pub checks_foreign_keys: bool,
     /// The number of columns.
     columns: usize,
     /// Which columns the rows have, before and after the change.
@@ -45,7 +50,7 @@ impl Rows {
     pub(super) fn decode(kind: u8, body: Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new("Rows", body);
         let table = reader.low_first("table", 6)?;
-        reader.low_first("flags", 2)?;
+        let checks_foreign_keys = reader.low_first("flags", 2)? & NO_FOREIGN_KEY_CHECKS == 0;
         let is_partial = kind == kind::PARTIAL_UPDATE;
         // Three kinds in a row, for each of the two versions and with and without compression.
         let (first, has_more, is_compressed) = match kind {
@@ -74,7 +79,7 @@ impl Rows {
         if is_compressed {
             values = compression::inflate("Rows", &values)?;
         }
-        Ok(Self { table, kind, columns, present: [before, after], is_partial, values })
+        Ok(Self { table, kind, checks_foreign_keys, columns, present: [before, after], is_partial, values })
     }
 
     pub(super) const fn size(&self) -> usize {

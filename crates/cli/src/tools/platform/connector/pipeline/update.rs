@@ -14,7 +14,11 @@ use super::{FORMAT, FROM, Part, TABLES, TO};
 type Settings = Map<String, Value>;
 
 /// The settings that say where a target is.
-const TARGET: [&str; 14] = [
+const TARGET: [&str; 18] = [
+    "aws.redshift.port",
+    "collection.name.format",
+    "iceberg.catalog.warehouse",
+    "iceberg.tables",
     "aws.redshift.domain",
     "aws.redshift.database",
     "table.name.format",
@@ -48,6 +52,7 @@ pub(super) async fn update(
     let chosen = split_settings(settings)?;
     let mut changes = Vec::new();
     let mut has_new_target = false;
+    let mut source = Settings::new();
     for part in parts {
         let path = format!("/connectors/{}/config", escape(&part.name));
         let old = worker.ask("GET", &path, None).await?.as_object().cloned().unwrap_or_default();
@@ -62,6 +67,13 @@ pub(super) async fn update(
             .transpose()
             .and_then(|end| updated(&old, end, tables, &chosen[usize::from(part.is_sink())]))
             .map_err(refused)?;
+        if !part.is_sink() {
+            source.clone_from(&new);
+        } else if copies_itself(&source, &new) {
+            return Err(refused(
+                "source and target would be one database, so the copies would be copied, too".to_owned(),
+            ));
+        }
         if new == old {
             continue;
         }
@@ -90,13 +102,35 @@ pub(super) async fn update(
         writeln!(console.out(), "{}: updated", config.name)?;
     }
     if has_new_target {
+        writeln!(
+            console.out(),
+            "The new target needs all rows: ottla connector snapshot {} '.*' runs now.",
+            parts[0].name
+        )?;
         snapshot::snapshot(worker, arguments, console, &parts[0].name, &[".*"]).await?;
     }
     Ok(())
 }
 
-fn target(settings: &Settings) -> [Option<&str>; TARGET.len()] {
-    TARGET.map(|key| settings.get(key)?.as_str()?.split('?').next())
+/// Of the options of a URL, only those count that choose a schema.
+fn target(settings: &Settings) -> [Vec<&str>; TARGET.len()] {
+    let counts = |part: &&str| {
+        part.split_once('=').is_none_or(|(option, _)| ["currentSchema", "options"].contains(&option))
+    };
+    TARGET.map(|key| text(settings, key).split(['?', '&']).filter(counts).collect())
+}
+
+fn text<'a>(settings: &'a Settings, key: &str) -> &'a str {
+    settings.get(key).and_then(Value::as_str).unwrap_or_default()
+}
+
+/// Whether the source would capture the tables of the sink.
+fn copies_itself(source: &Settings, sink: &Settings) -> bool {
+    let scheme = if source.contains_key(DATABASE[0]) { "postgres" } else { "mysql" };
+    let [host, port] = ["database.hostname", "database.port"].map(|key| text(source, key));
+    let from = format!("{scheme}://{host}:{port}/{}", DATABASE.map(|key| text(source, key)).concat());
+    let is_limited = source.keys().any(|key| key.ends_with("clude.list") && key != DATABASE[1]);
+    !is_limited && address::is_same_database(&from, text(sink, "connection.url").trim_start_matches("jdbc:"))
 }
 
 /// A setting with an empty value is removed.
@@ -181,5 +215,21 @@ mod tests {
         for from in ["postgres://db/other", "mysql://db/shop"] {
             assert!(after(from, None, &[]).unwrap_err().contains("another pipeline"));
         }
+    }
+
+    #[test]
+    fn a_schema_is_another_target_and_the_source_is_none() {
+        let sink = |url: &str| {
+            Settings::from_iter([("connection.url".to_owned(), format!("jdbc:postgresql://{url}").into())])
+        };
+        assert_eq!(target(&sink("h/d")), target(&sink("h/d?sslmode=require")));
+        assert_ne!(target(&sink("h/d")), target(&sink("h/d?currentSchema=other")));
+
+        let source = Settings::from_iter(
+            [("database.hostname", "h"), ("database.dbname", "d")]
+                .map(|(key, value)| (key.to_owned(), value.into())),
+        );
+        assert!(copies_itself(&source, &sink("h:5432/d")));
+        assert!(!copies_itself(&source, &sink("h/copy")));
     }
 }
