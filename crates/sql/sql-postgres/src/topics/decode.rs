@@ -171,7 +171,9 @@ impl Decoder {
     /// The parts of records whose schemas must be fetched before they are decoded.
     pub(super) fn registered_parts(&self) -> impl Iterator<Item = Part> + use<> {
         let key = self.needs_key && self.layout.key_format == KeyFormat::Registered;
-        let value = self.needs_value && self.layout.has_value_schemas;
+        // Without keys, only its value says whether a record adds a row.
+        let counts_rows = self.layout.unwraps_changes && self.layout.lacks_keys;
+        let value = (self.needs_value || counts_rows) && self.layout.has_value_schemas;
         [key.then_some(Part::Key), value.then_some(Part::Value)].into_iter().flatten()
     }
 
