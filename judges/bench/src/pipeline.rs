@@ -112,10 +112,11 @@ impl Bench<'_> {
 
     /// The cells of a mover's row.
     fn measure(&self, pair: &Pair, mover: Mover) -> anyhow::Result<String> {
-        let [port] = ports::free()?;
+        let [port, registry] = ports::free()?;
         let listener = format!("127.0.0.1:{port}");
-        let settings =
-            Vec::from_iter((mover != Mover::Debezium).then_some(("ottla.connect.listener", &*listener)));
+        let registry = format!("127.0.0.1:{registry}");
+        let services = [("ottla.connect.listener", &*listener), ("ottla.registry.listener", &*registry)];
+        let settings = Vec::from_iter(services.into_iter().filter(|_| mover != Mover::Debezium));
         let mut node = Node::formatted_with(pair, Product::Ottla, "bench-pipeline", &settings)?;
         node.start()?;
         let worker = (mover == Mover::Debezium)

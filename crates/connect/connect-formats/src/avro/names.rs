@@ -50,12 +50,13 @@ impl AvroOptions {
         }
         let mut scrubbed = String::with_capacity(name.len() + 8);
         if name.starts_with(|first: char| first.is_ascii_digit()) {
-            scrubbed.push('x');
+            scrubbed.push_str(if self.keeps_names { "_3" } else { "x" });
         }
         for character in name.chars() {
             match character {
                 _ if is_good(character) => scrubbed.push(character),
-                ' ' | '.' | '-' | '*' => scrubbed.push('_'),
+                // A later column unit_price would take over the field of `unit price`.
+                ' ' | '.' | '-' | '*' if !self.keeps_names => scrubbed.push('_'),
                 _ => {
                     let bytes = character.encode_utf8(&mut [0; 4]).to_owned().into_bytes();
                     scrubbed.extend(bytes.iter().map(|byte| format!("_{byte:02X}")));
@@ -125,5 +126,11 @@ mod tests {
         }
         options.scrubs_names = false;
         assert_eq!(options.full("my-db.a b"), "my-db.a b");
+    }
+
+    #[test]
+    fn a_kept_name_is_escaped_so_that_no_usual_one_equals_it() {
+        let options = AvroOptions::read(&|key| (key == "ottla.keep.names").then_some("true")).unwrap();
+        assert_eq!(["unit price", "1st"].map(|name| options.name(name)), ["unit_20price", "_31st"]);
     }
 }

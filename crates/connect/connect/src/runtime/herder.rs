@@ -159,14 +159,7 @@ impl Herder {
         let outdated: Vec<TaskId> = self.running.iter().filter_map(outdated).collect();
         outdated.iter().for_each(|id| self.stop(id));
 
-        // Before it has joined its group, the worker may not have read all connectors.
-        let has_joined = assignment.problem.is_none() && assignment.generation > 0;
-        if let Some(root) = self.worker.config.state_dir.as_ref().filter(|_| has_joined) {
-            let unused = super::state_dirs::unused(root, self.worker.state.read().connectors.names());
-            for directory in unused {
-                tokio::task::spawn_blocking(|| std::fs::remove_dir_all(directory));
-            }
-        }
+        super::state_dirs::remove_unused(&self.worker);
 
         for (id, wanted) in wanted {
             let order = if wanted.is_paused { Order::Pause } else { Order::Run };

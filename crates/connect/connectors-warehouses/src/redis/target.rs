@@ -52,7 +52,11 @@ fn commands(table: &Table, batch: &Batch) -> Vec<Command> {
                 };
                 set.0.extend([column.name.clone().into(), value]);
             }
-            commands.extend(Some(set).filter(|set| set.0.len() > 2));
+            // Redis has no empty hashes.
+            if set.0.len() == 2 {
+                set.0.extend(["".into(), "".into()]);
+            }
+            commands.extend((!row.is_deletion).then_some(set));
         }
         commands.push(Command::of(&["EXEC"]));
     }

@@ -57,6 +57,13 @@ pub(super) fn run(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
     migrate_under_views(pipeline)?;
     pipeline.await_equal(&["people"])?;
 
+    pipeline
+        .ottla(&["pipeline", "update", NAME, "source.column.mask.with.3.chars=public.people.note"])?
+        .ok()?;
+    until_within(PATIENCE, || {
+        Ok(pipeline.in_copy("select note from p_public_people where id = 1")? == "***")
+    })?;
+
     pipeline.ottla(&["connector", "stop", NAME])?.ok()?;
     until_within(PATIENCE, || Ok(pipeline.status()?.contains("STOPPED")))?;
     pipeline.source.run(&[
@@ -132,6 +139,7 @@ pub(super) fn feed_view(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
     pipeline.options.push("source.ottla.snapshot.max.rows.per.second=20");
     pipeline.create()?;
     pipeline.await_equal(&["orders"])?;
+    pipeline.await_calm()?;
 
     let Copy::Warehouse(_, engine) = &pipeline.copy else { bail!("the copy is in no warehouse") };
     engine.clickhouse(

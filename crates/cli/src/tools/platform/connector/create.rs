@@ -240,20 +240,25 @@ async fn complete(
     Ok(config)
 }
 
+pub(super) const DEAD_LETTERS: &str = "errors.deadletterqueue.topic.name";
+
+pub(super) const fn dead_letter_settings(topic: &str) -> [(&str, &str); 4] {
+    [
+        ("errors.tolerance", "all"),
+        (DEAD_LETTERS, topic),
+        ("errors.deadletterqueue.context.headers.enable", "true"),
+        // The cluster's default.
+        ("errors.deadletterqueue.topic.replication.factor", "-1"),
+    ]
+}
+
 /// Has a sink go on after records that it cannot write, and keep them in a topic, unless the user has chosen otherwise.
 fn add_dead_letters(config: &mut ConnectorConfig) {
-    const DEAD_LETTERS: &str = "errors.deadletterqueue.topic.name";
     let settings = &mut config.settings;
     let is_sink = settings.contains_key("topics") || settings.contains_key("topics.regex");
     if is_sink && !settings.contains_key("errors.tolerance") && !settings.contains_key(DEAD_LETTERS) {
         let topic = format!("{}-dead-letters", config.name);
-        for (key, value) in [
-            ("errors.tolerance", "all"),
-            (DEAD_LETTERS, &*topic),
-            ("errors.deadletterqueue.context.headers.enable", "true"),
-            // The cluster's default.
-            ("errors.deadletterqueue.topic.replication.factor", "-1"),
-        ] {
+        for (key, value) in dead_letter_settings(&topic) {
             settings.entry(key).or_insert_with(|| value.into());
         }
     }

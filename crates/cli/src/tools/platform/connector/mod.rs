@@ -147,10 +147,11 @@ async fn delete_and_drop(worker: &Worker, console: &mut Console<'_>, name: &str)
         writeln!(console.out(), "{message}")?;
     }
     worker.ask("DELETE", &format!("{target}/offsets"), None).await?;
-    let is_source = worker.ask("GET", &target, None).await?["type"] == "source";
+    let known = worker.ask("GET", &target, None).await?;
     worker.ask("DELETE", &target, None).await?;
     writeln!(console.out(), "{name}: deleted, with its offsets")?;
-    if is_source {
+    // A new pipeline replaces the copies by itself.
+    if known["type"] == "source" && known["config"][ottla_connect_core::PIPELINE].is_null() {
         let advice = "A new connector has no events for rows that are deleted until it starts: before it writes to the same topics, \
                       delete them, and empty their copies.";
         writeln!(console.out(), "Its topics stay. {advice}")?;

@@ -1,6 +1,7 @@
 //! `pipeline`: a source and a sink that keep a copy of a database, as one thing.
 
 mod definition;
+mod side_topics;
 mod tables;
 mod update;
 
@@ -109,6 +110,7 @@ async fn definition(
     settings: &[&str],
 ) -> Result<Definition, Stop> {
     let mut definition = Definition::read(arguments, name, settings)?;
+    side_topics::place(arguments, name, &mut definition).await?;
     if arguments.has(&TABLES) {
         let [source, _] = &mut definition.parts;
         let config = create::settings_of(worker, arguments, &source.words(), source.is_json).await?;
@@ -190,6 +192,8 @@ async fn check(
 struct Part {
     name: String,
     status: Value,
+    /// Its `table.include.list`.
+    tables: Option<String>,
 }
 
 impl Part {
@@ -214,7 +218,11 @@ async fn pipelines(worker: &Worker) -> Result<BTreeMap<String, Vec<Part>>, Stop>
     for (name, known) in all.as_object().into_iter().flatten() {
         if let Some(pipeline) = known["info"]["config"][PIPELINE].as_str() {
             let parts = pipelines.entry(pipeline.to_owned()).or_default();
-            parts.push(Part { name: name.clone(), status: known["status"].clone() });
+            parts.push(Part {
+                name: name.clone(),
+                status: known["status"].clone(),
+                tables: known["info"]["config"][tables::TABLE_LIST].as_str().map(str::to_owned),
+            });
             parts.sort_by_key(Part::is_sink);
         }
     }
@@ -268,8 +276,14 @@ async fn status(arguments: &Arguments, console: &mut Console<'_>, parts: &[Part]
             "stands still"
         };
     let usual = if tables.contains_key(MORE_TABLES) { "follows changes, or waits" } else { usual };
+    let selection = parts[0].tables.as_deref().and_then(tables::selection);
     let row = |(topic, (lag, states)): (String, (i64, Vec<&str>))| {
         let table = topic.split_once('.').map_or(&*topic, |(_, table)| table);
+        let usual = if selection.as_ref().is_some_and(|selection| tables::is_left_out(selection, table)) {
+            "is not in --tables"
+        } else {
+            usual
+        };
         [table.to_owned(), lag.to_string(), states.first().copied().unwrap_or(usual).to_owned()]
     };
     let rows: Vec<_> = tables.into_iter().map(row).collect();
@@ -278,6 +292,14 @@ async fn status(arguments: &Arguments, console: &mut Console<'_>, parts: &[Part]
         [Column::Left("TABLE"), Column::Right("LAG"), Column::Left("STATE")],
         &rows,
     )?;
+    for (group, error) in found.iter().filter_map(|(group, rows)| Some((group, rows.as_ref().err()?))) {
+        if error.code() == ottla_wire::ErrorCode::GroupAuthorizationFailed {
+            writeln!(
+                console.out(),
+                "warning: to see all tables and their lag, you need the permission DESCRIBE on the group {group}"
+            )?;
+        }
+    }
     for part in parts {
         show::warnings(&part.status).try_for_each(|warning| writeln!(console.out(), "warning: {warning}"))?;
     }

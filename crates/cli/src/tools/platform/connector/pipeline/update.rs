@@ -51,7 +51,7 @@ pub(super) async fn update(
 
     let chosen = split_settings(settings)?;
     let mut changes = Vec::new();
-    let mut has_new_target = false;
+    let mut needs_snapshot = false;
     let mut source = Settings::new();
     for part in parts {
         let path = format!("/connectors/{}/config", escape(&part.name));
@@ -90,7 +90,8 @@ pub(super) async fn update(
         if !problems.is_empty() {
             return Err(refused(problems.join("; ")));
         }
-        has_new_target |= part.is_sink() && target(&old) != target(&config.settings);
+        needs_snapshot |= part.is_sink() && target(&old) != target(&config.settings);
+        needs_snapshot |= row_settings(&old) != row_settings(&config.settings);
         changes.push((path, config));
     }
 
@@ -101,10 +102,10 @@ pub(super) async fn update(
         worker.ask("PUT", &path, Some(&config.settings.into())).await?;
         writeln!(console.out(), "{}: updated", config.name)?;
     }
-    if has_new_target {
+    if needs_snapshot {
         writeln!(
             console.out(),
-            "The new target needs all rows: ottla connector snapshot {} '.*' runs now.",
+            "The copies need all rows again, while the topics keep their earlier records: ottla connector snapshot {} '.*' runs now.",
             parts[0].name
         )?;
         snapshot::snapshot(worker, arguments, console, &parts[0].name, &[".*"]).await?;
@@ -118,6 +119,17 @@ fn target(settings: &Settings) -> [Vec<&str>; TARGET.len()] {
         part.split_once('=').is_none_or(|(option, _)| ["currentSchema", "options"].contains(&option))
     };
     TARGET.map(|key| text(settings, key).split(['?', '&']).filter(counts).collect())
+}
+
+/// The settings that decide which values rows have, such as masks.
+fn row_settings(settings: &Settings) -> Settings {
+    let starts =
+        ["column.", "field.", "transforms", "predicates", "message.key.columns", "time.precision.mode"];
+    let shapes_rows = |key: &str| {
+        starts.iter().any(|start| key.starts_with(start))
+            || key.ends_with(".handling.mode") && !key.starts_with("event.")
+    };
+    settings.clone().into_iter().filter(|(key, _)| shapes_rows(key)).collect()
 }
 
 fn text<'a>(settings: &'a Settings, key: &str) -> &'a str {
