@@ -7,7 +7,6 @@ use ottla_schema::SchemaType;
 
 use super::super::ConverterError;
 use super::super::registry::RegistryConverter;
-use super::write_value::write_whole_value;
 use super::*;
 
 type AvroConverter = RegistryConverter<AvroFormat>;
@@ -43,8 +42,15 @@ fn as_confluents_converter() {
                 assert_eq!(parsed.canonical(), text, "{name}");
                 if !input.value.is_null() {
                     let mut bytes = Vec::new();
-                    write_whole_value(options, avro_of(&parsed).unwrap(), schema, &input.value, &mut bytes)
-                        .unwrap();
+                    write_value::write_value(
+                        options,
+                        avro_of(&parsed).unwrap(),
+                        schema,
+                        &input.value,
+                        &mut None,
+                        &mut bytes,
+                    )
+                    .unwrap();
                     assert_eq!(Some(&*hex::encode(&bytes)), line("bytes"), "{name}");
                 }
                 parsed
@@ -180,7 +186,8 @@ fn wrong_values_are_errors() {
     let schema = Schema::new(ConnectKind::Int32);
     let parsed = write_schema::avro_schema(options, Some(&schema)).unwrap();
     let avro = avro_of(&parsed).unwrap();
-    let written = write_whole_value(options, avro, Some(&schema), &"x".into(), &mut Vec::new());
+    let written =
+        write_value::write_value(options, avro, Some(&schema), &"x".into(), &mut None, &mut Vec::new());
     assert_eq!(
         written.unwrap_err().to_string(),
         "Invalid type for INT32: class java.lang.String as Avro's int"

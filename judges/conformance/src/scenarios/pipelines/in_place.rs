@@ -1,7 +1,9 @@
 //! Changes that must cost no new snapshot, also through kills: rows without a key, cascades, and attached partitions.
 
+use std::process::Command;
+
 use anyhow::ensure;
-use ottla_rival::process::until_within;
+use ottla_rival::process::{execute, until_within};
 
 use super::ends::Product;
 use super::{AVRO, NAME, PATIENCE, Pipeline};
@@ -42,6 +44,22 @@ fn changes(id: u32, product: Product) -> [String; 6] {
     ]
 }
 
+/// A query that names no column still needs the schema of the events.
+fn check_count(pipeline: &Pipeline<'_>) -> anyhow::Result<()> {
+    let mut query = Command::new(&pipeline.bed.pair.ottla);
+    query.args([
+        "query",
+        "select count(*) from latest('p.public.tags')",
+        "--format=csv",
+        "-b",
+        &pipeline.node.bootstrap(),
+    ]);
+    query.arg(format!("--sql-server=http://127.0.0.1:{}", pipeline.node.sql_port()));
+    let printed = execute(query, "", PATIENCE)?.ok()?.stdout;
+    ensure!(printed.lines().last() == Some("100"), "{printed}");
+    Ok(())
+}
+
 pub(super) fn run(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
     let product = pipeline.source.product;
     pipeline.source.run(&SCHEMA)?;
@@ -53,6 +71,9 @@ pub(super) fn run(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
     pipeline.create()?;
     pipeline.await_equal(&TABLES)?;
     pipeline.await_calm()?;
+    if product == Product::Postgres {
+        check_count(pipeline)?;
+    }
 
     for round in 0..pipeline.bed.pick(4, 1) {
         for id in (2..6).map(|id| round * 4 + id) {
