@@ -56,7 +56,7 @@ impl Cluster {
     /// The view after a response in this version.
     ///
     /// A partition whose leader epoch would decrease stays as it was, because the node that responded is behind.
-    fn merged(&self, response: &MetadataResponse, version: i16) -> Self {
+    pub(crate) fn merged(&self, response: &MetadataResponse, version: i16) -> Self {
         let mut next = Self {
             cluster_id: response.cluster_id.as_ref().map(|id| id.as_str().to_owned()),
             controller: Some(response.controller_id).filter(|id| *id >= 0),

@@ -221,12 +221,18 @@ impl Fetcher {
                 .preferred_replica
                 .filter(|(id, until)| *until > now && cluster.brokers.contains_key(id));
             let leader = position.leader.id.filter(|id| cluster.brokers.contains_key(id));
-            let Some(node) = nearby.map(|(id, _)| id).or(leader) else {
+            // A fetch by name could return records of a new topic before the metadata shows that it is another one.
+            let topic = cluster.topic(&partition.topic);
+            let is_deleted = topic.is_some_and(|topic| {
+                matches!(topic.error, ErrorCode::UnknownTopicOrPartition | ErrorCode::LeaderNotAvailable)
+                    && topic.partitions.is_empty()
+            });
+            let Some(node) = nearby.map(|(id, _)| id).or(leader).filter(|_| !is_deleted) else {
                 news.is_stale = true;
                 continue;
             };
             let wanted = Wanted {
-                topic_id: cluster.topic(&partition.topic).map_or_else(Uuid::default, |topic| topic.id),
+                topic_id: topic.map_or_else(Uuid::default, |topic| topic.id),
                 offset: self.ahead.get(partition).copied().unwrap_or(position.offset).0,
                 leader_epoch: position.leader.epoch.unwrap_or(LeaderEpoch::NONE).0,
                 max_bytes: self.config.max_partition_bytes,

@@ -6,6 +6,7 @@ use ottla_record::{
 use ottla_wire::api::fetch::{
     AbortedTransaction, FetchRequest, FetchResponse, FetchableTopicResponse, PartitionData,
 };
+use ottla_wire::api::metadata::{MetadataResponse, MetadataResponseTopic};
 use ottla_wire::{ErrorCode, Uuid};
 use tokio::time::{Duration, Instant};
 
@@ -308,6 +309,19 @@ fn failed_preferred_replica_is_replaced_by_leader() {
         reader.answered(2, failure);
         assert_eq!(reader.fetch(), 1);
     }
+}
+
+#[test]
+fn deleted_topic_is_not_fetched_by_its_name() {
+    let Reader { mut fetcher, subscription, cluster, now } = Reader::new();
+    let error_code = ErrorCode::UnknownTopicOrPartition.number();
+    let topics = vec![MetadataResponseTopic { name: Some("t".into()), error_code, ..Default::default() }];
+    let mut deleted = cluster.merged(&MetadataResponse { topics, ..Default::default() }, 12);
+    deleted.brokers = cluster.brokers;
+
+    let mut news = ClusterNews::default();
+    assert!(fetcher.calls(now, &subscription, &deleted, &mut news).is_empty());
+    assert!(news.is_stale);
 }
 
 #[test]
