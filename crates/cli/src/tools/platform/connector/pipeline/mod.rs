@@ -61,7 +61,7 @@ const TABLES: OptionSpec = OptionSpec::value(
 const FORMAT: OptionSpec = OptionSpec::value(
     "format",
     "name",
-    "The format of the topics: json, the default, with a schema in each record; or avro, which is several times faster.",
+    "The format of the topics: json, the default, with a schema in each record; or avro, which loads about twice as fast.",
 );
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
