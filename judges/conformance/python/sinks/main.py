@@ -40,6 +40,8 @@ SINKS = QUICK + [
     ("pgvector", "pgvector", "connector.jdbc.Jdbc", POINTS, "keyless texts registered", lambda: database("postgres")),
     ("qdrant", "qdrant", "Qdrant", POINTS, "keyless texts registered", targets.qdrant),
     ("redis", "redis", "Redis", LOG, "texts", targets.redis),
+    ("redis-tables", "redis-tables", "RedisTable", TABLE, "texts", targets.redis_tables),
+    ("opensearch-tables", "opensearch-tables", "OpenSearchTable", TABLE, "texts", targets.opensearch_tables),
     ("mongodb", "mongodb", "Mongo", TABLE, "texts", targets.mongodb),
     ("pubsub", "pubsub", "CloudPubSub", LOG, "", targets.pubsub),
     ("clickhouse", "clickhouse", "ClickHouse", TABLE, "texts", lambda: warehouse("clickhouse")),
@@ -50,7 +52,7 @@ SINKS = QUICK + [
 ]
 # The fourth has Avro. The mock of Snowflake would take a table of that name for a file.
 # How the names of the checks begin whose sinks get the types of SQL.
-TYPED = ("jdbc", "s3-", "clickhouse", "snowflake", "bigquery", "redshift", "iceberg")
+TYPED = ("jdbc", "s3-", "clickhouse", "snowflake", "bigquery", "redshift", "iceberg", "redis-tables", "opensearch-tables")
 TOPICS = ["keyed", "keyless", "texts", "registered", "windows"]
 HOUR = 3_600_000
 # Several sinks write the same tables.

@@ -8,9 +8,11 @@ import io
 import json
 import os
 import pathlib
+import re
 import subprocess
 import sys
 import threading
+import urllib.error
 import urllib.parse
 import urllib.request
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -152,6 +154,37 @@ def redis():
         lambda _: [f"redis.uri=redis://127.0.0.1:{REDIS_PORT}"],
         lambda topic: [str(fields) for _, fields in json.loads(run(*client, "XRANGE", topic, "-", "+").stdout or "[]")],
     )
+
+
+def with_plain_times(row):
+    return re.sub(r"(?<=\d)T(?=\d)", " ", row)
+
+
+def redis_tables():
+    port = SITE["table_ports"][0]
+    spawn(SITE["redis"], "--port", port, "--bind", "127.0.0.1", "--save", "")
+    client = [pathlib.Path(SITE["redis"]).with_name("redis-cli"), "-p", port, "--json"]
+
+    def rows(topic):
+        keys = json.loads(run(*client, "KEYS", f"{topic}:*").stdout or "[]")
+        return [with_plain_times(run(*client, "HGETALL", key).stdout) for key in keys]
+
+    return lambda _: [f"redis.uri=redis://127.0.0.1:{port}"], rows
+
+
+def opensearch_tables():
+    port = SITE["table_ports"][1]
+
+    def rows(topic):
+        try:
+            hits = ask(port, f"/{topic}-*/_search")["hits"]["hits"]
+        except urllib.error.HTTPError as error:
+            # The shard of a new index has not started yet.
+            assert error.code == 503, error
+            return []
+        return [with_plain_times(json.dumps(hit["_source"])) for hit in hits]
+
+    return lambda _: [f"connection.url=http://127.0.0.1:{port}"], rows
 
 
 def qdrant():

@@ -75,10 +75,17 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     for (name, program, package) in
         [("mongodb", "mongod", super::mongodb::PACKAGE), ("redis", "redis-server", "redis-server=8")]
     {
-        if is_wanted(name) {
+        if is_wanted(name) || name == "redis" && is_wanted("redis-tables") {
             site[name] = json!(own_or_from_conda(bed.work(), program, package)?);
         }
     }
+
+    let table_ports @ [_, port] = ports::free()?;
+    site["table_ports"] = json!(table_ports);
+    let _opensearch = is_wanted("opensearch-tables")
+        .then(|| super::recipes::servers::opensearch_at(port, node.dir()))
+        .transpose()?;
+
     let mut program = Command::new(python);
     program.arg(Path::new(PROGRAMS).join("main.py")).env("SITE", site.to_string());
     let checked = report_checks(report, &program, PATIENCE, &node.dir().join("program.log"));
