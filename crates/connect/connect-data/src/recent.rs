@@ -15,10 +15,15 @@ impl<T> Recent<T> {
 
     /// The entry with this property, which moves towards the front.
     pub fn find(&mut self, is_wanted: impl Fn(&T) -> bool) -> Option<&T> {
+        self.find_mut(is_wanted).map(|entry| &*entry)
+    }
+
+    /// The same for an entry that is to be changed.
+    pub fn find_mut(&mut self, is_wanted: impl Fn(&T) -> bool) -> Option<&mut T> {
         let found = self.entries.iter().position(is_wanted)?;
         let place = found / 2;
         self.entries.swap(found, place);
-        self.entries.get(place)
+        self.entries.get_mut(place)
     }
 
     /// Adds an entry in place of the one at the end, if there are too many.

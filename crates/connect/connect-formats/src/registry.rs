@@ -192,7 +192,10 @@ impl<F: Format> RegistryConverter<F> {
         let found = self.written.find(|known| known.topic == *topic && is_same(known)).map(target);
         found.or_else(|| {
             let is_equal = |known: &Written<_>| known.topic == *topic && known.schema.as_ref() == schema;
-            self.written.find(is_equal).map(target)
+            let known = self.written.find_mut(is_equal)?;
+            // The changes of a table come with another instance than its snapshot, and keep it.
+            known.schema = schema.cloned();
+            Some(target(known))
         })
     }
 
