@@ -8,7 +8,7 @@ use ottla_connect_core::{ConfigKey, ConfigType, Importance, ORIGINAL_HEADER};
 use ottla_connect_data::Record;
 
 #[rustfmt::skip]
-pub const KEY: ConfigKey = ConfigKey::new("ottla.original.header", ConfigType::Boolean, "Whether the header __ottla.original describes the values that events cannot hold: NaN and infinity in decimals, the dimensions of arrays, the length of bit varying, the zone of a time, and zero dates. The jdbc sink restores them in a database of the same kind.").with_default("false").importance(Importance::Low);
+pub const KEY: ConfigKey = ConfigKey::new("ottla.original.header", ConfigType::Boolean, "Whether the header __ottla.original describes the values that events cannot hold: NaN and infinity in decimals, the dimensions of arrays, the length of bit varying, the zone of a time, and dates with zeros. The jdbc sink restores them in a database of the same kind.").with_default("false").importance(Importance::Low);
 
 /// Stands before the entries, so that no converter takes the header for a number or a list.
 const START: &str = "fields";
@@ -21,6 +21,12 @@ pub enum Original {
     NegativeInfinity,
     /// MySQL's `0000-00-00`, without a time of day.
     ZeroDate,
+    /// MySQL's `2024-00-15`. The field has January.
+    ZeroMonth,
+    /// MySQL's `2024-05-00`. The field has the first day of the month.
+    ZeroDay,
+    /// MySQL's `2024-00-00`. The field has the first day of the year.
+    ZeroMonthAndDay,
     /// The number of its bits, with the zeros at the front.
     BitLength(usize),
     /// The offset from UTC of a time of day, in seconds.
@@ -38,6 +44,9 @@ impl fmt::Display for Original {
             Self::Infinity => out.write_str("Infinity"),
             Self::NegativeInfinity => out.write_str("-Infinity"),
             Self::ZeroDate => out.write_str("zero"),
+            Self::ZeroMonth => out.write_str("zero-month"),
+            Self::ZeroDay => out.write_str("zero-day"),
+            Self::ZeroMonthAndDay => out.write_str("zero-month-day"),
             Self::BitLength(length) => write!(out, "bits/{length}"),
             Self::Zone(seconds) => write!(out, "zone/{seconds}"),
             Self::DayEnd(seconds) => write!(out, "end/{seconds}"),
@@ -62,6 +71,9 @@ impl Original {
             ("Infinity", _) => Self::Infinity,
             ("-Infinity", _) => Self::NegativeInfinity,
             ("zero", _) => Self::ZeroDate,
+            ("zero-month", _) => Self::ZeroMonth,
+            ("zero-day", _) => Self::ZeroDay,
+            ("zero-month-day", _) => Self::ZeroMonthAndDay,
             ("bits", length) => Self::BitLength(length.parse().ok()?),
             ("zone", seconds) => Self::Zone(seconds.parse().ok()?),
             ("end", seconds) => Self::DayEnd(seconds.parse().ok()?),

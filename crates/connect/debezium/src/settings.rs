@@ -135,7 +135,7 @@ impl EventSettings {
         if !self.anew.is_verification {
             let text = format!(
                 "{column} has values that events cannot hold, such as NaN, a zero date or an array with several dimensions. The jdbc \
-                 sink restores them in a database of the same kind. Other consumers get null, a default, a plain list or a time in UTC"
+                 sink restores them in a database of the same kind. Other consumers get null, a default, a first day, a plain list or a time in UTC"
             );
             warnings.incident(format!("original:{column}"), text);
         }

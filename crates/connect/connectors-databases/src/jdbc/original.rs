@@ -23,9 +23,7 @@ pub(super) fn cell(
     original: &Original,
 ) -> Option<ByteString> {
     if dialect != Dialect::Postgres {
-        let is_zero =
-            *original == Original::ZeroDate && matches!(column.form, Form::Date | Form::Timestamp(_));
-        return is_zero.then(|| "'0000-00-00'".into());
+        return date_with_zeros(dialect, column, field, original);
     }
 
     match (original, &*field.value, &column.capacity) {
@@ -55,6 +53,28 @@ pub(super) fn cell(
     }
 }
 
+fn date_with_zeros(
+    dialect: Dialect,
+    column: &Column,
+    field: &Field<'_>,
+    original: &Original,
+) -> Option<ByteString> {
+    let (start, zeros) = match original {
+        _ if !matches!(column.form, Form::Date | Form::Timestamp(_)) => return None,
+        Original::ZeroDate => return Some("'0000-00-00'".into()),
+        Original::ZeroMonth => ("'yyyy-", "00"),
+        Original::ZeroDay => ("'yyyy-mm-", "00"),
+        Original::ZeroMonthAndDay => ("'yyyy-", "00-00"),
+        _ => return None,
+    };
+
+    let first_day = text(field.schema, &field.value, &column.form, Origin::Event).ok()??;
+    let literal = dialect.cell(&column.form, first_day).ok()?;
+    Some(
+        format!("{}{zeros}{}", literal.get(..start.len())?, literal.get(start.len() + zeros.len()..)?).into(),
+    )
+}
+
 /// None if the dimensions have another number of elements.
 fn nested(elements: &[Value], dimensions: &[(i32, usize)]) -> Option<Value> {
     let count = dimensions.iter().try_fold(1_usize, |count, (_, length)| count.checked_mul(*length))?;
@@ -74,6 +94,7 @@ mod tests {
 
     use super::super::table::test_table;
     use super::*;
+    use crate::databases::mysql::Product;
 
     fn restored(kind: &str, form: Form, value: Value, original: &str) -> Option<ByteString> {
         let table = test_table(&[("a", kind, form, false)]);
@@ -106,5 +127,27 @@ mod tests {
 
         assert_eq!(array("array/0+2/1+2").unwrap(), r#"[0:1][1:2]={{"1","2"},{"3","4"}}"#);
         assert_eq!(array("array/1+3"), None);
+    }
+
+    #[test]
+    fn partial_date_gets_its_zeros() {
+        let restored = |form, value: &str, original| {
+            let table = test_table(&[("a", "date", form, false)]);
+            let field = Field { name: "a".into(), schema: None, value: Cow::Owned(value.to_owned().into()) };
+            cell(
+                Dialect::MySql(Product::MariaDb),
+                &table.columns[0],
+                &field,
+                &Original::read(original).unwrap(),
+            )
+        };
+
+        assert_eq!(restored(Form::Date, "2024-01-01", "zero-month-day").unwrap(), "'2024-00-00'");
+        assert_eq!(restored(Form::Date, "2024-01-31", "zero-month").unwrap(), "'2024-00-31'");
+        assert_eq!(
+            restored(Form::Timestamp(6), "1890-05-01 12:30:00", "zero-day").unwrap(),
+            "'1890-05-00 12:30:00'"
+        );
+        assert_eq!(restored(Form::Bits, "1", "zero-day"), None);
     }
 }

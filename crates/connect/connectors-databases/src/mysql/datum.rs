@@ -1,6 +1,7 @@
 //! Values of columns, before users' settings give them their form.
 
 use bytes::Bytes;
+use ottla_debezium::original::Original;
 
 /// A value as the log or a snapshot has it.
 #[derive(Debug, Clone, PartialEq)]
@@ -30,11 +31,18 @@ pub enum Datum {
 }
 
 impl Datum {
-    /// Whether it is `0000-00-00`, at midnight if it has a time.
-    pub(super) fn is_zero_date(&self) -> bool {
+    /// For a date with zeros: what the header `__ottla.original` says of it, and the value for its field.
+    pub(super) fn original(&self) -> Option<(Original, Self)> {
         match self {
-            Self::Date(day) | Self::DateTime(day, 0) => *day == Day::default(),
-            other => matches!(other, Self::Timestamp(None, _)),
+            Self::Timestamp(None, _) => Some((Original::ZeroDate, self.clone())),
+            Self::Date(day) | Self::DateTime(day, 0) if *day == Day::default() => {
+                Some((Original::ZeroDate, self.clone()))
+            }
+            Self::Date(day) => day.completed().map(|(original, day)| (original, Self::Date(day))),
+            Self::DateTime(day, micros) => {
+                day.completed().map(|(original, day)| (original, Self::DateTime(day, *micros)))
+            }
+            _ => None,
         }
     }
 }
@@ -48,4 +56,18 @@ pub struct Day {
     pub month: u8,
     /// The day.
     pub day: u8,
+}
+
+impl Day {
+    /// The first day that a date without a month or a day can mean. `enable.time.adjuster` could move a year below 100.
+    fn completed(self) -> Option<(Original, Self)> {
+        let original = match (self.month, self.day) {
+            _ if self.year < 100 => return None,
+            (0, 0) => Original::ZeroMonthAndDay,
+            (0, _) => Original::ZeroMonth,
+            (_, 0) => Original::ZeroDay,
+            _ => return None,
+        };
+        Some((original, Self { month: self.month.max(1), day: self.day.max(1), ..self }))
+    }
 }

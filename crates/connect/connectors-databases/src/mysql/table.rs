@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use bytestring::ByteString;
 use ottla_connect_data::{Bytes, Decimal, Schema, Value, logical};
-use ottla_debezium::original::Original;
 use ottla_debezium::{ColumnSchema, TableSchema};
 
 use super::Product;
@@ -276,11 +275,14 @@ impl Table {
             let name = format!("{}.{}", self.full_name(), column.name);
             settings.warnings.incident(format!("value:{name}"), format!("{name}: {problem}"));
         };
+
+        let mut substitute = None;
         if let Some(flaw) = datum.and_then(|datum| column.kind.flaw(datum, modes)) {
-            let has_header = settings.events.has_originals && datum.is_some_and(Datum::is_zero_date);
-            match self.events.original_place(place).filter(|_| has_header) {
-                Some(field) => {
-                    Original::ZeroDate.add_to(originals, field);
+            let original = datum.filter(|_| settings.events.has_originals).and_then(Datum::original);
+            match self.events.original_place(place).zip(original) {
+                Some((field, (original, datum))) => {
+                    original.add_to(originals, field);
+                    substitute = Some(datum);
                     settings.events.report_original(
                         &format!("{}.{}", self.full_name(), column.name),
                         &settings.warnings,
@@ -289,7 +291,8 @@ impl Table {
                 None => report(flaw),
             }
         }
-        let value = match datum {
+
+        let value = match substitute.as_ref().or(datum) {
             Some(datum) => column.kind.value(datum, column.charset, &column.schema, modes),
             None => Err(ValueError::Form),
         };
@@ -389,6 +392,18 @@ mod tests {
             let excluded = copied(&format!("`c` {column}"), &[text], &[("column.exclude.list", "shop.t.c")]);
             assert_eq!(excluded.1, [""; 0]);
         }
+    }
+
+    #[test]
+    fn partial_date_becomes_its_first_day_beside_the_header() {
+        let columns = "`id` int NOT NULL, `a` date, `b` date, `c` date, PRIMARY KEY (`id`)";
+        let row = ["1", "1970-00-00", "1970-02-00", "1970-00-03"];
+
+        let (values, _) = copied(columns, &row, &[("ottla.original.header", "true")]);
+        let header = "fields;1=zero-month-day;2=zero-day;3=zero-month";
+        assert_eq!(values, [1.into(), 0.into(), 31.into(), 2.into(), header.into()]);
+
+        assert_eq!(copied(columns, &row, &[]).0[1], Value::Null);
     }
 
     #[test]

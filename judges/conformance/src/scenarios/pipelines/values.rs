@@ -57,7 +57,10 @@ pub(super) fn keep_originals(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> 
             "'NaN', '-Infinity', '{{1,2},{3,NULL}}', '[0:1]={2026-01-01,2026-01-02}', B'0010', \
              '((0,0),(1,0),(1,1))', '[(0,0),(1,2)]', '(1,1),(0,0)', '01:02:03.5+05:30'",
         ),
-        _ => ("a date not null, b datetime, c timestamp null", "'0000-00-00', '0000-00-00', '0000-00-00'"),
+        _ => (
+            "a date not null, b datetime, c timestamp null, d date, e date not null, f datetime(3)",
+            "'0000-00-00', '0000-00-00', '0000-00-00', '2024-00-00', '2024-00-31', '1890-05-00 12:30:00.5'",
+        ),
     };
     let insert = |id| format!("insert into odd values ({id}, {values})");
     pipeline.source.run(&[format!("create table odd (id int primary key, {columns})"), insert(1)])?;
