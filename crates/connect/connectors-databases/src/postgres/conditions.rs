@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use ottla_debezium::shared_topics;
 
 use super::pgoutput::{Identity, Relation};
+use super::polling::may_poll;
 use super::settings::{Settings, SnapshotMode};
 use super::survey::{Channel, Listed, Survey};
 use super::table::{KeyFlaw, Table};
@@ -165,6 +166,16 @@ fn coverage(survey: &Survey, table: &Listed, settings: &Settings) -> Vec<(&'stat
             }
         }
     }
+    if may_poll(survey, table, settings) {
+        for (_, text) in
+            found.iter_mut().filter(|(kind, _)| ["unlogged", "partitioned", "unpublished"].contains(kind))
+        {
+            text.push_str(
+                ". Until then, a small table gets a new snapshot after it has changed, unless it was removed from the publication",
+            );
+        }
+    }
+
     let mut heirs =
         table.children.iter().filter_map(|id| survey.tables.get(id)).filter(|_| !table.is_partitioned);
     if let Some(heir) = heirs.find(|heir| !heir.is_captured) {

@@ -21,7 +21,7 @@ pub(crate) const CLASS: ConnectorClass = ConnectorClass {
 };
 
 /// The settings, besides `column.mask.with.N.chars` and `column.truncate.to.N.chars`.
-const KEYS: &[ConfigKey] = &keys::with_common::<41, { 41 + keys::COUNT }>([
+const KEYS: &[ConfigKey] = &keys::with_common::<42, { 42 + keys::COUNT }>([
     ConfigKey::new("database.hostname", ConfigType::String, "The host of the database.").required(),
     ConfigKey::new("database.port", ConfigType::Int, "The port of the database.").with_default("5432").valid_if(Validator::AtLeast(0)).importance(Importance::High),
     ConfigKey::new("database.user", ConfigType::String, "The role that reads. It needs the right to replicate.").required(),
@@ -62,6 +62,7 @@ const KEYS: &[ConfigKey] = &keys::with_common::<41, { 41 + keys::COUNT }>([
     ConfigKey::new("ottla.events", ConfigType::String, "What counts where Debezium's events would make a wrong copy: debezium keeps them and warns, consistent corrects them.").with_default("debezium").valid_if(Validator::OneOfAnyCase(EventForm::NAMES)).importance(Importance::Low),
     ConfigKey::new("ottla.generated.columns", ConfigType::Boolean, "Whether changes have stored generated columns, which the server then computes again for the connector. That needs ottla.events=consistent and ottla.snapshot.anew.").with_default("false").importance(Importance::Low),
     ConfigKey::new("ottla.identity.trigger", ConfigType::Boolean, "Whether an event trigger gives a published table REPLICA IDENTITY FULL in the statement that drops its primary key, so that PostgreSQL refuses no UPDATE or DELETE. It is created only if the role may do that.").with_default("false").importance(Importance::Low),
+    ConfigKey::new("ottla.snapshot.poll.max.bytes", ConfigType::Long, "Up to this size, a table that is unlogged or not published gets a new snapshot after it has changed. 0 turns that off. It needs ottla.snapshot.anew=auto.").with_default("0").valid_if(Validator::AtLeast(0)).importance(Importance::Low),
     ConfigKey::new("ottla.types.header", ConfigType::Boolean, "Whether events have the types of their columns in the header __ottla.types, for queries over formats that lack them.").with_default("false").importance(Importance::Low),
 ]);
 

@@ -3,12 +3,14 @@
 //! PostgreSQL's log has no events for DDL, although `ALTER TABLE` can change every row. The connector stores this memory beside its
 //! position, so that it also notices what happened while it did not run.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use ottla_connect_core::Migration;
 use serde_json::{Value as Json, json};
 
 use super::partition_bound;
+use super::pgoutput::Relation;
 use super::settings::Settings;
 use super::stamps::Stamps;
 use super::survey::{Channel, Listed, Survey};
@@ -34,6 +36,10 @@ pub(super) struct Memory {
     tables: BTreeMap<u32, Shape>,
     /// The last names that tables have given up. Their topics keep the rows.
     gone: Vec<String>,
+    /// Whether the publication has ever withheld rows or columns. It has no such filter for a moment when one is replaced.
+    has_withheld: bool,
+    /// The tables that were removed from the publication.
+    withdrawn: BTreeSet<u32>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -90,7 +96,50 @@ impl Memory {
         let tables =
             survey.captured().filter(has_topic).map(|table| (table.id.0, Shape::of(survey, table, settings)));
         let newest = survey.tables.keys().next_back().map_or(0, |id| id.0);
-        Self { publication: settings.publication.clone(), newest, tables: tables.collect(), gone: Vec::new() }
+        Self {
+            publication: settings.publication.clone(),
+            newest,
+            tables: tables.collect(),
+            has_withheld: survey.withholds_data,
+            ..Self::default()
+        }
+    }
+
+    /// Notes that a table gets a topic although it is not published. Returns whether it is new.
+    pub(super) fn add(&mut self, survey: &Survey, table: &Listed, settings: &Settings) -> bool {
+        let Entry::Vacant(entry) = self.tables.entry(table.id.0) else { return false };
+        let shape = entry.insert(Shape::of(survey, table, settings));
+        self.gone.retain(|name| *name != shape.name);
+        true
+    }
+
+    /// Whether the publication's owner may have meant to keep the table's changes in the database.
+    pub(super) fn is_withheld(&self, table: Oid) -> bool {
+        self.has_withheld || self.withdrawn.contains(&table.0)
+    }
+
+    /// Keeps what `before` knows of tables that are not published.
+    fn keep_unpublished(&mut self, before: &Self, survey: &Survey, settings: &Settings) {
+        if before.publication == self.publication {
+            self.has_withheld |= before.has_withheld;
+            let published =
+                before.tables.iter().filter(|(_, shape)| shape.coverage.is_some()).map(|(id, _)| id);
+            let is_withdrawn = |id: &&u32| {
+                survey
+                    .tables
+                    .get(&Oid(**id))
+                    .is_some_and(|table| table.is_captured && table.published.is_none() && !table.is_unlogged)
+            };
+            self.withdrawn = published.chain(&before.withdrawn).filter(is_withdrawn).copied().collect();
+        }
+
+        let is_added_root = |table: &&Listed| {
+            table.is_partitioned
+                && before.tables.get(&table.id.0).is_some_and(|shape| shape.coverage.is_none())
+        };
+        for table in survey.captured().filter(is_added_root) {
+            self.tables.entry(table.id.0).or_insert_with(|| Shape::of(survey, table, settings));
+        }
     }
 
     /// The memory after this survey, and what has happened since.
@@ -98,6 +147,7 @@ impl Memory {
         let (mut next, mut gaps) = (Self::of(survey, settings), Vec::new());
         // A topic begins with the first change that is sent.
         next.tables.retain(|id, shape| shape.coverage.is_some() || self.tables.contains_key(id));
+        next.keep_unpublished(self, survey, settings);
         let names: HashSet<_> = survey.captured().map(Listed::full_name).collect();
         next.gone = self.gone[self.gone.len().saturating_sub(GONE_MAX)..].to_vec();
         for (id, before) in &self.tables {
@@ -205,6 +255,16 @@ impl Memory {
         names.find(|name| !known().any(|known| known == name))
     }
 
+    /// Whether the log describes a column with another type than this memory.
+    pub(super) fn has_other_type(&self, relation: &Relation) -> bool {
+        let known = self.tables.get(&relation.id.0).into_iter().flat_map(|shape| &shape.columns);
+        let types = HashMap::<_, _>::from_iter(known.map(|(_, name, type_id, ..)| (name.as_str(), *type_id)));
+        relation
+            .columns
+            .iter()
+            .any(|column| types.get(&*column.name).is_some_and(|known| *known != column.type_id.0))
+    }
+
     /// The text to store.
     pub(super) fn write(&self) -> String {
         let written = |has_tables: bool, has_columns: bool, has_bounds: bool| {
@@ -220,7 +280,8 @@ impl Memory {
                 stamps.filter_map(|(id, shape)| Some((id, shape.stamps.as_ref()?.json()))),
             );
             json!({
-                "publication": self.publication, "newest": self.newest, "tables": tables, "gone": self.gone, "bounds": bounds, "stamps": stamps
+                "publication": self.publication, "newest": self.newest, "tables": tables, "gone": self.gone, "bounds": bounds, "stamps": stamps,
+                "withheld": self.has_withheld, "withdrawn": self.withdrawn
             }).to_string()
         };
         // Within the record, each quote has a backslash.
@@ -249,6 +310,8 @@ impl Memory {
             publication: json["publication"].as_str()?.to_owned(),
             newest: json["newest"].as_u64()?.try_into().ok()?,
             gone: serde_json::from_value(json["gone"].clone()).unwrap_or_default(),
+            has_withheld: json["withheld"] == true,
+            withdrawn: serde_json::from_value(json["withdrawn"].clone()).unwrap_or_default(),
             tables: tables.into_iter().map(table).collect::<Option<_>>()?,
         })
     }
@@ -588,5 +651,47 @@ mod tests {
 
         assert_eq!(migrations(&all, &emptied).len(), 1);
         assert_eq!(gaps(&[&all, &emptied]), [""; 0], "a warning may be wrong");
+    }
+
+    #[test]
+    fn withdrawn_table_and_former_filter_are_remembered() {
+        let settings = test_settings(&[]);
+        let next = |memory: &Memory, survey: &Survey| {
+            Memory::read(&memory.after(survey, &settings).0.write()).unwrap()
+        };
+        let published = survey([table(1, "a"), unpublished(2, "b")]);
+        let withdrawn = survey([unpublished(1, "a"), unpublished(2, "b")]);
+
+        let memory = next(&next(&Memory::of(&published, &settings), &withdrawn), &withdrawn);
+        assert!(memory.is_withheld(Oid(1)) && !memory.is_withheld(Oid(2)));
+        assert!(!next(&memory, &published).is_withheld(Oid(1)));
+
+        let filtered = Survey { withholds_data: true, ..published.clone() };
+        assert!(next(&next(&memory, &filtered), &published).is_withheld(Oid(2)));
+    }
+
+    #[test]
+    fn polled_table_may_have_surplus_rows_once_it_is_published() {
+        let settings = test_settings(&[]);
+        let mut memory = Memory::of(&survey([]), &settings);
+        let polled = survey([unpublished(1, "a")]);
+
+        assert!(memory.add(&polled, &polled.tables[&Oid(1)], &settings));
+        assert!(!memory.add(&polled, &polled.tables[&Oid(1)], &settings));
+
+        let (_, gaps) = memory.after(&polled, &settings).0.after(&survey([table(1, "a")]), &settings);
+        assert!(gaps.iter().any(|gap| gap.harm == Harm::Surplus), "{gaps:?}");
+    }
+
+    #[test]
+    fn new_type_shows_in_the_description_of_the_log() {
+        let settings = test_settings(&[]);
+        let survey = survey([table(1, "a")]);
+        let memory = Memory::of(&survey, &settings);
+        let mut relation = survey.relation(&survey.tables[&Oid(1)], &settings);
+        assert!(!memory.has_other_type(&relation));
+
+        relation.columns[1].type_id = Oid(20);
+        assert!(memory.has_other_type(&relation));
     }
 }

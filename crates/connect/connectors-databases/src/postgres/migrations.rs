@@ -122,6 +122,10 @@ impl PostgresSource {
     /// it must.
     pub(super) fn note_description(&mut self, relation: Relation) -> bool {
         let description = Description { previous: self.watch.last_described.replace(relation.id), relation };
+        if self.watch.memory.has_other_type(&description.relation) {
+            self.watch.due = Instant::now();
+        }
+
         let is_unknown = self.settings.events.anew.is_on() && self.need_of(&description).is_some();
         if is_unknown {
             self.watch.due = Instant::now();

@@ -34,6 +34,7 @@ mod memory;
 mod migrations;
 mod partition_bound;
 pub mod pgoutput;
+mod polling;
 mod position;
 mod prepare;
 mod proof;

@@ -25,7 +25,7 @@ use super::stream::make_table;
 use super::survey::{Listed, Survey};
 use super::table::Table;
 use super::visibility::{RecentTransactions, VisibleTransactions};
-use super::watch::LOCK_TIMEOUT;
+use super::watch::{LOCK_TIMEOUT, SHORT_WAIT};
 use crate::chunks::Chunk;
 use crate::databases::postgres::{Connection, ConnectionError, ServerError, literal, quoted};
 
@@ -279,6 +279,11 @@ impl PostgresSource {
         let (listed, relation, table) = self.described(request).await?;
         let Phase::Streaming(streaming) = &mut self.phase else { return Ok(0) };
         let (requests, source) = (&mut streaming.stream.position.requests, request.source(&listed.source()));
+        if requests.copy().is_some() {
+            // The changes of all tables wait during this snapshot, so it does not begin behind a migration or a bulk load.
+            self.queries.query(&format!("{SHORT_WAIT}; SELECT FROM {} LIMIT 0", listed.alone())).await?;
+        }
+
         let [begin, question] = BEGIN_SEEING;
         let pages = match requests.copy().is_some() {
             true => {

@@ -61,6 +61,8 @@ pub struct Settings {
     pub has_generated: bool,
     /// `ottla.identity.trigger`
     pub has_identity_trigger: bool,
+    /// `ottla.snapshot.poll.max.bytes`
+    pub poll_bytes_max: u64,
     /// The name of the connector, for the commands that warnings name.
     pub connector: String,
     /// Where the task names what it cannot handle rightly.
@@ -197,6 +199,7 @@ fn settings(keys: &KeyValues<'_>) -> Settings {
         has_types_header: keys.is_true("ottla.types.header") && keeps_columns,
         has_generated: keys.is_true("ottla.generated.columns"),
         has_identity_trigger: keys.is_true("ottla.identity.trigger"),
+        poll_bytes_max: keys.number("ottla.snapshot.poll.max.bytes"),
         connector: String::new(),
         warnings: Warnings::default(),
     }

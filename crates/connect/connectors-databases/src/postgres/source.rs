@@ -334,6 +334,8 @@ impl PostgresSource {
         );
         let mut stream = Stream::new(Arc::clone(&self.settings), &self.run_id, types, position);
         stream.proof = proof;
+        // Migrations are often made while the connector is paused.
+        self.watch.due = Instant::now();
         for row in self.queries.query(AWAITING_STANDBY).await? {
             if let Some(transaction) = row.first().and_then(|id| id.as_deref()?.parse().ok()) {
                 stream.inherited.get_or_insert_default().add(transaction);

@@ -45,6 +45,8 @@ pub(super) struct Survey {
     pub(super) has_inserts: bool,
     /// Whether a publication of others has the companion's name.
     pub(super) is_inserts_taken: bool,
+    /// Whether the publication has a row filter or a list of columns, for any table.
+    pub(super) withholds_data: bool,
     /// From PostgreSQL 18 on, a publication can send generated columns.
     pub(super) may_send_generated: bool,
 }
@@ -178,8 +180,8 @@ impl Survey {
              FROM pg_catalog.pg_publication_tables t WHERE pubname = {name}"
         );
         let members = format!(
-            "SELECT r.prrelid FROM pg_catalog.pg_publication_rel r JOIN pg_catalog.pg_publication p ON p.oid = r.prpubid \
-             WHERE p.pubname = {name}"
+            "SELECT r.prrelid, coalesce(pg_catalog.to_jsonb(r) ->> 'prqual', pg_catalog.to_jsonb(r) ->> 'prattrs') IS NOT NULL \
+             FROM pg_catalog.pg_publication_rel r JOIN pg_catalog.pg_publication p ON p.oid = r.prpubid WHERE p.pubname = {name}"
         );
         let published = queries.query(&published).await?;
         let published: HashMap<_, _> =
@@ -192,6 +194,7 @@ impl Survey {
             }
         }
         for row in queries.query(&members).await? {
+            self.withholds_data |= is_true(&row, 1);
             if let Some(table) = self.tables.get_mut(&oid(&row, 0)) {
                 table.member = Some(channel);
             }
@@ -444,6 +447,7 @@ pub(super) mod samples {
             publication: Some(publication),
             has_inserts: true,
             is_inserts_taken: false,
+            withholds_data: false,
             may_send_generated: false,
         }
     }

@@ -11,6 +11,7 @@ use super::catalog::{self, oid};
 use super::conditions::conditions;
 use super::memory::{Gap, Harm, Memory};
 use super::migrations::Description;
+use super::polling::Polls;
 use super::publication::{corrections, identities};
 use super::settings::Settings;
 use super::source::{Phase, PostgresSource};
@@ -28,6 +29,8 @@ const PAUSE_FACTOR: u32 = 30;
 
 /// Neither changes nor the application's writes wait longer for a lock that a look needs.
 const BEGIN: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ; SET LOCAL lock_timeout = '200ms'";
+/// The same for the other statements of one query.
+pub(super) const SHORT_WAIT: &str = "SET LOCAL lock_timeout = '200ms'";
 pub(super) const LOCK_TIMEOUT: &str = "55P03";
 
 /// What is known of the tables.
@@ -38,6 +41,8 @@ pub(super) struct Watch {
     pub(super) is_stored: bool,
     /// When to look next.
     pub(super) due: Instant,
+    /// How long the last look took.
+    last_duration: Duration,
     /// What the last look has found.
     pub(super) catalog: Option<Arc<(Survey, Types)>>,
     /// Descriptions from the log with a column or a partition that the memory lacks. The next look must explain them.
@@ -45,6 +50,7 @@ pub(super) struct Watch {
     pub(super) last_described: Option<Oid>,
     /// The partitions whose end a look of this task has handled. The log may still have their changes.
     pub(super) former_partitions: BTreeSet<Oid>,
+    pub(super) polls: Polls,
     /// The keys of the conditions that are shown.
     shown: BTreeSet<String>,
 }
@@ -55,12 +61,20 @@ impl Watch {
             memory: Memory::default(),
             is_stored: true,
             due: Instant::now(),
+            last_duration: Duration::ZERO,
             catalog: None,
             unexplained: Vec::new(),
             last_described: None,
             former_partitions: BTreeSet::new(),
+            polls: Polls::default(),
             shown: BTreeSet::new(),
         }
+    }
+
+    /// One slow look says nothing about the size of the catalogue: it may have waited for a lock, or have followed a migration.
+    fn pause_after(&mut self, duration: Duration) -> Duration {
+        let usual = duration.min(std::mem::replace(&mut self.last_duration, duration));
+        (usual * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX)
     }
 
     /// Shows these conditions in place of the last ones.
@@ -77,11 +91,14 @@ impl PostgresSource {
     /// Looks at the catalogue. A look that the server refuses, as during a migration, is left out.
     pub(super) async fn watch(&mut self) -> Result<(), TaskError> {
         let start = Instant::now();
-        match self.look().await {
-            Ok(()) => {
-                self.settings.warnings.end_condition("catalogue");
-                self.explain_descriptions();
-            }
+        let mut outcome = self.look().await;
+        if outcome.is_ok() {
+            self.explain_descriptions();
+            outcome = self.poll_tables().await;
+        }
+
+        match outcome {
+            Ok(()) => self.settings.warnings.end_condition("catalogue"),
             Err(ConnectionError::Server(error)) => {
                 // After a fatal error, that error is the cause.
                 if self.queries.query("ROLLBACK").await.is_err() {
@@ -96,7 +113,7 @@ impl PostgresSource {
             }
             Err(error) => return Err(error.into()),
         }
-        self.watch.due = Instant::now() + (start.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
+        self.watch.due = Instant::now() + self.watch.pause_after(start.elapsed());
         Ok(())
     }
 
@@ -308,4 +325,19 @@ async fn filled_tables(
     let filled: BTreeSet<_> = queries.query(&question).await?.iter().map(|row| oid(row, 0)).collect();
     let is_filled = |table: &&Listed| survey.leaves(table).iter().any(|leaf| filled.contains(&leaf.id));
     Ok(tables.into_iter().filter(is_filled).map(|table| table.id).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_lasting_slowness_delays_the_next_look() {
+        let mut watch = Watch::new();
+
+        let pauses = [10, 1000, 10, 1000, 1000, 9000, 9000]
+            .map(|millis| watch.pause_after(Duration::from_millis(millis)).as_secs());
+
+        assert_eq!(pauses, [2, 2, 2, 2, 30, 30, 60]);
+    }
 }

@@ -42,8 +42,12 @@ const AS_PIPELINE: [&str; 7] = [
     "ottla.original.header=true",
     "topic.creation.default.partitions=1",
 ];
-const AS_POSTGRES_PIPELINE: [&str; 3] =
-    ["ottla.generated.columns=true", "ottla.identity.trigger=true", "interval.handling.mode=string"];
+const AS_POSTGRES_PIPELINE: [&str; 4] = [
+    "ottla.generated.columns=true",
+    "ottla.identity.trigger=true",
+    "ottla.snapshot.poll.max.bytes=16777216",
+    "interval.handling.mode=string",
+];
 const AS_AVRO_PIPELINE: [&str; 6] = [
     "key.converter.ignore.default.for.nullables=true",
     "key.converter.ottla.keep.names=true",

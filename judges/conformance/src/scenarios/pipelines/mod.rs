@@ -7,6 +7,7 @@ mod in_place;
 mod large;
 mod migrations;
 mod operations;
+mod polling;
 mod stores;
 mod under_load;
 mod values;
@@ -67,7 +68,7 @@ const UNVERIFIED: &[(Product, Target)] = &[
     (Product::MariaDb, Target::Mock(Warehouse::Snowflake)),
 ];
 
-const CHECKS: [Check; 21] = [
+const CHECKS: [Check; 22] = [
     ("migrations in place", migrations::run, MIGRATING, 1),
     ("migrations in place during a snapshot", migrations::run_in_snapshot, &[(Product::Postgres, JDBC)], 0),
     ("migrations that need a snapshot", migrations::run_beyond_reach, &[(Product::Postgres, JDBC)], 0),
@@ -90,6 +91,7 @@ const CHECKS: [Check; 21] = [
         0,
     ),
     ("further targets", migrate_without_verify, UNVERIFIED, 0),
+    ("recovery: tables outside the log", polling::run, &[ENDS[0], ENDS[2]], 0),
     ("recovery: a flushed cache", stores::flush_redis, &[(Product::Postgres, Target::Redis)], 0),
     ("recovery: changes in place", in_place::run, ENDS, 2),
     ("recovery: a lost position", operations::lose_position, ENDS, 1),

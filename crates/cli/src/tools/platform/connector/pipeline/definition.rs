@@ -30,7 +30,8 @@ const AVRO_SOURCE: [&str; 3] = [
 /// Only the tombstones of documents need the extended headers. Consumers of JSON may rely on a snapshot after each migration.
 const AVRO_TABLES: [&str; 2] = ["extended.headers.enabled=false", "ottla.migrations=in_place"];
 
-const POSTGRES: [&str; 2] = ["ottla.generated.columns=true", "ottla.identity.trigger=true"];
+const POSTGRES: [&str; 3] =
+    ["ottla.generated.columns=true", "ottla.identity.trigger=true", "ottla.snapshot.poll.max.bytes=16777216"];
 
 const AVRO_SINK: [&str; 1] = ["consumer.override.max.poll.records=4000"];
 
