@@ -130,6 +130,7 @@ impl Stream {
 
     /// Asks for the copies that the event at hand has made necessary.
     pub(super) fn take_needs(&mut self) {
+        self.inventory.gone.store(&mut self.progress.position.gone);
         for migration in self.inventory.take_migrations() {
             self.progress.position.requests.add_migration(migration);
         }

@@ -13,6 +13,7 @@ use ottla_debezium::shared_topics;
 use super::chunk::LogPlace;
 use super::definition::{Cascade, ColumnDefinition, Definition};
 use super::effect::Effect;
+use super::former_names::FormerNames;
 use super::inspection;
 use super::settings::Settings;
 use super::snapshot::SnapshotTable;
@@ -41,8 +42,7 @@ pub(super) struct Inventory {
     listed_at: LogPlace,
     /// The tables that have had no rows since the log created or truncated them.
     empty: HashSet<TableName>,
-    /// The names that tables have given up, and whose topics keep their rows.
-    gone: HashSet<TableName>,
+    pub(super) gone: FormerNames,
     /// For each table, the foreign keys by which it changes rows of captured tables, if these are then copied anew.
     children: HashMap<TableName, Vec<(TableName, Cascade)>>,
     /// The copies that statements have made necessary.
@@ -70,7 +70,7 @@ impl Inventory {
             topics: HashMap::new(),
             listed_at: LogPlace::default(),
             empty: HashSet::new(),
-            gone: HashSet::new(),
+            gone: FormerNames::default(),
             children: HashMap::new(),
             needs: Vec::new(),
             migrations: Vec::new(),
@@ -367,6 +367,7 @@ impl Inventory {
                 let problem =
                     format!("got the rows of {}.{} by RENAME, and its topic lacks them", old.0, old.1);
                 self.report("rename", new, &problem, Remedy::Refill);
+                self.gone.remove(new);
             }
         }
     }
@@ -411,7 +412,9 @@ impl Inventory {
 
     fn report_removal(&mut self, name: &TableName, what: &str) {
         if !self.empty.contains(name) {
-            self.gone.insert(name.clone());
+            if self.settings.events.anew.is_on() {
+                self.gone.insert(name);
+            }
             self.report("drop", name, &format!("{what}, and its topic keeps the rows"), Remedy::Empty);
         }
     }

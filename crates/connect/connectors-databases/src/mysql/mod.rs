@@ -33,6 +33,7 @@ mod definition;
 mod dump;
 mod effect;
 mod event;
+mod former_names;
 mod gtids;
 mod history;
 mod incremental;

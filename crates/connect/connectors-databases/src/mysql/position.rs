@@ -36,6 +36,8 @@ pub struct Position {
     pub proof: Option<ByteString>,
     /// `ottla.index`: the state of the index of foreign keys that goes with this position.
     pub index: Option<ByteString>,
+    /// `ottla.gone`: the names of the last tables that were dropped or renamed.
+    pub gone: Option<ByteString>,
     /// The transaction whose events are counted.
     pub counted: Counted,
     /// The tables that users want to be read again.
@@ -66,6 +68,7 @@ impl Position {
             has_copied: is_true("ottla.copied"),
             proof: text("ottla.log").map(Into::into),
             index: text(INDEX).map(Into::into),
+            gone: text("ottla.gone").map(Into::into),
             counted: Counted::read(offset),
             requests: Requests::read(offset),
         }
@@ -95,6 +98,7 @@ impl Position {
         add("event", unless_zero(self.events));
         add("ottla.log", self.proof.clone().into());
         add(INDEX, self.index.clone().into());
+        add("ottla.gone", self.gone.clone().into());
         if self.is_snapshot {
             add("snapshot", "INITIAL".into());
             add("ottla.copied", self.has_copied.then_some(true).into());

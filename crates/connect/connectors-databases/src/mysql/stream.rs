@@ -16,6 +16,7 @@ use super::chunk::{ChunkTable, LogPlace, handle_change};
 use super::definition::Definition;
 use super::effect::Effect;
 use super::event::{EventWriter, SourceInfo, StructureChange};
+use super::former_names::FormerNames;
 use super::gtids::{GtidSet, server_of};
 use super::history::{self, HistoryStatement};
 use super::incremental::WaitingChunk;
@@ -160,9 +161,12 @@ impl Stream {
     ) -> Self {
         let cut = Some((position.events, position.rows)).filter(|cut| *cut != (0, 0));
         let is_partial = position.is_partial;
+        let mut inventory = Inventory::new(Arc::clone(&settings));
+        inventory.gone = FormerNames::read(position.gone.as_deref());
+
         Self {
             writer: EventWriter::new(Arc::clone(&settings), run_id),
-            inventory: Inventory::new(Arc::clone(&settings)),
+            inventory,
             settings,
             collations,
             resumed: (position.rows > 0 || position.index.is_some() && position.events > 0)

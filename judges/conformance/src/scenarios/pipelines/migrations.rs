@@ -80,6 +80,24 @@ pub(super) fn run(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
     pipeline.check_no_snapshot()
 }
 
+/// The task that sees the new table is not the one that saw the end of the old one.
+pub(super) fn recreate(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
+    start(
+        pipeline,
+        &[ORDERS, "create table marks (id int primary key); insert into marks values (1)"],
+        &["orders", "marks"],
+    )?;
+
+    pipeline.source.run(&["drop table orders", "insert into marks values (2)"])?;
+    until_within(PATIENCE, || Ok(pipeline.status()?.contains("orders was dropped")))?;
+    pipeline.await_equal(&["marks"])?;
+    pipeline.crash()?;
+
+    pipeline.source.run(&["create table orders (id int primary key); insert into orders values (7)"])?;
+    pipeline.await_equal(&["orders"])?;
+    pipeline.await_calm()
+}
+
 /// The snapshot of a table of terabytes must not start again each time that an old partition is dropped.
 pub(super) fn run_in_snapshot(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
     pipeline.source.run(&[PARTITIONS[0], "alter table days add note text default 'a'"])?;

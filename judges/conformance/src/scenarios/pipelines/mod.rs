@@ -68,12 +68,13 @@ const UNVERIFIED: &[(Product, Target)] = &[
     (Product::MariaDb, Target::Mock(Warehouse::Snowflake)),
 ];
 
-const CHECKS: [Check; 22] = [
+const CHECKS: [Check; 23] = [
     ("migrations in place", migrations::run, MIGRATING, 1),
     ("migrations in place during a snapshot", migrations::run_in_snapshot, &[(Product::Postgres, JDBC)], 0),
     ("migrations that need a snapshot", migrations::run_beyond_reach, &[(Product::Postgres, JDBC)], 0),
     ("migrations behind a snapshot", migrations::run_behind, &[ENDS[0], ENDS[1]], 0),
     ("migrations that are undone at once", migrations::run_undone, &[(Product::Postgres, JDBC)], 0),
+    ("migrations: a table that returns", migrations::recreate, &[ENDS[0], ENDS[1]], 0),
     ("migrations: a dropped primary key", migrations::drop_key, &[(Product::Postgres, JDBC)], 0),
     (
         "recovery: a commit that waits for a replica",
