@@ -362,6 +362,7 @@ impl Target for BigQuery {
             ignores_case: true,
             has_raw_text: false,
             batch_bytes: BATCH_BYTES,
+            joins_batches: false,
         }
     }
 

@@ -255,6 +255,7 @@ impl Target for ClickHouse {
             ignores_case: false,
             has_raw_text: true,
             batch_bytes: 16 << 20,
+            joins_batches: false,
         }
     }
 

@@ -100,6 +100,7 @@ impl Target for Iceberg {
             ignores_case: false,
             has_raw_text: false,
             batch_bytes: 8 << 20,
+            joins_batches: true,
         }
     }
 

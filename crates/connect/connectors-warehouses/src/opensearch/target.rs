@@ -125,6 +125,7 @@ impl Target for OpenSearch {
             ignores_case: false,
             has_raw_text: false,
             batch_bytes: 4 << 20,
+            joins_batches: false,
         }
     }
 

@@ -152,6 +152,7 @@ impl Target for Redis {
             ignores_case: false,
             has_raw_text: false,
             batch_bytes: 4 << 20,
+            joins_batches: false,
         }
     }
 

@@ -316,6 +316,7 @@ impl Target for Redshift {
             ignores_case: false,
             has_raw_text: false,
             batch_bytes: 16 << 20,
+            joins_batches: false,
         }
     }
 

@@ -355,6 +355,7 @@ impl Target for Snowflake {
             ignores_case: true,
             has_raw_text: false,
             batch_bytes: 8 << 20,
+            joins_batches: false,
         }
     }
 

@@ -134,6 +134,11 @@ impl Lane {
         self.open.as_ref()?.batches.get(table)
     }
 
+    /// The tables of the open round, each with the bytes of its rows.
+    pub(super) fn open_bytes(&self) -> impl Iterator<Item = (&str, usize)> {
+        self.open.iter().flat_map(|round| &round.batches).map(|(table, open)| (table.as_str(), open.bytes))
+    }
+
     /// All batches for a table that are in memory.
     pub(super) fn batches_mut<'a>(&'a mut self, table: &'a str) -> impl Iterator<Item = &'a mut OpenBatch> {
         self.sealed.iter_mut().chain(&mut self.open).filter_map(move |round| round.batches.get_mut(table))

@@ -1,6 +1,6 @@
 //! The sink that the runtime drives: it decides when batches end, and has the target write them.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::{Duration, SystemTime};
 
 use bytestring::ByteString;
@@ -82,6 +82,20 @@ impl TableSink {
     const fn end<T>(&mut self, outcome: T) -> Result<T, TaskError> {
         self.is_in_doubt = false;
         Ok(outcome)
+    }
+
+    /// Ends the rounds of each table whose open batches together are full.
+    fn seal_full_tables(&mut self) {
+        let lanes = &mut self.writer.lanes;
+        let mut sums: BTreeMap<&str, usize> = BTreeMap::new();
+        for (table, bytes) in lanes.values().flat_map(Lane::open_bytes) {
+            *sums.entry(table).or_default() += bytes;
+        }
+
+        sums.retain(|_, bytes| *bytes >= self.abilities.batch_bytes);
+        for table in sums.into_keys().map(str::to_owned).collect::<Vec<_>>() {
+            lanes.values_mut().filter(|lane| lane.open_batch(&table).is_some()).for_each(Lane::seal);
+        }
     }
 
     /// Writes the prepared batches of one table.
@@ -171,6 +185,10 @@ impl Sink for TableSink {
                     Err(Refusal::Record(cause)) => return self.end(vec![Refused { index, cause }]),
                 }
                 self.writer.lanes.get_mut(partition).into_iter().for_each(|lane| lane.pass(offset));
+            }
+
+            if self.abilities.joins_batches {
+                self.seal_full_tables();
             }
             self.end(refused)
         })

@@ -181,6 +181,9 @@ pub(crate) struct Abilities {
     pub(crate) has_raw_text: bool,
     /// A batch ends once its rows have so many bytes.
     pub(crate) batch_bytes: usize,
+    /// Whether that limit holds for the sum of a table's batches in all partitions. This suits a target that gains nothing from
+    /// larger writes: its memory then does not depend on whether the partitions fill their batches at the same time.
+    pub(crate) joins_batches: bool,
 }
 
 /// What has become of a batch.

@@ -87,6 +87,7 @@ impl Target for Memory {
             ignores_case: true,
             has_raw_text: false,
             batch_bytes: 600,
+            joins_batches: !self.announces,
         }
     }
 
@@ -540,4 +541,24 @@ fn numeric_in_a_decimal_column_is_never_rounded() {
 
     assert_eq!(bench.finish(), [r#"n=Decimal("9.50")"#]);
     assert_eq!(bench.letters.keys().copied().collect::<Vec<_>>(), [2, 4]);
+}
+
+#[test]
+fn joined_batches_end_when_their_sum_is_full() {
+    for joins_batches in [true, false] {
+        let mut bench = Bench::new(Mode::Append, !joins_batches);
+        bench.produce(&json!(null), &json!({"word": "x".repeat(120)}));
+        bench.step(0, None).unwrap();
+        let (mut sink, _) = bench.task.take().unwrap();
+
+        let mut sealed = Vec::new();
+        for number in 1..=3 {
+            let original = (partition().0, number);
+            sink.batches().unwrap().recall(&original, None);
+            sink.put(vec![SinkRecord { original, ..bench.log[0].clone() }]).now_or_never().unwrap().unwrap();
+            sealed.push(sink.batches().unwrap().has_sealed());
+        }
+
+        assert_eq!(sealed, [false, false, joins_batches]);
+    }
 }
