@@ -13,6 +13,7 @@ use super::Product;
 use super::catalog::{self, NO_RIGHTS, NO_SUCH_DATABASE, NO_SUCH_TABLE, UNKNOWN_COLUMN, refused};
 use super::chunk::ChunkTable;
 use super::chunk_query::Scan;
+use super::former_names::FormerNames;
 use super::inspection;
 use super::inventory::Listing;
 use super::log::{Log, OpenError, prove};
@@ -170,6 +171,10 @@ impl BinlogSource {
                 .iter()
                 .map(|table| settings.events.topic(&table.name.0, &table.name.1).to_string())
                 .collect();
+        }
+
+        if rows == (Rows::Chunks { is_lost: true }) {
+            start.gone = FormerNames::after_gap();
         }
 
         let start = Position { requests, has_copied, ..start };

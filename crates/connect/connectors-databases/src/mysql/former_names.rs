@@ -6,13 +6,17 @@ use bytestring::ByteString;
 
 use super::statement::TableName;
 
-/// Each offset has the newest names. An older one is forgotten when the task restarts, and its warning stays.
+/// Each offset has the newest names. An older one is forgotten when the task restarts.
 const STORED_MAX: usize = 256;
 
 #[derive(Debug, Default)]
 pub(super) struct FormerNames {
     all: HashSet<TableName>,
     newest: VecDeque<TableName>,
+    /// Whether other names may have been given up, too. The stored list then has a name without text.
+    has_unknown: bool,
+    /// Whether `newest` lacks some of `all`.
+    is_cut: bool,
     has_changed: bool,
 }
 
@@ -21,9 +25,21 @@ impl FormerNames {
     pub(super) fn read(text: Option<&str>) -> Self {
         let names: Vec<(String, String)> =
             text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
-        let newest =
-            VecDeque::from_iter(names.into_iter().map(|(database, table)| (database.into(), table.into())));
-        Self { all: newest.iter().cloned().collect(), newest, has_changed: false }
+        let has_unknown = names.iter().any(|(_, table)| table.is_empty());
+        let names = names.into_iter().filter(|(_, table)| !table.is_empty());
+        let newest = VecDeque::from_iter(names.map(|(database, table)| (database.into(), table.into())));
+        Self { all: newest.iter().cloned().collect(), newest, has_unknown, ..Self::default() }
+    }
+
+    /// The field for a position behind a gap in the log, in which any table may have been dropped.
+    pub(super) fn after_gap() -> Option<ByteString> {
+        let mut field = None;
+        Self { has_unknown: true, has_changed: true, ..Self::default() }.store(&mut field);
+        field
+    }
+
+    pub(super) const fn has_unknown(&self) -> bool {
+        self.has_unknown
     }
 
     pub(super) fn insert(&mut self, name: &TableName) {
@@ -32,6 +48,7 @@ impl FormerNames {
         self.newest.push_back(name.clone());
         if self.newest.len() > STORED_MAX {
             self.newest.pop_front();
+            self.is_cut = true;
         }
         self.has_changed = true;
     }
@@ -54,8 +71,9 @@ impl FormerNames {
     pub(super) fn store(&mut self, field: &mut Option<ByteString>) {
         if std::mem::take(&mut self.has_changed) {
             let names = self.newest.iter().map(|(database, table)| serde_json::json!([**database, **table]));
-            *field =
-                (!self.newest.is_empty()).then(|| serde_json::Value::from_iter(names).to_string().into());
+            let unknown = (self.has_unknown || self.is_cut).then(|| serde_json::json!(["", ""]));
+            let names = Vec::from_iter(names.chain(unknown));
+            *field = (!names.is_empty()).then(|| serde_json::Value::from(names).to_string().into());
         }
     }
 }
@@ -79,6 +97,7 @@ mod tests {
         let read = FormerNames::read(field.as_deref());
 
         assert!(names.contains(&name(0)));
+        assert!(!names.has_unknown() && read.has_unknown());
         assert_eq!(
             [0, 1, 2, STORED_MAX].map(|number| read.contains(&name(number))),
             [false, true, false, true]
@@ -94,5 +113,17 @@ mod tests {
         names.store(&mut field);
 
         assert_eq!(field, None);
+    }
+
+    #[test]
+    fn gap_is_remembered_beside_later_names() {
+        let mut field = FormerNames::after_gap();
+        let mut names = FormerNames::read(field.as_deref());
+
+        names.insert(&name(1));
+        names.store(&mut field);
+        let read = FormerNames::read(field.as_deref());
+
+        assert!(read.has_unknown() && read.contains(&name(1)));
     }
 }

@@ -35,7 +35,7 @@ pub(super) fn record(
     statement: &HistoryStatement,
     now: Timestamp,
 ) -> String {
-    let position = Position { proof: None, ..position.clone() };
+    let position = Position { proof: None, gone: None, ..position.clone() };
     let position = offset_value(Some(&position.write())).unwrap_or_default();
     let position: serde_json::Value = serde_json::from_slice(&position).unwrap_or_default();
     let HistoryStatement { database, text } = statement;

@@ -42,6 +42,8 @@ pub(super) struct Inventory {
     listed_at: LogPlace,
     /// The tables that have had no rows since the log created or truncated them.
     empty: HashSet<TableName>,
+    /// Those of `empty` whose topics have the rows of a former table until a snapshot has ended.
+    replaced: HashSet<TableName>,
     pub(super) gone: FormerNames,
     /// For each table, the foreign keys by which it changes rows of captured tables, if these are then copied anew.
     children: HashMap<TableName, Vec<(TableName, Cascade)>>,
@@ -70,6 +72,7 @@ impl Inventory {
             topics: HashMap::new(),
             listed_at: LogPlace::default(),
             empty: HashSet::new(),
+            replaced: HashSet::new(),
             gone: FormerNames::default(),
             children: HashMap::new(),
             needs: Vec::new(),
@@ -219,6 +222,10 @@ impl Inventory {
                 if is_new {
                     self.empty.insert(name.clone());
                     self.begin_topic(name);
+                } else if self.gone.contains(name) {
+                    self.begin_topic(name);
+                } else if !is_listed && self.gone.has_unknown() {
+                    self.doubt_creation(name);
                 }
             }
             Effect::Dropped { is_conditional } => {
@@ -389,16 +396,30 @@ impl Inventory {
     /// A table without rows has got this name.
     fn begin_topic(&mut self, name: &TableName) {
         let (anew, table) = (&self.settings.events.anew, format!("{}.{}", name.0, name.1));
-        if anew.is_on() && self.gone.remove(name) {
-            self.report(
-                "replaced",
-                name,
-                "is another table than the one whose rows its topic has",
-                Remedy::Refill,
-            );
-        } else if anew.is_on() && anew.announces {
-            self.needs.push((table, Need::default()));
+        if !anew.is_on() {
+            return;
         }
+
+        let problem = if self.gone.remove(name) {
+            "is another table than the one whose rows its topic has"
+        } else if self.gone.has_unknown() {
+            "is new, and its topic may have the rows of a former table"
+        } else {
+            return self.needs.extend(anew.announces.then(|| (table, Need::default())));
+        };
+        self.replaced.insert(name.clone());
+        self.report("replaced", name, problem, Remedy::Refill);
+    }
+
+    /// Applications repeat this statement at each start, so it must not cost the snapshot of a large table.
+    fn doubt_creation(&self, (database, table): &TableName) {
+        let name = format!("{database}.{table}");
+        let text = format!(
+            "{name} had CREATE TABLE IF NOT EXISTS while the connector did not run, and its topic may have the rows of a former \
+             table: if the table is new, run 'ottla connector snapshot {} {name}'",
+            self.settings.name
+        );
+        self.settings.warnings.incident(format!("created:{name}"), text);
     }
 
     pub(super) fn handle_unreadable(&mut self, name: &TableName, cause: &str) {
@@ -411,7 +432,7 @@ impl Inventory {
     }
 
     fn report_removal(&mut self, name: &TableName, what: &str) {
-        if !self.empty.contains(name) {
+        if self.replaced.remove(name) || !self.empty.contains(name) {
             if self.settings.events.anew.is_on() {
                 self.gone.insert(name);
             }
@@ -628,5 +649,49 @@ mod tests {
 
             assert!(effects.is_empty(), "{clause}: {effects:?}");
         }
+    }
+
+    /// How many snapshots that remove rows the last statement needs. The catalogue was read after all statements.
+    fn replacements(gone: Option<&str>, statements: &str) -> (usize, Vec<String>) {
+        let settings = Arc::new(test_settings(Product::MariaDb, &[("ottla.snapshot.anew", "auto")]));
+        let place = |position| LogPlace { file: "bin.1".into(), position };
+        let mut inventory = Inventory::new(Arc::clone(&settings));
+        inventory.list(&Listing { tables: Vec::new(), read_at: place(100) }, &ServerFacts::default());
+        inventory.gone = FormerNames::read(gone);
+
+        let mut needs = Vec::new();
+        for text in statements.split(';') {
+            for (table, effect) in Statement::read(text, &"shop".into(), Names::AsWritten).1 {
+                inventory.handle_effect(&table, &effect, &place(50));
+            }
+            inventory.end_event();
+            needs = inventory.take_needs();
+        }
+
+        let incidents = settings.warnings.incidents().into_iter().map(|(key, _)| key).collect();
+        (needs.iter().filter(|(_, need)| need.has_surplus).count(), incidents)
+    }
+
+    #[test]
+    fn table_with_a_former_name_gets_a_snapshot() {
+        for (statements, expected) in [
+            ("create table t (a int)", 0),
+            ("create table if not exists t (a int)", 0),
+            ("drop table t; create table if not exists t (a int)", 1),
+            ("drop table t; create table t (a int); drop table t; create table t (a int)", 1),
+        ] {
+            assert_eq!(replacements(None, statements), (expected, Vec::new()), "{statements}");
+        }
+    }
+
+    #[test]
+    fn any_name_may_be_a_former_one_after_a_gap() {
+        let gone = FormerNames::after_gap();
+
+        assert_eq!(replacements(gone.as_deref(), "create table t (a int)"), (1, Vec::new()));
+        assert_eq!(
+            replacements(gone.as_deref(), "create table if not exists t (a int)"),
+            (0, vec!["created:shop.t".to_owned()])
+        );
     }
 }

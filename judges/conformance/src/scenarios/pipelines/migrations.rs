@@ -95,6 +95,15 @@ pub(super) fn recreate(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
 
     pipeline.source.run(&["create table orders (id int primary key); insert into orders values (7)"])?;
     pipeline.await_equal(&["orders"])?;
+
+    pipeline.source.run(&["drop table orders", "insert into marks values (3)"])?;
+    pipeline.await_equal(&["marks"])?;
+    pipeline.node.kill()?;
+    pipeline
+        .source
+        .run(&["create table if not exists orders (id int primary key); insert into orders values (8)"])?;
+    pipeline.node.start_again()?;
+    pipeline.await_equal(&["orders"])?;
     pipeline.await_calm()
 }
 

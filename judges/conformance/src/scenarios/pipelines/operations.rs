@@ -13,12 +13,17 @@ fn table(name: &str) -> String {
 }
 
 pub(super) fn lose_position(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
-    pipeline.source.run(&[table("orders"), table("emptied")])?;
+    pipeline.source.run(&[table("orders"), table("emptied"), table("dropped")])?;
     pipeline.create()?;
-    pipeline.await_equal(&["orders", "emptied"])?;
+    pipeline.await_equal(&["orders", "emptied", "dropped"])?;
 
     pipeline.node.kill()?;
-    pipeline.source.run(&["delete from orders where id = 1", "delete from emptied", &table("later")])?;
+    pipeline.source.run(&[
+        "delete from orders where id = 1",
+        "delete from emptied",
+        &table("later"),
+        "drop table dropped",
+    ])?;
     until_within(PATIENCE, || match pipeline.source.product {
         Product::Postgres => Ok(pipeline
             .source
@@ -32,6 +37,9 @@ pub(super) fn lose_position(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
     pipeline.node.start_again()?;
 
     pipeline.await_equal(&["orders", "emptied", "later"])?;
+
+    pipeline.source.run(&["create table dropped (id int primary key); insert into dropped values (99)"])?;
+    pipeline.await_equal(&["dropped"])?;
     pipeline.await_calm()
 }
 
