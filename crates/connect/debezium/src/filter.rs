@@ -31,6 +31,11 @@ impl Patterns {
         self.expressions.is_empty() || any_matches(&self.expressions, name) == self.includes
     }
 
+    /// Whether an include list asks for this name, as opposed to no list leaving it out.
+    pub fn includes(&self, name: &str) -> bool {
+        self.includes && any_matches(&self.expressions, name)
+    }
+
     /// The entries of an include list that look like plain names, and that match none of these.
     pub fn unmatched(&self, names: &[String]) -> Vec<&str> {
         let is_name = |text: &&str| text.chars().all(|sign| sign.is_alphanumeric() || "._-".contains(sign));

@@ -171,7 +171,7 @@ fn coverage(survey: &Survey, table: &Listed, settings: &Settings) -> Vec<(&'stat
             found.iter_mut().filter(|(kind, _)| ["unlogged", "partitioned", "unpublished"].contains(kind))
         {
             text.push_str(
-                ". Until then, a small table gets a new snapshot after it has changed, unless it was removed from the publication",
+                ". Until then, it gets a new snapshot after it has changed, unless another warning names an obstacle",
             );
         }
     }

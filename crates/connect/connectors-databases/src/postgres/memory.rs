@@ -118,8 +118,20 @@ impl Memory {
         self.has_withheld || self.withdrawn.contains(&table.0)
     }
 
-    /// Keeps what `before` knows of tables that are not published.
-    fn keep_unpublished(&mut self, before: &Self, survey: &Survey, settings: &Settings) {
+    /// The memory for a new snapshot of all tables. It keeps what that snapshot does not correct.
+    pub(super) fn restarted(&self, survey: &Survey, settings: &Settings) -> Self {
+        let mut next = Self::of(survey, settings);
+        next.keep_withheld(self, survey);
+
+        if settings.events.anew.is_on() {
+            let names: HashSet<_> = survey.tables.values().map(Listed::full_name).collect();
+            let former = self.gone.iter().chain(self.tables.values().map(|shape| &shape.name));
+            next.gone = former.filter(|name| !names.contains(*name)).cloned().collect();
+        }
+        next
+    }
+
+    fn keep_withheld(&mut self, before: &Self, survey: &Survey) {
         if before.publication == self.publication {
             self.has_withheld |= before.has_withheld;
             let published =
@@ -128,10 +140,23 @@ impl Memory {
                 survey
                     .tables
                     .get(&Oid(**id))
-                    .is_some_and(|table| table.is_captured && table.published.is_none() && !table.is_unlogged)
+                    .is_some_and(|table| table.published.is_none() && !table.is_unlogged)
             };
-            self.withdrawn = published.chain(&before.withdrawn).filter(is_withdrawn).copied().collect();
+            // The connector itself removes a table that is no longer captured.
+            let is_captured =
+                |id: &&u32| survey.tables.get(&Oid(**id)).is_some_and(|table| table.is_captured);
+            self.withdrawn = published
+                .filter(is_captured)
+                .chain(&before.withdrawn)
+                .filter(is_withdrawn)
+                .copied()
+                .collect();
         }
+    }
+
+    /// Keeps what `before` knows of tables that are not published.
+    fn keep_unpublished(&mut self, before: &Self, survey: &Survey, settings: &Settings) {
+        self.keep_withheld(before, survey);
 
         let is_added_root = |table: &&Listed| {
             table.is_partitioned
@@ -693,5 +718,17 @@ mod tests {
 
         relation.columns[1].type_id = Oid(20);
         assert!(memory.has_other_type(&relation));
+    }
+
+    #[test]
+    fn new_snapshot_of_all_tables_keeps_withdrawn_and_dropped_ones() {
+        let settings = test_settings(&[("ottla.snapshot.anew", "auto")]);
+        let memory = Memory::of(&survey([table(1, "a"), table(2, "b")]), &settings);
+
+        let memory = memory.restarted(&survey([unpublished(1, "a")]), &settings);
+        let (_, gaps) = memory.after(&survey([unpublished(1, "a"), table(3, "b")]), &settings);
+
+        assert!(memory.is_withheld(Oid(1)));
+        assert_eq!(Vec::from_iter(gaps.iter().map(|gap| gap.kind)), ["replaced"]);
     }
 }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
 use ottla_debezium::anew::{Need, NeedKind};
+use ottla_debezium::batch::SnapshotError;
 
 use super::catalog::{self, oid, text};
 use super::conditions::unreadable;
@@ -23,6 +24,9 @@ const CHECKSUM_AGE_MAX: Duration = Duration::from_secs(60);
 
 /// The log is not read during a poll. After this time, the remaining tables wait for the next one.
 const POLL_TIME_MAX: Duration = Duration::from_millis(200);
+
+const WITHHELD: &str =
+    "the table was removed from the publication, or the publication has withheld rows or columns";
 
 /// What the polls of this task have seen, by the names of the tables.
 #[derive(Debug, Default)]
@@ -55,9 +59,10 @@ enum Probe {
 
 /// Whether the table is of a kind that gets snapshots in place of its changes.
 pub(super) fn may_poll(survey: &Survey, table: &Listed, settings: &Settings) -> bool {
-    // A publication that withholds rows or columns decides what may leave the database.
-    let is_allowed = survey.publication.is_some() && !survey.withholds_data;
-    if settings.poll_bytes_max == 0 || !settings.events.anew.recovers() || !is_allowed {
+    if settings.poll_bytes_max == 0
+        || !settings.events.anew.recovers()
+        || !is_offered(survey, table, settings)
+    {
         return false;
     }
 
@@ -69,10 +74,34 @@ pub(super) fn may_poll(survey: &Survey, table: &Listed, settings: &Settings) -> 
     lacks_changes && has_files && unreadable(table, settings).is_none()
 }
 
+/// An administrator's publication decides what may leave the database. Only a table that the user has asked for goes past it.
+fn is_offered(survey: &Survey, table: &Listed, settings: &Settings) -> bool {
+    let Some(publication) = survey.publication.as_ref().filter(|_| !survey.withholds_data) else {
+        return false;
+    };
+    if publication.is_own(settings) || publication.has_all_tables {
+        return true;
+    }
+
+    // A partition can leave the publication with its root, and a root with its partitions.
+    let is_left_out = |leaf: &&Listed| leaf.parent.is_some() && leaf.published.is_none() && !leaf.is_unlogged;
+    let lacks_partition = table.published.is_none() && survey.leaves(table).iter().any(is_left_out);
+
+    !lacks_partition && settings.wanted.tables.includes(&table.full_name())
+}
+
+fn snapshot_cause(name: &str) -> String {
+    format!("{name} may have changes that PostgreSQL's log does not send")
+}
+
+/// A server without these counts, such as a standby, returns the hour instead. The checksum alone would miss a row that exists only
+/// between two probes, and that a snapshot has copied.
 fn counts_query(leaves: &[Oid]) -> String {
     format!(
-        "SELECT id, pg_catalog.pg_stat_get_tuples_inserted(id) + pg_catalog.pg_stat_get_tuples_updated(id) \
-         + pg_catalog.pg_stat_get_tuples_deleted(id) FROM pg_catalog.unnest({}) AS id",
+        "SELECT id, CASE WHEN pg_catalog.current_setting('track_counts')::boolean AND NOT pg_catalog.pg_is_in_recovery() \
+         THEN pg_catalog.pg_stat_get_tuples_inserted(id) + pg_catalog.pg_stat_get_tuples_updated(id) \
+         + pg_catalog.pg_stat_get_tuples_deleted(id) ELSE pg_catalog.date_part('epoch', pg_catalog.now())::int8 / 3600 END \
+         FROM pg_catalog.unnest({}) AS id",
         catalog::oids(leaves)
     )
 }
@@ -86,6 +115,10 @@ fn probe_query(table: &Listed, leaves: &[Oid], bytes_max: u64) -> String {
         catalog::oids(leaves),
         table.alone()
     )
+}
+
+fn obstacle_warning(name: &str, cause: &str) -> (String, String) {
+    (name.to_owned(), format!("{name} gets no snapshot after its changes, since {cause}"))
 }
 
 fn leaf_ids(survey: &Survey, table: &Listed) -> Vec<Oid> {
@@ -140,9 +173,7 @@ impl Polls {
 
     fn warnings(&self) -> Vec<(String, String)> {
         let warning = |(name, polled): (&String, &Polled)| match &polled.last {
-            Some((_, Probe::Obstacle(cause))) => {
-                Some((name.clone(), format!("{name} gets no snapshot after its changes, since {cause}")))
-            }
+            Some((_, Probe::Obstacle(cause))) => Some(obstacle_warning(name, cause)),
             _ => None,
         };
         self.tables.iter().filter_map(warning).collect()
@@ -154,7 +185,7 @@ impl PostgresSource {
     pub(super) async fn poll_tables(&mut self) -> Result<(), ConnectionError> {
         let Some(catalog) = self.watch.catalog.clone() else { return Ok(()) };
         let (survey, _) = &*catalog;
-        let tables = self.polled_tables(survey);
+        let (tables, mut warnings) = self.polled_tables(survey);
 
         let mut counts = HashMap::new();
         if !tables.is_empty() {
@@ -178,11 +209,42 @@ impl PostgresSource {
             }
         }
 
-        self.settings.warnings.set_conditions("poll:", self.watch.polls.warnings());
+        warnings.extend(self.watch.polls.warnings());
+        self.settings.warnings.set_conditions("poll:", warnings);
         Ok(())
     }
 
-    fn polled_tables<'a>(&self, survey: &'a Survey) -> Vec<&'a Listed> {
+    /// Refuses a snapshot that a poll has requested, if the table has grown or become restricted while the request waited.
+    pub(super) async fn check_poll_snapshot(
+        &mut self,
+        survey: &Survey,
+        table: &Listed,
+    ) -> Result<(), SnapshotError> {
+        let Phase::Streaming(streaming) = &self.phase else { return Ok(()) };
+        if streaming.stream.position.requests.opening_cause() != Some(&*snapshot_cause(&table.full_name())) {
+            return Ok(());
+        }
+
+        // A table that has been published meanwhile needs this snapshot for the changes before that.
+        let is_published = table.published.is_some();
+        if !is_published
+            && (!is_offered(survey, table, &self.settings) || self.watch.memory.is_withheld(table.id))
+        {
+            return Err(SnapshotError::Table(WITHHELD.to_owned()));
+        }
+        if !may_poll(survey, table, &self.settings) {
+            return Ok(());
+        }
+
+        match self.probe(survey, table).await? {
+            Some(Probe::Checksum(_)) => Ok(()),
+            Some(Probe::Obstacle(cause)) => Err(SnapshotError::Table(cause)),
+            None => Err(SnapshotError::Busy),
+        }
+    }
+
+    /// The tables to poll, and warnings for those that are left out.
+    fn polled_tables<'a>(&self, survey: &'a Survey) -> (Vec<&'a Listed>, Vec<(String, String)>) {
         let settings = &*self.settings;
         let keeps_publication = is_kept(survey, settings, &self.server);
         let will_be_published = |table: &Listed| {
@@ -190,13 +252,9 @@ impl PostgresSource {
         };
 
         let mut tables = Vec::from_iter(survey.with_rows(settings));
-        tables.retain(|table| {
-            may_poll(survey, table, settings)
-                && !self.watch.memory.is_withheld(table.id)
-                && !will_be_published(table)
-        });
+        tables.retain(|table| may_poll(survey, table, settings) && !will_be_published(table));
         if tables.is_empty() {
-            return tables;
+            return (tables, Vec::new());
         }
 
         // A snapshot replaces all that its topic has.
@@ -205,8 +263,20 @@ impl PostgresSource {
         for table in survey.captured() {
             *sharers.entry(topic(table)).or_default() += 1;
         }
-        tables.retain(|table| sharers.get(&topic(table)) == Some(&1));
-        tables
+
+        let mut warnings = Vec::new();
+        tables.retain(|table| {
+            let cause = if self.watch.memory.is_withheld(table.id) {
+                WITHHELD
+            } else if sharers.get(&topic(table)) == Some(&1) {
+                return true;
+            } else {
+                "it shares its topic with another table"
+            };
+            warnings.push(obstacle_warning(&table.full_name(), cause));
+            false
+        });
+        (tables, warnings)
     }
 
     /// None if the table is locked.
@@ -236,10 +306,10 @@ impl PostgresSource {
         let is_new = self.watch.memory.add(survey, table, &self.settings);
         self.watch.is_stored &= !is_new;
         self.settings.warnings.end_incidents(format!("gone:{name} was *"));
+        self.settings.warnings.end_incidents(format!("unread:{name}"));
 
         // The memory lacks a partitioned table that is not published even if the first snapshot has read it.
-        let need =
-            Need::new(NeedKind::Rows, format!("{name} may have changes that PostgreSQL's log does not send"));
+        let need = Need::new(NeedKind::Rows, snapshot_cause(&name));
         let need = need.with_surplus(true).with_first_read(is_new && !table.is_partitioned);
         streaming.stream.position.requests.need(&name, need);
     }
@@ -247,8 +317,9 @@ impl PostgresSource {
 
 #[cfg(test)]
 mod tests {
+    use super::super::publication::Publication;
     use super::super::settings::test_settings;
-    use super::super::survey::samples::{column, survey, table, unpublished};
+    use super::super::survey::samples::{column, partitioned, survey, table, unpublished};
     use super::*;
 
     const POLLING: &[(&str, &str)] =
@@ -289,6 +360,29 @@ mod tests {
         let survey = Survey { withholds_data: true, ..survey([unpublished(1, "t")]) };
 
         assert!(!may_poll(&survey, &survey.tables[&Oid(1)], &test_settings(POLLING)));
+    }
+
+    /// Whether each table is polled under a publication that an administrator has made.
+    fn polled_beside_administrator<const N: usize>(tables: [Listed; N], list: &str) -> [bool; N] {
+        let survey = Survey { publication: Some(Publication::default()), ..survey(tables.clone()) };
+        let settings = test_settings(&[POLLING, &[("table.include.list", list)]].concat());
+        tables.map(|table| may_poll(&survey, &table, &settings))
+    }
+
+    #[test]
+    fn only_a_named_table_goes_past_the_publication_of_an_administrator() {
+        let tables = [unpublished(1, "t"), Listed { is_unlogged: true, ..unpublished(2, "u") }];
+
+        assert_eq!(polled_beside_administrator(tables.clone(), ""), [false, false]);
+        assert_eq!(polled_beside_administrator(tables, "public.t,public.u"), [true, true]);
+    }
+
+    #[test]
+    fn partitions_outside_the_publication_of_an_administrator_are_not_polled() {
+        let removed = partitioned(true).map(|table| Listed { published: None, member: None, ..table });
+
+        assert_eq!(polled_beside_administrator(removed, "public.pay.*"), [false; 3]);
+        assert_eq!(polled_beside_administrator(partitioned(false), "public.pay"), [true, false, false]);
     }
 
     #[test]

@@ -117,7 +117,7 @@ impl PostgresSource {
         let is_new = stored
             .as_ref()
             .is_none_or(|stored| stored.system.as_deref().is_some_and(|system| system != self.server.system));
-        self.watch.memory = memory.unwrap_or_else(|| Memory::of(&survey, &self.settings));
+        self.watch.memory = memory.unwrap_or_else(|| self.watch.memory.restarted(&survey, &self.settings));
         if self.settings.streams() {
             survey = Box::pin(self.publish(survey, &plan)).await?;
         } else if self.server.slot.is_some() {
@@ -130,7 +130,7 @@ impl PostgresSource {
             self.settings.warnings.condition("slot", text);
         }
         if is_new {
-            self.watch.memory = Memory::of(&survey, &self.settings);
+            self.watch.memory = self.watch.memory.restarted(&survey, &self.settings);
         }
         let types = catalog::read_types(&mut self.queries).await?;
         self.watch.show(conditions(&survey, &types, &self.settings), &self.settings.warnings);
@@ -381,7 +381,7 @@ impl PostgresSource {
                 scan.unwrap_or_else(|| Scan::whole(copy_statement(&relation, &source), settings)),
             ));
         }
-        self.watch.memory = Memory::of(&survey, settings);
+        self.watch.memory = self.watch.memory.restarted(&survey, settings);
         let mut snapshot = Snapshot::new(Arc::clone(settings), &self.run_id, start.clone());
         snapshot.plan = plan;
         let mut copying = Copying { snapshot, tables, start };

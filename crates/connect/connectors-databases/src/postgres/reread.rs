@@ -49,6 +49,8 @@ const ESTIMATES: &str = "SELECT n.nspname || '.' || r.relname, pg_catalog.sum(gr
 
 const NO_KEY: &str = "it has no primary key, and no unique index whose columns are NOT NULL: add one, or send the signal with the type blocking";
 
+const RESTRICTED_PARTITION: &str = "the publication withholds rows or columns of its partitions: capture the partitions, or publish the table with publish_via_partition_root";
+
 /// Begins a transaction, and returns what it sees behind a place in the log that all those transactions have passed.
 const BEGIN_SEEING: [&str; 2] = [
     "BEGIN ISOLATION LEVEL REPEATABLE READ",
@@ -269,6 +271,11 @@ impl PostgresSource {
         if is_copy && !self.settings.events.has_own_topic(&request.name, names.iter().map(String::as_str)) {
             return Err(SnapshotError::Table(SHARED_TOPIC.to_owned()));
         }
+        if is_copy && survey.has_restricted_partition(listed) {
+            return Err(SnapshotError::Table(RESTRICTED_PARTITION.to_owned()));
+        }
+        self.check_poll_snapshot(survey, listed).await?;
+
         let relation = survey.relation(listed, &self.settings);
         let table = make_table(&relation, &listed.facts, types, &self.settings).map_err(TaskError::from)?;
         Ok((listed.clone(), relation, table.ok_or_else(gone)?))

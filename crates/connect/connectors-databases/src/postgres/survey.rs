@@ -226,6 +226,11 @@ impl Survey {
         self.ancestors(table).any(|above| above.is_captured && above.published.is_some())
     }
 
+    /// Whether a query of this table would return rows or columns that the publication withholds from its partitions.
+    pub(super) fn has_restricted_partition(&self, table: &Listed) -> bool {
+        table.published.is_none() && self.leaves(table).iter().any(|leaf| leaf.is_restricted())
+    }
+
     /// The tables under whose names rows are sent. Rows go to the topic that gets their changes.
     pub(super) fn with_rows(&self, settings: &Settings) -> impl Iterator<Item = &Listed> {
         let is_read = |table: &&Listed| {
@@ -236,8 +241,7 @@ impl Survey {
                 // Debezium reads such a table besides its partitions.
                 let leaves = self.leaves(table);
                 let is_covered = settings.is_consistent() && leaves.iter().all(|leaf| leaf.is_captured);
-                let is_restricted = leaves.iter().any(|leaf| leaf.is_restricted());
-                return !is_covered && !is_restricted && !self.is_sent_by_root(table);
+                return !is_covered && !self.has_restricted_partition(table) && !self.is_sent_by_root(table);
             }
             !self.is_sent_by_root(table)
         };

@@ -133,6 +133,12 @@ impl Requests {
         self.copies.running.as_ref().map(|running| (running.id, running.stage))
     }
 
+    /// The cause of that copy, as long as it has not read a row.
+    pub fn opening_cause(&self) -> Option<&str> {
+        let running = self.copies.running.as_ref().filter(|running| running.stage == Stage::Opening)?;
+        Some(&running.need.cause)
+    }
+
     /// Whether that copy takes place only if the table has no rows.
     pub fn is_announcement(&self) -> bool {
         self.copies.running.as_ref().is_some_and(|running| running.need.kind == NeedKind::Announcement)

@@ -68,7 +68,7 @@ const UNVERIFIED: &[(Product, Target)] = &[
     (Product::MariaDb, Target::Mock(Warehouse::Snowflake)),
 ];
 
-const CHECKS: [Check; 23] = [
+const CHECKS: [Check; 24] = [
     ("migrations in place", migrations::run, MIGRATING, 1),
     ("migrations in place during a snapshot", migrations::run_in_snapshot, &[(Product::Postgres, JDBC)], 0),
     ("migrations that need a snapshot", migrations::run_beyond_reach, &[(Product::Postgres, JDBC)], 0),
@@ -92,6 +92,7 @@ const CHECKS: [Check; 23] = [
         0,
     ),
     ("further targets", migrate_without_verify, UNVERIFIED, 0),
+    ("recovery: a table that the publication lacks", polling::withhold, &[ENDS[0]], 0),
     ("recovery: tables outside the log", polling::run, &[ENDS[0], ENDS[2]], 0),
     ("recovery: a flushed cache", stores::flush_redis, &[(Product::Postgres, Target::Redis)], 0),
     ("recovery: changes in place", in_place::run, ENDS, 2),

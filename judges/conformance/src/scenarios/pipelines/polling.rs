@@ -15,6 +15,7 @@ pub(super) fn run(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
     ])?;
     pipeline.options.extend([
         AVRO,
+        "--tables=visits,tallies,outside,inside",
         "source.publication.name=chosen",
         "source.ottla.snapshot.poll.max.bytes=200000",
     ]);
@@ -43,5 +44,27 @@ pub(super) fn run(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
         status.contains("public.tallies is unlogged") && !status.contains("outside is not in"),
         "{status}"
     );
+    Ok(())
+}
+
+/// An administrator's publication keeps a table in the database, unless the pipeline names it.
+pub(super) fn withhold(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
+    pipeline
+        .source
+        .run(&["create table inside (id int primary key); create publication chosen for table inside"])?;
+    pipeline.options.extend([AVRO, "source.publication.name=chosen"]);
+    pipeline.create()?;
+
+    pipeline.source.run(&["create table secrets (id int primary key); insert into secrets values (1)"])?;
+    until_within(PATIENCE, || Ok(pipeline.status()?.contains("secrets is not in")))?;
+
+    // A snapshot that the same look at the catalogue had requested would pass these changes.
+    for id in 1..=5 {
+        pipeline.source.run(&[format!("insert into inside values ({id})")])?;
+        pipeline.await_equal(&["inside"])?;
+    }
+
+    let copies = pipeline.copy.tables(&[pipeline.copy_name("secrets")])?;
+    ensure!(copies.values().all(Vec::is_empty), "{copies:?}");
     Ok(())
 }
