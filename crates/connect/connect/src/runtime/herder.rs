@@ -203,8 +203,13 @@ impl Herder {
             if let Some(before) = before {
                 let _ = tokio::time::timeout(STOP_TIMEOUT, before).await;
             }
+
+            let running = task.run();
+            #[cfg(feature = "jemalloc")]
+            let running = super::arena::share(running);
+
             // A bug in a connector ends its task, and nothing else.
-            if let Err(error) = tokio::spawn(task.run()).await {
+            if let Err(error) = tokio::spawn(running).await {
                 failed.trace = Some(format!("the connector has a bug: {error}"));
                 worker.report_task(&id, failed).await;
             }

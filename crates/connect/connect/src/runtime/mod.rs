@@ -9,6 +9,8 @@
 //! `ottla-connect-core` decides; here are clients, threads and clocks. Connectors that need Java run in Apache's worker, a child
 //! process that `java` looks after.
 
+#[cfg(feature = "jemalloc")]
+mod arena;
 mod batches;
 mod checks;
 mod clients;
