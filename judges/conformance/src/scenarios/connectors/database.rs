@@ -54,19 +54,18 @@ pub(super) fn check(report: &mut Report, node: &mut Node<'_>) -> anyhow::Result<
         return Ok(());
     }
     report.check("PostgreSQL: each change once, with kill -9 of the node", || {
-        let rows = ROWS * node.kills();
-        thread::scope(|scope| {
-            let load = scope.spawn(|| database.run(&load(rows)));
-            for _ in 0..node.kills() {
-                let before = node.changes(TOPIC)?.lines().count();
+        // Each kill has a load of its own, since one for all could end before the last restart.
+        for round in 0..node.kills() {
+            let before = node.changes(TOPIC)?.lines().count();
+            thread::scope(|scope| {
+                let load = scope.spawn(|| database.run(&load(round * ROWS + 1, (round + 1) * ROWS)));
                 until(|| Ok(node.changes(TOPIC)?.lines().count() > before + ROWS / 2))?;
                 node.kill()?;
                 node.start_again()?;
-            }
-            load.join().map_err(|_| anyhow::anyhow!("the load panicked"))??;
-            anyhow::Ok(())
-        })?;
-        until_equal(&database, node, SNAPSHOT + rows)
+                load.join().map_err(|_| anyhow::anyhow!("the load panicked"))?
+            })?;
+        }
+        until_equal(&database, node, SNAPSHOT + ROWS * node.kills())
     });
     report.check("JDBC: another table becomes equal, with updates and deletes", || {
         let settings = [
@@ -97,10 +96,10 @@ fn create(node: &Node<'_>, name: &str, settings: &[&str], address: &[String]) ->
 }
 
 /// Writes and updates each row in transactions of its own, and deletes each third one.
-fn load(rows: usize) -> String {
+fn load(first: usize, last: usize) -> String {
     format!(
         "do $$ begin
-           for n in 1..{rows} loop
+           for n in {first}..{last} loop
              insert into orders (note) values ('row ' || n);
              commit;
              update orders set version = version + 1, price = n / 100.0 where note = 'row ' || n;
