@@ -34,6 +34,7 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
         "event-time",
         "idle-views",
         "connectors",
+        "pipeline",
         "mirror",
         "mqtt",
         "tiered",
