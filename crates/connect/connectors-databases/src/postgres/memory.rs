@@ -40,6 +40,8 @@ pub(super) struct Memory {
     has_withheld: bool,
     /// The tables that were removed from the publication.
     withdrawn: BTreeSet<u32>,
+    /// The unpublished tables that were created or renamed after the first snapshot, and whose topics have no rows yet.
+    unsent: BTreeSet<u32>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -113,6 +115,11 @@ impl Memory {
         true
     }
 
+    /// Whether the table's next snapshot brings the first rows to its topic. That is true only once.
+    pub(super) fn take_unsent(&mut self, table: Oid) -> bool {
+        self.unsent.remove(&table.0)
+    }
+
     /// Whether the publication's owner may have meant to keep the table's changes in the database.
     pub(super) fn is_withheld(&self, table: Oid) -> bool {
         self.has_withheld || self.withdrawn.contains(&table.0)
@@ -157,6 +164,17 @@ impl Memory {
     /// Keeps what `before` knows of tables that are not published.
     fn keep_unpublished(&mut self, before: &Self, survey: &Survey, settings: &Settings) {
         self.keep_withheld(before, survey);
+
+        // A table that takes the name of another one also takes its topic, with the rows in it.
+        let names = before.gone.iter().chain(before.tables.values().map(|shape| &shape.name));
+        let used_names: HashSet<_> = names.collect();
+        let is_unsent = |table: &&Listed| {
+            let is_tracked = table.id.0 > before.newest || before.tables.contains_key(&table.id.0);
+            before.unsent.contains(&table.id.0) || is_tracked && !used_names.contains(&table.full_name())
+        };
+        let unpublished =
+            survey.captured().filter(|table| table.published.is_none() && !survey.is_sent_by_root(table));
+        self.unsent = unpublished.filter(is_unsent).map(|table| table.id.0).collect();
 
         let is_added_root = |table: &&Listed| {
             table.is_partitioned
@@ -306,7 +324,7 @@ impl Memory {
             );
             json!({
                 "publication": self.publication, "newest": self.newest, "tables": tables, "gone": self.gone, "bounds": bounds, "stamps": stamps,
-                "withheld": self.has_withheld, "withdrawn": self.withdrawn
+                "withheld": self.has_withheld, "withdrawn": self.withdrawn, "unsent": self.unsent
             }).to_string()
         };
         // Within the record, each quote has a backslash.
@@ -337,6 +355,7 @@ impl Memory {
             gone: serde_json::from_value(json["gone"].clone()).unwrap_or_default(),
             has_withheld: json["withheld"] == true,
             withdrawn: serde_json::from_value(json["withdrawn"].clone()).unwrap_or_default(),
+            unsent: serde_json::from_value(json["unsent"].clone()).unwrap_or_default(),
             tables: tables.into_iter().map(table).collect::<Option<_>>()?,
         })
     }
@@ -730,5 +749,23 @@ mod tests {
 
         assert!(memory.is_withheld(Oid(1)));
         assert_eq!(Vec::from_iter(gaps.iter().map(|gap| gap.kind)), ["replaced"]);
+    }
+
+    #[test]
+    fn renamed_or_new_polled_table_has_an_empty_topic() {
+        let settings = test_settings(&[("ottla.snapshot.anew", "auto")]);
+        let before = survey([unpublished(1, "a"), unpublished(2, "b"), unpublished(3, "c")]);
+        let after = survey([
+            unpublished(1, "renamed"),
+            unpublished(2, "a"),
+            unpublished(3, "c"),
+            unpublished(4, "new"),
+        ]);
+
+        let (memory, _) = Memory::of(&before, &settings).after(&after, &settings);
+        let (mut memory, _) = Memory::read(&memory.write()).unwrap().after(&after, &settings);
+
+        assert_eq!([1, 2, 3, 4].map(|id| memory.take_unsent(Oid(id))), [true, false, false, true]);
+        assert!(!memory.after(&after, &settings).0.take_unsent(Oid(1)));
     }
 }

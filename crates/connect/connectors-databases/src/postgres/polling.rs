@@ -304,13 +304,14 @@ impl PostgresSource {
         let name = table.full_name();
 
         let is_new = self.watch.memory.add(survey, table, &self.settings);
-        self.watch.is_stored &= !is_new;
+        let is_unsent = self.watch.memory.take_unsent(table.id);
+        self.watch.is_stored &= !is_new && !is_unsent;
         self.settings.warnings.end_incidents(format!("gone:{name} was *"));
         self.settings.warnings.end_incidents(format!("unread:{name}"));
 
         // The memory lacks a partitioned table that is not published even if the first snapshot has read it.
         let need = Need::new(NeedKind::Rows, snapshot_cause(&name));
-        let need = need.with_surplus(true).with_first_read(is_new && !table.is_partitioned);
+        let need = need.with_surplus(true).with_first_read(is_unsent || is_new && !table.is_partitioned);
         streaming.stream.position.requests.need(&name, need);
     }
 }
