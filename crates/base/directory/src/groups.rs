@@ -1,135 +1,179 @@
-//! Finds the users of groups. A group lists the names of entries, which need not have the names of their users in them.
+//! Decides which group of the directory a name in an ACL means.
+//!
+//! Names are not unique, and many people can create groups. So a name stays with the group that it meant first. Every other group
+//! that it may mean gets only its denials.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::time::{Duration, Instant};
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::session::{Entry, Session, any_of};
+use crate::members::{GROUP_ATTRIBUTES, MemberReader, is_mailing_list};
+use crate::names::{is_sid, normalized, parts};
+use crate::session::{Entry, SID, any_of, equals};
 use crate::{Entries, NAMES_AT_ONCE};
 
-/// The first two have names of entries, the last those of users.
-const MEMBERS: [&str; 3] = ["member", "uniqueMember", "memberUid"];
+const UUID: &str = "entryUUID";
 
-/// Active Directory sends a long list in parts, as `member;range=0-1499`.
-const RANGE: &str = "member;range=";
+/// What the directory has for the name, DN or SID of a group.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Group {
+    /// The DN of the group that the name means, or has meant last. It is empty if there has been none.
+    pub dn: String,
+    /// The SID or UUID of that group, which stays when it is renamed or moved.
+    pub id: String,
+    /// Its users, with those of the groups within it.
+    pub members: BTreeSet<String>,
+    /// The users of other groups that the name may mean.
+    pub doubtful: BTreeSet<String>,
+    /// What an administrator should correct; empty if nothing.
+    pub problem: String,
+}
 
-/// How long the user of an entry is remembered. Members are read each time, but a large group would need a request for each.
-const NAME_AGE_MAX: Duration = Duration::from_secs(600);
+fn id_of(entry: &Entry) -> &str {
+    entry.first(SID).or_else(|| entry.first(UUID)).unwrap_or_default()
+}
 
-/// The users of entries.
-#[derive(Debug, Default)]
-pub(crate) struct MemberNames(HashMap<String, (Instant, String)>);
+/// Reads the groups with these names. `before` is the last result.
+pub(crate) fn read(
+    reader: &mut MemberReader<'_>,
+    kind: &Entries,
+    names: &[&str],
+    before: &BTreeMap<String, Group>,
+) -> Result<BTreeMap<String, Group>, String> {
+    let attributes = [&GROUP_ATTRIBUTES[..], &[UUID, &kind.name_attribute]].concat();
+    let unknown = Group::default();
+    let known = |name: &str| before.get(name).unwrap_or(&unknown);
+    let mut groups = BTreeMap::new();
 
-impl MemberNames {
-    pub(crate) fn members(
-        &mut self,
-        session: &mut Session,
-        kind: &Entries,
-        users: &Entries,
-        groups: &[&str],
-    ) -> Result<BTreeMap<String, BTreeSet<String>>, String> {
-        self.0.retain(|_, (read, _)| read.elapsed() < NAME_AGE_MAX);
-        let attributes = [&MEMBERS[..], &[kind.name_attribute.as_str()]].concat();
-        let mut members = BTreeMap::new();
-        for names in groups.chunks(NAMES_AT_ONCE) {
-            let entries = session.search(&kind.base, &any_of(kind, names), &attributes)?;
-            for name in names {
-                let is_named = |entry: &&Entry| {
-                    entry
-                        .values(&kind.name_attribute)
-                        .iter()
-                        .any(|own| own.to_lowercase() == name.to_lowercase())
-                };
-                match entries.iter().filter(is_named).collect::<Vec<_>>()[..] {
-                    [] => {}
-                    [group] => _ = members.insert((*name).to_owned(), self.users_of(session, group, users)?),
-                    [one, other, ..] => {
-                        tracing::error!(
-                            one.dn,
-                            other.dn,
-                            "the directory has several groups {name}, so none of them counts"
-                        );
-                    }
-                }
-            }
+    for names in names.chunks(NAMES_AT_ONCE) {
+        let filter = any_of(&kind.filter, names.iter().flat_map(|name| conditions(kind, name, known(name))));
+        let entries = reader.search.search(&kind.base, &filter, &attributes)?;
+        for name in names {
+            groups.insert((*name).to_owned(), resolve(reader, kind, name, known(name), &entries)?);
         }
-        Ok(members)
     }
+    Ok(groups)
+}
 
-    fn users_of(
-        &mut self,
-        session: &mut Session,
-        group: &Entry,
-        users: &Entries,
-    ) -> Result<BTreeSet<String>, String> {
-        let attributes = [&MEMBERS[..], &[users.name_attribute.as_str()]].concat();
-        let (mut found, mut seen) = (BTreeSet::new(), BTreeSet::new());
-        let mut waiting = list(session, group, &mut found)?;
-        while let Some(dn) = waiting.pop() {
-            if let Some((_, user)) = self.0.get(&dn) {
-                found.insert(user.clone());
-            } else if seen.insert(dn.clone())
-                && let Some(entry) = session.read(&dn, &attributes)?
-            {
-                let inner = list(session, &entry, &mut found)?;
-                // An entry elsewhere may have the name of a user, and be another person.
-                if let Some(user) =
-                    entry.name(users).filter(|_| inner.is_empty() && is_below(&entry.dn, &users.base))
-                {
-                    self.0.insert(dn, (Instant::now(), user.to_owned()));
-                    found.insert(user.to_owned());
-                }
-                waiting.extend(inner);
-            }
+fn conditions(kind: &Entries, name: &str, known: &Group) -> Vec<String> {
+    let mut conditions = vec![equals(&kind.name_attribute, name)];
+    conditions.extend(is_sid(name).then(|| equals(SID, name)));
+    conditions
+        .extend(parts(name).iter().flatten().take(1).map(|(attribute, value)| equals(attribute, value)));
+    if !known.id.is_empty() {
+        conditions.push(equals(if is_sid(&known.id) { SID } else { UUID }, &known.id));
+    }
+    conditions
+}
+
+fn resolve(
+    reader: &mut MemberReader<'_>,
+    kind: &Entries,
+    name: &str,
+    known: &Group,
+    entries: &[Entry],
+) -> Result<Group, String> {
+    // A group whose plain name looks like the SID or DN of another one must not stand in for it.
+    let is_dn = parts(name).is_some_and(|parts| parts.len() > 1);
+    let has_name = |entry: &Entry| match name {
+        _ if is_sid(name) => id_of(entry) == name,
+        _ if is_dn => normalized(&entry.dn) == normalized(name),
+        _ => entry.values(&kind.name_attribute).iter().any(|own| own.to_lowercase() == name.to_lowercase()),
+    };
+    let has_id = |entry: &Entry| !known.id.is_empty() && id_of(entry) == known.id;
+
+    let candidates: Vec<_> = entries.iter().filter(|entry| has_name(entry) || has_id(entry)).collect();
+    let eligible: Vec<_> =
+        candidates.iter().copied().filter(|entry| has_name(entry) && !is_mailing_list(entry)).collect();
+    let at_same_place = || eligible.iter().find(|entry| normalized(&entry.dn) == normalized(&known.dn));
+    let chosen = match &eligible[..] {
+        [only] if known.dn.is_empty() => Some(only),
+        _ => eligible.iter().find(|entry| has_id(entry)).or_else(at_same_place),
+    };
+
+    let mut group = Group { dn: known.dn.clone(), id: known.id.clone(), ..Group::default() };
+    let mut others = BTreeSet::new();
+    for entry in candidates {
+        let [members, recipients] = reader.users_of(entry)?;
+        group.doubtful.extend(recipients);
+        if chosen.is_some_and(|chosen| chosen.dn == entry.dn) {
+            group = Group { dn: entry.dn.clone(), id: id_of(entry).to_owned(), members, ..group };
+        } else {
+            group.doubtful.extend(members);
+            others.insert(entry.dn.as_str());
         }
-        // Rules for Kerberos' names often lower their case, and no directory has two users that differ only in it.
-        Ok(found.into_iter().flat_map(|user| [user.to_lowercase(), user]).collect())
     }
-}
+    group.doubtful = &group.doubtful - &group.members;
 
-/// Returns the entries that a group lists, and adds the users that it lists by their names.
-fn list(session: &mut Session, group: &Entry, users: &mut BTreeSet<String>) -> Result<Vec<String>, String> {
-    users.extend(group.values(MEMBERS[2]).iter().cloned());
-    let mut entries = [group.values(MEMBERS[0]), group.values(MEMBERS[1])].concat();
-    let mut next = take_range(group, &mut entries);
-    while let Some(first) = next {
-        let part = session.read(&group.dn, &[&format!("{RANGE}{first}-*")])?;
-        next = part.and_then(|part| take_range(&part, &mut entries)).filter(|next| *next > first);
-    }
-    entries.retain(|dn| !dn.is_empty());
-    Ok(entries)
-}
-
-/// Adds a part of a long list. Returns where the next one begins.
-fn take_range(group: &Entry, entries: &mut Vec<String>) -> Option<u64> {
-    let (name, values) = group.attributes.iter().find(|(name, _)| name.starts_with(RANGE))?;
-    entries.extend_from_slice(values);
-    name.rsplit('-').next()?.parse::<u64>().ok()?.checked_add(1)
-}
-
-fn is_below(dn: &str, base: &str) -> bool {
-    let parts = |dn: &str| dn.split(',').map(|part| part.trim().to_lowercase()).collect::<Vec<_>>();
-    parts(dn).ends_with(&parts(base))
+    let others = Vec::from_iter(others.into_iter().take(5)).join("; ");
+    group.problem = match (chosen, known.dn.as_str(), others.as_str()) {
+        (Some(_), _, "") | (None, "", "") => String::new(),
+        (Some(chosen), ..) => format!("it means {}, and only its denials apply to {others}", chosen.dn),
+        (None, "", _) if eligible.is_empty() => {
+            format!("it is not a security group, so only its denials apply to {others}")
+        }
+        (None, "", _) => format!("several groups have this name, so only its denials apply to {others}"),
+        (None, dn, "") => format!("the directory no longer has {dn}"),
+        (None, dn, _) => format!("it meant the security group {dn}, and only its denials apply to {others}"),
+    };
+    Ok(group)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::members::MemberCache;
+    use crate::testing::{FakeServer, entries};
 
-    #[test]
-    fn long_list_goes_on_until_a_star() {
-        let part = |name: &str| Entry {
-            dn: String::new(),
-            attributes: vec![(name.to_owned(), vec!["a".to_owned()])],
-        };
-        let mut entries = Vec::new();
-        assert_eq!(take_range(&part("member;range=0-1499"), &mut entries), Some(1500));
-        assert_eq!(take_range(&part("member;range=1500-*"), &mut entries), None);
-        assert_eq!(entries.len(), 2);
+    const FIRST: &str = "cn=pay,ou=a,dc=bank objectSid=S-1-5-7 memberUid=ann";
+    const SECOND: &str = "cn=Pay,ou=b,dc=bank objectSid=S-1-5-8 memberUid=bob";
+
+    /// The members and the doubtful ones after these states of the directory, and whether a problem is reported.
+    fn after(name: &str, states: &[&[&str]]) -> String {
+        let mut groups = BTreeMap::new();
+        for state in states {
+            let mut server = FakeServer::new(state);
+            groups = read(
+                &mut MemberReader::new(&mut server, &entries("uid"), &mut MemberCache::default(), 0),
+                &entries("cn"),
+                &[name],
+                &groups,
+            )
+            .unwrap();
+        }
+
+        let Group { members, doubtful, problem, .. } = &groups[name];
+        format!("{members:?} {doubtful:?} {}", !problem.is_empty()).replace('"', "")
     }
 
     #[test]
-    fn base_ignores_case_and_spaces() {
-        assert!(is_below("CN=Ann,OU=People,DC=bank", "ou=people, dc=bank"));
-        assert!(!is_below("uid=ann,ou=otherpeople,dc=bank", "people,dc=bank"));
+    fn name_stays_with_its_first_group() {
+        assert_eq!(after("pay", &[&[FIRST]]), "{ann} {} false");
+        assert_eq!(after("pay", &[&[FIRST], &[FIRST, SECOND]]), "{ann} {bob} true");
+        assert_eq!(after("pay", &[&[FIRST], &[], &[SECOND]]), "{} {bob} true");
+        assert_eq!(after("pay", &[&[FIRST, SECOND]]), "{} {ann, bob} true");
+    }
+
+    #[test]
+    fn moved_or_recreated_group_stays_and_a_renamed_one_keeps_its_denials() {
+        assert_eq!(after("pay", &[&[FIRST], &[&FIRST.replace("ou=a", "ou=c")]]), "{ann} {} false");
+        assert_eq!(after("pay", &[&[FIRST], &[&FIRST.replace("-7", "-9")]]), "{ann} {} false");
+        assert_eq!(after("pay", &[&[FIRST], &[&FIRST.replace("=pay", "=old")]]), "{} {ann} true");
+    }
+
+    #[test]
+    fn mailing_list_gives_no_permissions() {
+        let list = format!("{SECOND} groupType=8");
+
+        assert_eq!(after("pay", &[&[&list]]), "{} {bob} true");
+        assert_eq!(after("pay", &[&[FIRST, &list]]), "{ann} {bob} true");
+    }
+
+    #[test]
+    fn dn_and_sid_name_one_group() {
+        for name in ["CN=pay, OU=b, DC=bank", "S-1-5-8"] {
+            assert_eq!(
+                after(name, &[&[FIRST, SECOND, "cn=S-1-5-8,dc=bank memberUid=eve"]]),
+                "{bob} {} false"
+            );
+        }
     }
 }

@@ -3,10 +3,17 @@
 //! Start with [`Directory`]. Its calls wait for the server, so they belong on a thread that may block. It never changes an entry, and
 //! decides no rights.
 
+mod accounts;
 mod groups;
+mod members;
+mod names;
+mod refusals;
 mod session;
+#[cfg(test)]
+mod testing;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -14,20 +21,25 @@ use ottla_sasl::Secret;
 use ottla_tls::rustls::ClientConfig;
 use parking_lot::Mutex;
 
-use self::groups::MemberNames;
-use self::session::{Entry, Session, any_of};
+pub use self::accounts::Account;
+pub use self::groups::Group;
+use self::members::{MemberCache, MemberReader};
+use self::refusals::Refusals;
+use self::session::{Entry, Session};
 
 /// For so long after a failure, logins fail at once: they would otherwise each hold a thread until their timeout.
 const FAILURE_MEMORY: Duration = Duration::from_secs(3);
 
 /// So many names are searched at once, which is below any server's limit of results.
-const NAMES_AT_ONCE: usize = 100;
+const NAMES_AT_ONCE: usize = 200;
 
-/// Active Directory keeps the entry of a person who has left, and sets a bit here.
-const ACCOUNT_FLAGS: &str = "userAccountControl";
-
-fn is_disabled(entry: &Entry) -> bool {
-    entry.values(ACCOUNT_FLAGS).iter().any(|flags| flags.parse::<u32>().is_ok_and(|flags| flags & 2 != 0))
+/// The part of a directory that a cluster needs.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Snapshot {
+    /// The groups that ACLs name, by these names.
+    pub groups: BTreeMap<String, Group>,
+    /// The accounts that ACLs, logins and jobs have named, by each spelling. A deleted one stays, as disabled.
+    pub accounts: BTreeMap<String, Account>,
 }
 
 /// Where the directory is, and where it has users and groups.
@@ -72,7 +84,10 @@ pub struct Directory {
     /// The place of the URL that has answered last.
     preferred: Mutex<usize>,
     failure: Mutex<Option<(Instant, DirectoryError)>>,
-    member_names: Mutex<MemberNames>,
+    members: Mutex<MemberCache>,
+    /// One of these is locked during a user's login, so that parallel connections try a wrong password only once.
+    refusals: [Mutex<Refusals>; 32],
+    hasher: RandomState,
 }
 
 impl Directory {
@@ -101,68 +116,135 @@ impl Directory {
             settings,
             preferred: Mutex::default(),
             failure: Mutex::default(),
-            member_names: Mutex::default(),
+            members: Mutex::default(),
+            refusals: Default::default(),
+            hasher: RandomState::new(),
         })
     }
 
-    /// Why the user cannot log in with this password; none if it can.
+    /// The account of a user with this password, or why it cannot log in. The name may also be `DOMAIN\NAME` or `NAME@DOMAIN`.
     ///
     /// # Errors
     ///
     /// The directory gives no answer.
-    pub fn refusal(&self, user: &str, password: &Secret) -> Result<Option<String>, DirectoryError> {
+    pub fn log_in(
+        &self,
+        user: &str,
+        password: &Secret,
+        now_ms: i64,
+    ) -> Result<Result<Account, String>, DirectoryError> {
         // A server takes a bind without a password for an anonymous one, and accepts it.
         if password.expose().is_empty() {
-            return Ok(Some("the password is empty".to_owned()));
+            return Ok(Err("the password is empty".to_owned()));
         }
+        // Some protocols have one field for passwords and tokens, and each expired token would be another wrong password.
+        if password.expose().starts_with("eyJ") && password.expose().contains(".eyJ") {
+            return Ok(Err("the password is a token that the cluster does not accept".to_owned()));
+        }
+
+        let name = user.split_once('\\').map_or(user, |(_, name)| name);
+        self.ask_for_login(|session| match self.find(session, name, now_ms)? {
+            None => Ok(Err("the directory has no such user, or several".to_owned())),
+            Some((_, account)) if account.is_disabled => {
+                Ok(Err("the account is disabled or has expired".to_owned()))
+            }
+            Some((entry, account)) => {
+                Ok(self.bind(session, &entry, password, now_ms)?.map_or(Ok(account), Err))
+            }
+        })
+    }
+
+    /// The account for a name that another source of logins has proved.
+    ///
+    /// # Errors
+    ///
+    /// The directory gives no answer.
+    pub fn account(&self, name: &str, now_ms: i64) -> Result<Option<Account>, DirectoryError> {
+        self.ask_for_login(|session| Ok(self.find(session, name, now_ms)?.map(|(_, account)| account)))
+    }
+
+    /// Reads these groups and users, and the users of the snapshot before.
+    ///
+    /// # Errors
+    ///
+    /// The directory gives no answer.
+    pub fn read(
+        &self,
+        groups: &[&str],
+        users: &BTreeSet<String>,
+        before: &Snapshot,
+        now_ms: i64,
+    ) -> Result<Snapshot, DirectoryError> {
+        let settings = &self.settings;
+        self.ask(|session| {
+            let mut cache = self.members.lock();
+            let mut reader = MemberReader::new(session, &settings.users, &mut cache, now_ms);
+            let groups = settings
+                .groups
+                .as_ref()
+                .map(|kind| groups::read(&mut reader, kind, groups, &before.groups))
+                .transpose()?;
+
+            let names: BTreeSet<_> = users
+                .iter()
+                .chain(before.accounts.keys())
+                .chain(before.accounts.values().map(|account| &account.name))
+                .chain(&reader.disabled)
+                .map(String::as_str)
+                .collect();
+            let found = accounts::find(reader.search, &settings.users, &Vec::from_iter(names))?;
+            let mut accounts: BTreeMap<_, _> = found
+                .into_iter()
+                .filter_map(|(name, entry)| Some((name, Account::of(&entry, &settings.users, now_ms)?)))
+                .collect();
+
+            accounts::add_missing(&mut accounts, &before.accounts, &reader.disabled);
+            Ok(Snapshot { groups: groups.unwrap_or_default(), accounts })
+        })
+    }
+
+    fn find(
+        &self,
+        session: &mut Session,
+        name: &str,
+        now_ms: i64,
+    ) -> Result<Option<(Entry, Account)>, String> {
+        let users = &self.settings.users;
+        let entry = accounts::find(session, users, &[name])?.remove(name);
+        Ok(entry.and_then(|entry| Account::of(&entry, users, now_ms).map(|account| (entry, account))))
+    }
+
+    /// Why the password is refused, if it is.
+    fn bind(
+        &self,
+        session: &mut Session,
+        user: &Entry,
+        password: &Secret,
+        now_ms: i64,
+    ) -> Result<Option<String>, String> {
+        let mut refusals =
+            self.refusals[self.hasher.hash_one(&user.dn) as usize % self.refusals.len()].lock();
+        if refusals.contains(user, password, now_ms) {
+            return Ok(Some("the directory has refused this password before".to_owned()));
+        }
+
+        if refusals::is_last_attempt(session, user, now_ms)? {
+            return Ok(Some("one more wrong password would lock the account; log in to the domain elsewhere first, or wait".to_owned()));
+        }
+
+        let refusal = session.bind(&user.dn, password)?;
+        if refusal.as_ref().is_some_and(|refusal| refusal.is_wrong_password) {
+            refusals.add(user, password, now_ms);
+        }
+        Ok(refusal.map(|refusal| refusal.text))
+    }
+
+    fn ask_for_login<T>(&self, ask: impl Fn(&mut Session) -> Result<T, String>) -> Result<T, DirectoryError> {
         if let Some((_, error)) = self.failure.lock().as_ref().filter(|(at, _)| at.elapsed() < FAILURE_MEMORY)
         {
             return Err(error.clone());
         }
-        let refusal = self.ask(|session| match &self.users(session, &[user])?[..] {
-            [] => Ok(Some("the directory has no such user".to_owned())),
-            [entry] => match entry.name(&self.settings.users) {
-                // The directory ignores case and spaces, and ACLs do not: `ANN` would escape a denial for `ann`.
-                Some(name) if name == user => session.bind(&entry.dn, password),
-                name => Ok(Some(format!("the directory has the name as {:?}", name.unwrap_or_default()))),
-            },
-            _ => Ok(Some("the directory has several users of this name".to_owned())),
-        });
-        refusal.inspect_err(|error| *self.failure.lock() = Some((Instant::now(), error.clone())))
-    }
-
-    /// Those of these users that the directory lacks, or has disabled.
-    ///
-    /// # Errors
-    ///
-    /// The directory gives no answer.
-    pub fn missing_users(&self, users: &[&str]) -> Result<BTreeSet<String>, DirectoryError> {
-        self.ask(|session| {
-            let mut missing: BTreeSet<String> = users.iter().map(|user| (*user).to_owned()).collect();
-            for names in users.chunks(NAMES_AT_ONCE) {
-                for entry in self.users(session, names)?.iter().filter(|entry| !is_disabled(entry)) {
-                    missing.remove(entry.name(&self.settings.users).unwrap_or_default());
-                }
-            }
-            Ok(missing)
-        })
-    }
-
-    /// The users of each of these groups that the directory has, with those of the groups within it.
-    ///
-    /// # Errors
-    ///
-    /// The directory gives no answer.
-    pub fn members(&self, groups: &[&str]) -> Result<BTreeMap<String, BTreeSet<String>>, DirectoryError> {
-        let Some(kind) = self.settings.groups.as_ref().filter(|_| !groups.is_empty()) else {
-            return Ok(BTreeMap::new());
-        };
-        self.ask(|session| self.member_names.lock().members(session, kind, &self.settings.users, groups))
-    }
-
-    fn users(&self, session: &mut Session, names: &[&str]) -> Result<Vec<Entry>, String> {
-        let users = &self.settings.users;
-        session.search(&users.base, &any_of(users, names), &[&users.name_attribute, ACCOUNT_FLAGS])
+        self.ask(ask).inspect_err(|error| *self.failure.lock() = Some((Instant::now(), error.clone())))
     }
 
     fn ask<T>(&self, ask: impl Fn(&mut Session) -> Result<T, String>) -> Result<T, DirectoryError> {
