@@ -88,6 +88,20 @@ impl BearerRules {
         token: &Secret,
         is_genuine: impl FnOnce(TokenSignature<'_>) -> bool,
     ) -> Result<BearerIdentity, RefusedToken> {
+        let (claims, expires) = self.check_claims(now, token, is_genuine)?;
+        Ok(BearerIdentity { principal: self.principal(&claims)?, expires })
+    }
+
+    /// The first half of [`check`](Self::check). Returns the claims, and when they expire.
+    ///
+    /// # Errors
+    /// If the token is malformed, forged or expired, or meant for another service.
+    pub fn check_claims(
+        &self,
+        now: Timestamp,
+        token: &Secret,
+        is_genuine: impl FnOnce(TokenSignature<'_>) -> bool,
+    ) -> Result<(Map<String, Value>, Timestamp), RefusedToken> {
         let malformed = || RefusedToken::new("it does not consist of header, claims and signature");
         let (signed, signature) = token.expose().rsplit_once('.').ok_or_else(malformed)?;
         let (header, claims) = signed.split_once('.').ok_or_else(malformed)?;
@@ -98,19 +112,36 @@ impl BearerRules {
             self.check_parties(&claims)?;
         }
         self.check_scope(&claims)?;
+        Ok((claims, expires))
+    }
+
+    /// Whether the claims lack the user's name or its groups.
+    pub fn lacks_claims(&self, claims: &Map<String, Value>) -> bool {
+        !claims.contains_key(&self.principal_claim)
+            || self.groups_claim.is_some() && self.groups(claims).is_none()
+    }
+
+    fn groups<'a>(&self, claims: &'a Map<String, Value>) -> Option<&'a Value> {
+        let claim = self.groups_claim.as_deref()?;
+        let mut path = claim.split('.');
+
+        claims.get(claim).or_else(|| {
+            let outer = claims.get(path.next()?)?;
+            path.try_fold(outer, |value, name| value.get(name))
+        })
+    }
+
+    /// The second half of [`check`](Self::check): the user that the claims name, with its groups.
+    ///
+    /// # Errors
+    /// They lack the name, or say that the groups are elsewhere.
+    pub fn principal(&self, claims: &Map<String, Value>) -> Result<Principal, RefusedToken> {
         let name = claims.get(&self.principal_claim).and_then(Value::as_str).map(str::trim);
         let name = name.filter(|name| !name.is_empty());
         let name =
             name.ok_or_else(|| RefusedToken::new(format!("it has no claim {:?}", self.principal_claim)))?;
-        let groups = self.groups_claim.as_deref().and_then(|claim| {
-            let within = || {
-                claim
-                    .split('.')
-                    .skip(1)
-                    .try_fold(claims.get(claim.split('.').next()?)?, |value, name| value.get(name))
-            };
-            claims.get(claim).or_else(within)
-        });
+
+        let groups = self.groups(claims);
         // Entra ID does so beyond 200 groups. Without them, a denial for one would not count.
         if let Some(claim) = self.groups_claim.as_deref().filter(|_| groups.is_none())
             && claims.get("_claim_names").is_some_and(|elsewhere| elsewhere.get(claim).is_some())
@@ -119,9 +150,7 @@ impl BearerRules {
                 "it has too many groups for its claim {claim:?}: let the provider send only those of this application"
             )));
         }
-        let principal = Principal::user(name).with_groups(groups.map(texts).unwrap_or_default());
-        let nonce = claims.get("nonce").and_then(Value::as_str).map(str::to_owned);
-        Ok(BearerIdentity { principal, expires, nonce })
+        Ok(Principal::user(name).with_groups(groups.map(texts).unwrap_or_default()))
     }
 
     fn check_signature(
@@ -262,7 +291,7 @@ mod tests {
         let identity = unsigned(&rules, r#"{"sub":"alice","exp":100.5}"#).unwrap();
         assert_eq!(
             identity,
-            BearerIdentity { principal: Principal::user("alice"), nonce: None, expires: Timestamp(100_500) }
+            BearerIdentity { principal: Principal::user("alice"), expires: Timestamp(100_500) }
         );
         check_refused(unsigned(&rules, r#"{"sub":"alice","exp":100}"#), "it has expired");
         check_refused(unsigned(&rules, r#"{"sub":"alice"}"#), "it has no claim \"exp\"");

@@ -19,7 +19,7 @@ pub struct Caller {
     pub address: IpAddr,
     /// What the service adds to the user's rights for one job, such as the changelog topics of a query. All operations are allowed.
     pub grants: Arc<[ServiceResource]>,
-    /// The user who sends a request as this team, for the audit trail. It is neither stored nor compared.
+    /// The user who sends a request as this team, for the audit log. It is neither stored nor compared.
     pub member: Option<Arc<str>>,
 }
 

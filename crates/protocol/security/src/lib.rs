@@ -19,14 +19,17 @@ mod persistent;
 mod principal;
 mod principal_rules;
 mod quota;
+mod review_request;
 mod session;
 
 pub use access::{
-    AccessFilter, AccessRule, AccessRules, AclOperation, AddressRange, Authorizer, DirectoryGroups,
-    MalformedAddressRange, Operations, PatternFilter, PatternType, Permission, ResourceType, ServiceResource,
-    SubjectVerdict, UnknownFilter,
+    AccessFilter, AccessRule, AccessRules, AclOperation, AddressRange, Authorizer, Decision,
+    MalformedAddressRange, Operations, PatternFilter, PatternType, People, Permission, Person, Reason,
+    ResourceType, ServiceResource, SubjectVerdict, Team, UnknownFilter,
 };
-pub use audit::{AUDIT_TOPIC, AuditEntry, AuditEvent, AuditKind, AuditLimiter, AuditLimits, ChangeKind};
+pub use audit::{
+    AUDIT_TOPIC, AuditEntry, AuditEvent, AuditKind, AuditLimiter, AuditLimits, ChangeKind, StoredEvent,
+};
 pub use bearer::{BearerRules, RefusedToken, TokenSignature};
 pub use caller::Caller;
 pub use kerberos_rules::KerberosRules;
@@ -36,6 +39,7 @@ pub use quota::{
     ClientQuotas, MutationTokens, Quota, QuotaBucket, QuotaEntity, QuotaKey, QuotaKind, QuotaName,
     QuotaUsage, Recent, Windows,
 };
+pub use review_request::ReviewRequest;
 pub use session::{
     Answer, BearerIdentity, CredentialStore, Expects, PasswordError, SaslOptions, ServerSession, Then,
     TicketExchange, TicketStep, TokenCredential,

@@ -19,7 +19,14 @@ pub struct Principal {
     /// Whether the client logged in with a delegation token. It cannot create further tokens then.
     pub is_by_token: bool,
     /// The groups that its login names, as `Group:NAME`. The authorizer knows further ones.
-    groups: Option<Arc<[Box<str>]>>,
+    groups: Option<Arc<LoginGroups>>,
+}
+
+#[derive(Debug)]
+struct LoginGroups {
+    names: Vec<Box<str>>,
+    /// See [`Principal::path_groups`].
+    ancestors: Vec<Box<str>>,
 }
 
 /// A text that is not a principal. The message is Kafka's.
@@ -63,7 +70,7 @@ impl Principal {
         text.strip_prefix("Group:")
     }
 
-    /// Nodes write the audit trail in this name. No login and no stored job has it.
+    /// Nodes write the audit log in this name. No login and no stored job has it.
     pub fn audit_writer() -> Self {
         Self::new("Node", "audit")
     }
@@ -74,12 +81,41 @@ impl Principal {
         let mut groups: Vec<_> = names.into_iter().map(|name| Self::group(name.as_ref()).text).collect();
         groups.sort_unstable();
         groups.dedup();
-        Self { groups: (!groups.is_empty()).then(|| groups.into()), ..self }
+
+        let mut ancestors = Vec::new();
+        for mut path in
+            groups.iter().filter_map(|group| Self::group_name(group)).filter(|name| name.starts_with('/'))
+        {
+            while let Some((parent, name)) = path.rsplit_once('/') {
+                ancestors.extend(
+                    [parent, name]
+                        .into_iter()
+                        .filter(|name| !name.is_empty())
+                        .map(|name| Self::group(name).text),
+                );
+                path = parent;
+            }
+        }
+        Self {
+            groups: (!groups.is_empty()).then(|| Arc::new(LoginGroups { names: groups, ancestors })),
+            ..self
+        }
+    }
+
+    /// The same login under another name.
+    #[must_use]
+    pub fn renamed(self, name: &str) -> Self {
+        Self { text: Self::new(self.principal_type(), name).text, ..self }
+    }
+
+    /// The groups `berlin`, `staff` and `/staff` for a login in `/staff/berlin`. Keycloak sends such paths by default, and a denial must not miss them.
+    pub(crate) fn path_groups(&self) -> impl Iterator<Item = &str> + Clone {
+        self.groups.iter().flat_map(|groups| &groups.ancestors).map(|group| &**group)
     }
 
     /// The groups that its login names, as `Group:NAME`.
     pub fn groups(&self) -> impl Iterator<Item = &str> + Clone {
-        self.groups.as_deref().unwrap_or_default().iter().map(|group| &**group)
+        self.groups.iter().flat_map(|groups| &groups.names).map(|group| &**group)
     }
 
     /// Whether it is a group.
@@ -203,5 +239,12 @@ mod tests {
         let forwarded =
             Principal::from(&DefaultPrincipalData::from(&Principal::user("ann").with_groups(["b", "a,c"])));
         assert_eq!(forwarded.groups().collect::<Vec<_>>(), ["Group:a,c", "Group:b"]);
+    }
+
+    #[test]
+    fn path_stands_for_each_of_its_groups() {
+        let user = Principal::user("ann").with_groups(["/staff/berlin", "a/b"]);
+
+        assert_eq!(Vec::from_iter(user.path_groups()), ["Group:/staff", "Group:berlin", "Group:staff"]);
     }
 }

@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use hashbrown::HashSet;
 
-use super::groups::{DirectoryGroups, Groups};
+use super::grants::Verdict;
+use super::groups::Groups;
 use super::operation::{AclOperation, Operations};
-use super::{AccessRule, AccessRules, Permission, ResourceType, ServiceResource};
+use super::{AccessRule, AccessRules, People, Permission, Person, ResourceType, ServiceResource};
 use crate::{AUDIT_TOPIC, MalformedPrincipal, Principal};
 
 /// A name without ACLs. It is the one that Kafka uses here, so an ACL for it has the same effect.
@@ -31,16 +32,14 @@ pub enum SubjectVerdict {
 ///
 /// Immutable and cheap to clone; [`with_rules`](Self::with_rules) makes one with other ACLs. Before the ACLs are loaded, only
 /// super users are allowed anything.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Authorizer {
-    super_users: Arc<HashSet<Box<str>>>,
-    allows_unless_ruled: bool,
+    pub(super) super_users: Arc<HashSet<Box<str>>>,
+    pub(super) allows_unless_ruled: bool,
     rules: Option<Arc<AccessRules>>,
     reserved: Arc<[ServiceResource]>,
-    /// None until the node's directory has answered.
-    directory: Option<Arc<DirectoryGroups>>,
     /// Made of the rules and the directory.
-    groups: Arc<Groups>,
+    pub(super) groups: Arc<Groups>,
     has_audit_trail: bool,
 }
 
@@ -58,7 +57,6 @@ impl Authorizer {
             allows_unless_ruled: allow_everyone_if_no_acl_found,
             rules: None,
             reserved: Arc::default(),
-            directory: Some(Arc::default()),
             groups: Arc::default(),
             has_audit_trail: false,
         })
@@ -71,20 +69,42 @@ impl Authorizer {
         Self { rules: Some(rules), groups: Arc::new(groups), ..self.clone() }
     }
 
-    /// The same authorizer with the groups of a directory. While they are unknown, a denial for any group counts for all users.
+    /// The same authorizer with the users and groups of a directory.
     #[must_use]
-    pub fn with_directory(&self, directory: Option<Arc<DirectoryGroups>>) -> Self {
-        let groups = self.groups.with_directory(directory.as_deref());
-        Self { directory, groups: Arc::new(groups), ..self.clone() }
+    pub fn with_people(&self, people: Arc<People>) -> Self {
+        Self { groups: Arc::new(self.groups.with_people(people)), ..self.clone() }
     }
 
-    /// The same authorizer for a cluster with an audit trail, which not even super users may change.
+    /// What the directory says about a user.
+    pub fn person(&self, principal: &Principal) -> Option<&Person> {
+        self.groups.people.get(principal.as_str())
+    }
+
+    /// Whether the directory has disabled or deleted this user.
+    pub fn is_disabled(&self, principal: &Principal) -> bool {
+        self.person(principal).is_some_and(|person| person.is_disabled)
+    }
+
+    /// Whether two principals are equal, or are spellings of one user of the directory.
+    pub fn is_same_user(&self, one: &Principal, other: &Principal) -> bool {
+        one == other
+            || self
+                .person(one)
+                .is_some_and(|person| person.names.iter().any(|name| **name == *other.as_str()))
+    }
+
+    /// All principals whose permissions this one has: itself, its other spellings and its groups. One may come twice.
+    pub fn names_of<'a>(&'a self, principal: &'a Principal) -> impl Iterator<Item = &'a str> {
+        self.groups.names(principal)
+    }
+
+    /// The same authorizer for a cluster with an audit log, which not even super users may change.
     #[must_use]
     pub fn with_audit_trail(self) -> Self {
         Self { has_audit_trail: true, ..self }
     }
 
-    /// Whether this topic is the audit trail.
+    /// Whether this topic is the audit log.
     pub fn is_audit_trail(&self, topic: &str) -> bool {
         self.has_audit_trail && topic == AUDIT_TOPIC
     }
@@ -96,7 +116,7 @@ impl Authorizer {
 
     /// The groups of a principal from all sources, as `Group:NAME`. One may come twice.
     pub fn groups_of<'a>(&'a self, principal: &'a Principal) -> impl Iterator<Item = &'a str> {
-        self.groups.names(principal).skip(1)
+        self.groups.names(principal).skip(1).filter(|name| Principal::group_name(name).is_some())
     }
 
     /// Checks that a user gains no right by acting as a team.
@@ -106,6 +126,10 @@ impl Authorizer {
     pub fn check_acting(&self, user: &Principal, team: &Principal) -> Result<(), String> {
         if self.is_super_user(user) {
             return Ok(());
+        }
+
+        if self.is_disabled(user) {
+            return Err(format!("the account of {user} is disabled"));
         }
 
         let own: HashSet<_> = self.groups.names(user).collect();
@@ -121,7 +145,10 @@ impl Authorizer {
         };
 
         // Sorted, so that each node reports the same principal.
-        let only_own: BTreeSet<_> = own.difference(&of_team).collect();
+        let denies_team =
+            |name: &&str| of_team.contains(name) || self.groups.doubtful(team).any(|group| group == *name);
+        let only_own: BTreeSet<_> =
+            own.into_iter().chain(self.groups.doubtful(user)).filter(|name| !denies_team(name)).collect();
         match only_own.into_iter().flat_map(|name| rules.of(name)).find(is_evaded) {
             Some(denial) => Err(format!(
                 "{user} cannot act as the team {}, since an ACL for {} denies a part of its rights",
@@ -156,7 +183,9 @@ impl Authorizer {
         let rules = self.rules.as_ref().filter(|_| !self.is_super_user(principal));
         rules
             .and_then(|rules| {
-                rules.verdict(self.groups.names(principal), host.to_canonical(), ResourceType::Topic, topic)
+                self.verdict(principal, |names| {
+                    rules.verdict(names, host.to_canonical(), ResourceType::Topic, topic)
+                })
             })
             .is_some_and(|verdict| verdict.denied.contains(operation))
     }
@@ -204,7 +233,7 @@ impl Authorizer {
         subject: &str,
     ) -> SubjectVerdict {
         let verdict = self.rules.as_ref().and_then(|rules| {
-            rules.verdict_on_subject(self.groups.names(principal), host.to_canonical(), subject)
+            self.verdict(principal, |names| rules.verdict_on_subject(names, host.to_canonical(), subject))
         });
         match verdict {
             _ if self.is_super_user(principal) => SubjectVerdict::Allowed,
@@ -236,9 +265,27 @@ impl Authorizer {
     ) -> bool {
         self.allows(principal, host, operation, resource_type, ANY_NAME)
             || self.has_audit_trail && principal.as_str() == Principal::AUDIT_WRITER
-            || self.rules.as_ref().is_some_and(|rules| {
+            || self.rules.as_ref().filter(|_| !self.is_disabled(principal)).is_some_and(|rules| {
                 rules.allows_any(self.groups.names(principal), host.to_canonical(), operation, resource_type)
             })
+    }
+
+    /// The verdict for a principal, given a function that finds the one for a list of names.
+    fn verdict(
+        &self,
+        principal: &Principal,
+        find: impl Fn(&mut dyn Iterator<Item = &str>) -> Option<Verdict>,
+    ) -> Option<Verdict> {
+        if self.is_disabled(principal) {
+            return Some(Verdict { allowed: Operations::NONE, denied: Operations::EVERY });
+        }
+
+        let mut verdict = find(&mut self.groups.names(principal))?;
+        let mut doubtful = self.groups.doubtful(principal).peekable();
+        if doubtful.peek().is_some() {
+            verdict.denied = verdict.denied.with(find(&mut doubtful).unwrap_or_default().denied);
+        }
+        Some(verdict)
     }
 
     fn allowed(
@@ -273,12 +320,10 @@ impl Authorizer {
             return Operations::EVERY;
         }
         let Some(rules) = &self.rules else { return Operations::NONE };
-        let (names, host) = (self.groups.names(principal), host.to_canonical());
-        let by_rules = |resource_type, name| match rules.verdict(names.clone(), host, resource_type, name) {
-            Some(verdict) if self.directory.is_none() => verdict
-                .allowed
-                .without(verdict.denied)
-                .without(rules.denied_to_any_group(host, resource_type, name)),
+        let host = host.to_canonical();
+        let by_rules = |resource_type, name| match self
+            .verdict(principal, |names| rules.verdict(names, host, resource_type, name))
+        {
             Some(verdict) => verdict.allowed.without(verdict.denied),
             None if self.allows_unless_ruled => Operations::EVERY,
             None => Operations::NONE,
@@ -292,7 +337,9 @@ impl Authorizer {
             return allowed;
         }
         let descriptions = Operations::of(&[AclOperation::Describe, AclOperation::DescribeConfigs]);
-        allowed.and(rules.allowed_by_name(names, host, resource_type, name).with(descriptions))
+        allowed.and(
+            rules.allowed_by_name(self.groups.names(principal), host, resource_type, name).with(descriptions),
+        )
     }
 }
 

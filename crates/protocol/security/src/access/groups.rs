@@ -3,12 +3,10 @@
 //! The cluster keeps a member as an ACL: it allows the member `Read` on the resource of type `User` with the name `Group:NAME`. That
 //! means nothing to Apache Kafka, so snapshots, backups and mirrors carry members as they are, and only administrators change them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hashbrown::HashMap;
-
-use super::{AccessRule, AclOperation, PatternType, Permission, ResourceType};
+use super::{AccessRule, AclOperation, PatternType, People, Permission, ResourceType};
 use crate::Principal;
 use crate::persistent::{Change, Counts, Map};
 
@@ -26,6 +24,18 @@ impl AccessRule {
         }
     }
 
+    /// The ACL that keeps a group of the directory or of tokens out of the team with the same name.
+    pub fn namesake_exclusion(team: &Principal) -> Self {
+        Self { permission: Permission::Deny, ..Self::membership(team, team) }
+    }
+
+    /// Whether it is a [`namesake_exclusion`](Self::namesake_exclusion).
+    pub fn is_namesake_exclusion(&self) -> bool {
+        self.principal == self.resource_name
+            && Principal::group_name(&self.principal)
+                .is_some_and(|team| *self == Self::namesake_exclusion(&Principal::group(team)))
+    }
+
     /// Whether it puts its principal into the group that its resource names.
     pub fn is_membership(&self) -> bool {
         (self.resource_type, self.pattern_type) == (ResourceType::User, PatternType::Literal)
@@ -34,9 +44,6 @@ impl AccessRule {
             && Principal::group_name(&self.resource_name).is_some()
     }
 }
-
-/// The users of a directory's groups, by their plain names.
-pub type DirectoryGroups = BTreeMap<String, BTreeSet<String>>;
 
 /// The memberships that ACLs define. Groups are in the form `Group:NAME`.
 #[derive(Debug, Clone, Default)]
@@ -47,6 +54,8 @@ pub(super) struct Memberships {
     members: Map<Box<str>, Counts<Box<str>>>,
     /// The groups of each member, with those that they are in themselves, sorted.
     resolved: Map<Box<str>, Box<[Box<str>]>>,
+    /// The teams that a group with the same name is not a member of.
+    pub(super) exclusive: Counts<Box<str>>,
     /// Members that have changed since the last [`resolve`](Self::resolve).
     changed: Vec<Box<str>>,
 }
@@ -100,32 +109,61 @@ fn reachable<'a>(
 #[derive(Debug, Clone, Default)]
 pub(super) struct Groups {
     of_rules: Map<Box<str>, Box<[Box<str>]>>,
-    of_directory: Arc<HashMap<Box<str>, Vec<Box<str>>>>,
+    exclusive: Counts<Box<str>>,
+    pub(super) people: Arc<People>,
 }
 
 impl Groups {
     pub(super) fn with_memberships(&self, memberships: &Memberships) -> Self {
-        Self { of_rules: memberships.resolved.clone(), of_directory: Arc::clone(&self.of_directory) }
-    }
-
-    pub(super) fn with_directory(&self, directory: Option<&DirectoryGroups>) -> Self {
-        let mut by_user = HashMap::<Box<str>, Vec<Box<str>>>::new();
-        for (group, users) in directory.into_iter().flatten() {
-            for user in users {
-                let groups = by_user.entry(Principal::user(user).as_str().into()).or_default();
-                groups.push(Principal::group(group).as_str().into());
-            }
+        Self {
+            of_rules: memberships.resolved.clone(),
+            exclusive: memberships.exclusive.clone(),
+            ..self.clone()
         }
-
-        Self { of_rules: self.of_rules.clone(), of_directory: Arc::new(by_user) }
     }
 
-    /// The principal itself, and all its groups. One may come twice.
-    pub(super) fn names<'a>(&'a self, principal: &'a Principal) -> impl Iterator<Item = &'a str> + Clone {
-        let of_directory = self.of_directory.get(principal.as_str()).map_or(&[][..], Vec::as_slice);
-        let own = [principal.as_str()].into_iter().chain(of_directory.iter().map(|group| &**group));
+    pub(super) fn with_people(&self, people: Arc<People>) -> Self {
+        Self { people, ..self.clone() }
+    }
 
-        own.chain(principal.groups()).flat_map(|name| {
+    /// The principal itself, its other spellings, and all its groups. One may come twice.
+    pub(super) fn names<'a>(&'a self, principal: &'a Principal) -> impl Iterator<Item = &'a str> + Clone {
+        self.with_parents(self.direct_names(principal))
+    }
+
+    /// The same without the groups that only the cluster's memberships add.
+    pub(super) fn direct_names<'a>(
+        &'a self,
+        principal: &'a Principal,
+    ) -> impl Iterator<Item = &'a str> + Clone {
+        let person = self.people.get(principal.as_str()).into_iter();
+        let known = person.flat_map(|person| person.names.iter().chain(&person.groups)).map(|name| &**name);
+        let others = known
+            .chain(principal.groups())
+            .filter(|name| *name != principal.as_str() && !self.exclusive.contains_key(*name));
+
+        std::iter::once(principal.as_str()).chain(others)
+    }
+
+    /// The groups that the principal may be in. Their denials apply to it, and their permissions do not.
+    pub(super) fn doubtful<'a>(&'a self, principal: &'a Principal) -> impl Iterator<Item = &'a str> + Clone {
+        let person = self.people.get(principal.as_str());
+
+        let unread = if principal.is_group() { &[] } else { self.people.unread_groups() };
+
+        let known =
+            person.into_iter().flat_map(|person| &person.doubtful_groups).chain(unread).map(|name| &**name);
+        self.with_parents(
+            known.chain(principal.path_groups()).filter(|name| !self.exclusive.contains_key(*name)),
+        )
+    }
+
+    /// Each name, followed by the groups that the cluster's memberships put it in.
+    pub(super) fn with_parents<'a>(
+        &'a self,
+        names: impl Iterator<Item = &'a str> + Clone,
+    ) -> impl Iterator<Item = &'a str> + Clone {
+        names.flat_map(|name| {
             let groups = self.of_rules.get(name).map_or(&[][..], |groups| groups);
             std::iter::once(name).chain(groups.iter().map(|group| &**group))
         })
@@ -133,16 +171,16 @@ impl Groups {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use std::net::{IpAddr, Ipv4Addr};
 
     use super::*;
-    use crate::{AUDIT_TOPIC, AccessRules, Authorizer};
+    use crate::{AUDIT_TOPIC, AccessRules, Authorizer, Person};
 
-    const HOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+    pub(crate) const HOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-    /// `MEMBER in GROUP`, or `PRINCIPAL may|not PREFIX` for all operations on topics.
-    fn authorizer(rules: &[&str]) -> Authorizer {
+    /// `MEMBER in GROUP`, `TEAM without NAMESAKE`, or `PRINCIPAL may|not PREFIX` for all operations on topics.
+    pub(crate) fn authorizer(rules: &[&str]) -> Authorizer {
         let rule = |text: &&str| {
             let [principal, word, name] = text.split(' ').collect::<Vec<_>>()[..] else { panic!("{text}") };
             let membership = AccessRule::membership(&principal.parse().unwrap(), &Principal::group(name));
@@ -151,6 +189,7 @@ mod tests {
                 (ResourceType::Topic, PatternType::Prefixed, AclOperation::All);
             match word {
                 "in" => membership,
+                "without" => AccessRule::namesake_exclusion(&Principal::group(name)),
                 _ => AccessRule {
                     resource_type,
                     pattern_type,
@@ -166,6 +205,16 @@ mod tests {
             .with_rules(Arc::new(AccessRules::new(rules.iter().map(rule))))
     }
 
+    /// The names are separated by spaces.
+    pub(crate) fn person(names: &str, group: &str) -> Person {
+        let names = names.split(' ').map(|name| Principal::user(name).as_str().into()).collect();
+        Person { names, groups: vec![Principal::group(group).as_str().into()], ..Person::default() }
+    }
+
+    pub(crate) fn people(all: impl IntoIterator<Item = Person>) -> Arc<People> {
+        Arc::new(People::new(all, Vec::new()))
+    }
+
     fn reads(authorizer: &Authorizer, principal: &Principal, topic: &str) -> bool {
         authorizer.allows(principal, HOST, AclOperation::Read, ResourceType::Topic, topic)
     }
@@ -178,7 +227,7 @@ mod tests {
             "Group:staff in pay",
             "Group:pay in staff",
         ])
-        .with_directory(Some(Arc::new([("staff".to_owned(), ["bob".to_owned()].into())].into())));
+        .with_people(people([person("bob", "staff")]));
         for user in
             [Principal::user("ann"), Principal::user("bob"), Principal::user("cat").with_groups(["staff"])]
         {
@@ -201,7 +250,7 @@ mod tests {
     fn unread_directory_may_have_any_user_in_a_denied_group() {
         let authorizer =
             authorizer(&["User:* may pay.", "Group:interns not pay.salaries", "Group:it may it."])
-                .with_directory(None);
+                .with_people(Arc::new(People::new([], vec!["Group:interns".into(), "Group:it".into()])));
         let bob = Principal::user("bob");
         assert!(reads(&authorizer, &bob, "pay.in"));
         assert!(!reads(&authorizer, &bob, "pay.salaries") && !reads(&authorizer, &bob, "it.logs"));
@@ -248,5 +297,60 @@ mod tests {
             [lasts("ann", "interns"), lasts("ann", "staff"), lasts("bob", "interns")],
             [false, true, true]
         );
+    }
+
+    #[test]
+    fn acls_apply_to_each_spelling_of_a_person() {
+        let authorizer = authorizer(&["Group:pay may pay.", "User:Ann not pay.cards", "User:ann may own."])
+            .with_people(people([person("Ann ann", "pay")]));
+
+        for ann in ["Ann", "ann"].map(Principal::user) {
+            assert_eq!(
+                ["pay.in", "own.a", "pay.cards"].map(|topic| reads(&authorizer, &ann, topic)),
+                [true, true, false]
+            );
+            assert!(authorizer.is_same_user(&ann, &Principal::user("ann")));
+        }
+    }
+
+    #[test]
+    fn doubtful_group_only_denies() {
+        let ann = Person { doubtful_groups: vec!["Group:temps".into()], ..person("ann", "pay") };
+        let authorizer =
+            authorizer(&["Group:pay may pay.", "Group:temps not pay.cards", "Group:temps may temp."])
+                .with_people(people([ann]));
+
+        for user in [Principal::user("ann"), Principal::user("bob").with_groups(["pay", "/temps/2026"])] {
+            assert_eq!(
+                ["pay.in", "pay.cards", "temp.a"].map(|topic| reads(&authorizer, &user, topic)),
+                [true, false, false]
+            );
+            assert!(authorizer.check_acting(&user, &Principal::group("pay")).is_err());
+        }
+    }
+
+    #[test]
+    fn disabled_account_has_no_permissions() {
+        let authorizer = authorizer(&["User:* may pay.", "Group:pay may pay."])
+            .with_people(people([Person { is_disabled: true, ..person("ann", "pay") }]));
+        let ann = Principal::user("ann");
+
+        assert!(!reads(&authorizer, &ann, "pay.in"));
+        assert!(!authorizer.allows_any(&ann, HOST, AclOperation::Write, ResourceType::Topic));
+        assert!(authorizer.check_acting(&ann, &Principal::group("pay")).is_err());
+    }
+
+    #[test]
+    fn team_can_exclude_the_group_with_its_name() {
+        let authorizer = authorizer(&["Group:pay may pay.", "Group:app in pay", "Group:pay without pay"])
+            .with_people(people([person("ann", "app"), person("bob", "pay")]));
+        let users = [
+            Principal::user("ann"),
+            Principal::group("pay"),
+            Principal::user("bob"),
+            Principal::user("cat").with_groups(["pay"]),
+        ];
+
+        assert_eq!(users.map(|user| reads(&authorizer, &user, "pay.in")), [true, true, false, false]);
     }
 }

@@ -124,6 +124,14 @@ impl Operations {
         self.0.cast_signed()
     }
 
+    /// The operations of a resource, without [`AclOperation::All`].
+    pub fn iter(self) -> impl Iterator<Item = AclOperation> {
+        AclOperation::ALL_VALUES
+            .iter()
+            .copied()
+            .filter(move |operation| *operation != AclOperation::All && self.contains(*operation))
+    }
+
     pub(crate) const fn with(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }

@@ -141,7 +141,7 @@ proptest! {
 
             prop_assert_eq!(decisions(&next), decisions(&AccessRules::new(all.clone())));
             prop_assert_eq!(decisions(&rules), before, "the earlier version has changed");
-            prop_assert_eq!(next.has_same_groups(&rules), next.groups() == rules.groups());
+            prop_assert!(!next.has_same_principals(&rules) || next.groups() == rules.groups());
             rules = next;
         }
     }

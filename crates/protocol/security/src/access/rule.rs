@@ -86,13 +86,30 @@ impl AccessRule {
 
     /// Whether a resource exists that both ACLs are about.
     pub(super) fn overlaps(&self, other: &Self) -> bool {
-        let covers = |one: &Self, other: &Self| match one.pattern_type {
-            PatternType::Literal => {
-                [Self::WILDCARD, other.resource_name.as_str()].contains(&one.resource_name.as_str())
+        self.is_about(other.resource_type, &other.resource_name)
+            || other.is_about(self.resource_type, &self.resource_name)
+    }
+
+    /// The ACL as the console and access reviews show it.
+    pub fn to_json(&self) -> serde_json::Value {
+        serde_json::json!({
+            "principal": self.principal.as_str(),
+            "host": self.host.as_str(),
+            "operation": self.operation.name(),
+            "permission": self.permission.name(),
+            "resource": self.resource_type.name(),
+            "name": self.resource_name.as_str(),
+            "pattern": self.pattern_type.name(),
+        })
+    }
+
+    /// Whether its pattern includes this resource.
+    pub(super) fn is_about(&self, resource_type: ResourceType, name: &str) -> bool {
+        self.resource_type == resource_type
+            && match self.pattern_type {
+                PatternType::Literal => [Self::WILDCARD, name].contains(&self.resource_name.as_str()),
+                PatternType::Prefixed => name.starts_with(self.resource_name.as_str()),
             }
-            PatternType::Prefixed => other.resource_name.starts_with(one.resource_name.as_str()),
-        };
-        self.resource_type == other.resource_type && (covers(self, other) || covers(other, self))
     }
 
     /// The record that creates the ACL.

@@ -25,10 +25,8 @@ pub struct AccessRules {
     /// The metadata may contain the same ACL under several ids, so each is counted.
     by_principal: Map<Box<str>, Counts<AccessRule>>,
     len: usize,
-    /// The principals that are groups.
-    groups: Counts<Box<str>>,
-    /// Replaced when `groups` gains or loses a key, so that most versions compare in constant time.
-    groups_version: Arc<()>,
+    /// Replaced when `by_principal` gains or loses a key, or a team's exclusion changes.
+    principals_version: Arc<()>,
     memberships: Memberships,
 }
 
@@ -93,16 +91,17 @@ impl AccessRules {
         if rule.is_membership() {
             self.memberships.apply(&rule, change);
         }
-        if Principal::group_name(&rule.principal).is_some() {
-            let before = self.groups.len();
-            self.groups.count(rule.principal.as_str().into(), change);
-            if self.groups.len() != before {
-                self.groups_version = Arc::new(());
-            }
+        if rule.is_namesake_exclusion() {
+            self.memberships.exclusive.count(rule.principal.as_str().into(), change);
+            self.principals_version = Arc::new(());
         }
 
+        let principals = self.by_principal.len();
         change.count(&mut self.len);
         self.by_principal.update(rule.principal.as_str().into(), |own| own.count(rule, change));
+        if self.by_principal.len() != principals {
+            self.principals_version = Arc::new(());
+        }
     }
 
     /// How many ACLs there are.
@@ -115,16 +114,27 @@ impl AccessRules {
         self.len == 0
     }
 
-    /// The names of the groups that ACLs are for.
-    pub fn groups(&self) -> BTreeSet<&str> {
-        self.groups.keys().filter_map(|group| Principal::group_name(group)).collect()
+    /// The principals that ACLs are for, in no particular order.
+    pub fn principals(&self) -> impl Iterator<Item = &str> {
+        self.by_principal.keys().map(|name| &**name)
     }
 
-    /// Whether both have the same [`groups`](Self::groups).
-    pub fn has_same_groups(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.groups_version, &other.groups_version)
-            || self.groups.len() == other.groups.len()
-                && self.groups.keys().all(|group| other.groups.contains_key(group))
+    /// The names of the groups that ACLs are for, without the teams that exclude their namesakes.
+    pub fn groups(&self) -> BTreeSet<&str> {
+        self.principals()
+            .filter(|name| !self.memberships.exclusive.contains_key(*name))
+            .filter_map(Principal::group_name)
+            .collect()
+    }
+
+    /// Whether this version follows from the other one without a change of its [`principals`](Self::principals) and [`groups`](Self::groups).
+    pub fn has_same_principals(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.principals_version, &other.principals_version)
+    }
+
+    /// The distinct ACLs, in no particular order.
+    pub fn iter(&self) -> impl Iterator<Item = &AccessRule> {
+        self.by_principal.iter().flat_map(|(_, rules)| rules.keys())
     }
 
     pub(super) fn memberships(&self) -> &Memberships {
@@ -161,17 +171,6 @@ impl AccessRules {
         subject: &str,
     ) -> Option<Verdict> {
         self.subjects.verdict(names, host, subject)
-    }
-
-    /// The operations that are denied to at least one group.
-    pub(super) fn denied_to_any_group(
-        &self,
-        host: IpAddr,
-        resource_type: ResourceType,
-        name: &str,
-    ) -> Operations {
-        let groups = self.groups.keys().map(|name| &**name);
-        self.verdict(groups, host, resource_type, name).unwrap_or_default().denied
     }
 
     /// The operations that ACLs with the resource's name or a prefix of it allow, without those for all names.

@@ -1,12 +1,14 @@
-//! The audit trail: logins, denials and changes, in the form of the Open Cybersecurity Schema Framework (OCSF).
+//! The audit log: logins, denials and changes, in the form of the Open Cybersecurity Schema Framework (OCSF).
 
 mod limiter;
+mod stored;
 
 use std::net::IpAddr;
 
 pub use limiter::{AuditLimiter, AuditLimits};
 use ottla_record::Timestamp;
 use serde_json::{Value, json};
+pub use stored::StoredEvent;
 
 use crate::Caller;
 
@@ -30,8 +32,14 @@ pub enum AuditKind {
     Denial,
     /// A user has changed something.
     Change(ChangeKind),
-    /// A user has asked for a change, which was refused or whose outcome is unknown.
+    /// A user has asked for a change, which was refused.
     FailedChange(ChangeKind),
+    /// A change has begun, and its node or its client has ended before the outcome was known.
+    UnconfirmedChange(ChangeKind),
+    /// A user has read a topic whose reads are audited.
+    Read,
+    /// A client that is not a member of a group keeps committing offsets for it.
+    Commit,
 }
 
 /// What a change does, by OCSF's numbers.
@@ -114,6 +122,27 @@ impl AuditEvent {
         Self { resource_type: resource_type.to_owned(), resource: cut(resource, NAME_BYTES_MAX), ..self }
     }
 
+    /// The same change, which has failed for this cause.
+    #[must_use]
+    pub fn failed(self, cause: &str) -> Self {
+        self.with_outcome(AuditKind::FailedChange, cause)
+    }
+
+    /// The same change, whose outcome is unknown.
+    #[must_use]
+    pub fn unconfirmed(self) -> Self {
+        self.with_outcome(
+            AuditKind::UnconfirmedChange,
+            "the request was interrupted, and the change may be made",
+        )
+    }
+
+    fn with_outcome(self, outcome: fn(ChangeKind) -> AuditKind, text: &str) -> Self {
+        let AuditKind::Change(kind) = self.kind else { return self };
+        let detail = format!("{}; {text}", self.detail);
+        Self { kind: outcome(kind), ..self }.with(detail.trim_start_matches("; "))
+    }
+
     /// With a detail.
     #[must_use]
     pub fn with(self, detail: &str) -> Self {
@@ -129,7 +158,9 @@ impl AuditKind {
             Self::FailedLogin => "failed login",
             Self::Denial => "denied",
             Self::Change(_) => "changed",
-            Self::FailedChange(_) => "failed change",
+            Self::FailedChange(_) | Self::UnconfirmedChange(_) => "failed change",
+            Self::Read => "read",
+            Self::Commit => "committed",
         }
     }
 }
@@ -141,9 +172,23 @@ impl AuditEntry {
         let (class, class_name, activity) = match event.kind {
             AuditKind::Login | AuditKind::FailedLogin => (3002, "Authentication", 1),
             AuditKind::Denial => (6003, "API Activity", 99),
-            AuditKind::Change(kind) | AuditKind::FailedChange(kind) => (6003, "API Activity", kind as u32),
+            AuditKind::Read => (6003, "API Activity", 2),
+            AuditKind::Commit => (6003, "API Activity", ChangeKind::Update as u32),
+            AuditKind::Change(kind) | AuditKind::FailedChange(kind) | AuditKind::UnconfirmedChange(kind) => {
+                (6003, "API Activity", kind as u32)
+            }
         };
-        let is_success = matches!(event.kind, AuditKind::Login | AuditKind::Change(_));
+        let activity_name = match (class, activity) {
+            (3002, _) => "Logon",
+            (_, 1..=4) => ["Create", "Read", "Update", "Delete"][activity as usize - 1],
+            _ => "Authorize",
+        };
+        let (status, status_id) = match event.kind {
+            AuditKind::UnconfirmedChange(_) => ("Unknown", 0),
+            AuditKind::Login | AuditKind::Change(_) | AuditKind::Read | AuditKind::Commit => ("Success", 1),
+            AuditKind::FailedLogin | AuditKind::Denial | AuditKind::FailedChange(_) => ("Failure", 2),
+        };
+
         let mut user = json!({"name": event.user});
         if let Some(team) = &event.team {
             user["groups"] = json!([{"name": team}]);
@@ -154,8 +199,8 @@ impl AuditEntry {
             "actor": {"user": user},
             "src_endpoint": event.address.map_or_else(|| json!({"name": "several"}), |ip| json!({"ip": ip.to_string()})),
             "dst_endpoint": {"svc_name": event.port, "uid": node.to_string()},
-            "status": if is_success { "Success" } else { "Failure" },
-            "status_id": if is_success { 1 } else { 2 },
+            "status": status,
+            "status_id": status_id,
             "status_detail": event.detail,
             "count": self.count,
             "start_time": self.first.0,
@@ -164,8 +209,9 @@ impl AuditEntry {
             "class_uid": class,
             "class_name": class_name,
             "activity_id": activity,
+            "activity_name": activity_name,
             "type_uid": class * 100 + activity,
-            "severity_id": if is_success { 1 } else { 2 },
+            "severity_id": if status_id == 1 { 1 } else { 2 },
             "metadata": {
                 "version": OCSF_VERSION,
                 "uid": uid,

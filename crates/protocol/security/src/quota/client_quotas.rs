@@ -188,6 +188,17 @@ impl ClientQuotas {
         self.of_groups > 0
     }
 
+    /// Whether a quota for this client has the name of its user.
+    pub fn names_user(&self, kind: QuotaKind, user: &str, client_id: &str) -> bool {
+        let name = QuotaName::from(user);
+        let own = [
+            QuotaEntity::UserClient(name.clone(), client_id.into()),
+            QuotaEntity::UserClient(name.clone(), QuotaName::Default),
+            QuotaEntity::User(name),
+        ];
+        own.iter().any(|entity| self.limits[kind as usize].contains_key(entity))
+    }
+
     /// The quota of a client whose user is in these groups. Without a quota for its own name, it shares the largest of theirs.
     pub fn find_in_groups<'a>(
         &self,
@@ -196,13 +207,8 @@ impl ClientQuotas {
         groups: impl Iterator<Item = &'a str>,
         client_id: &str,
     ) -> Option<Quota> {
-        let (limits, name) = (&self.limits[kind as usize], QuotaName::from(user));
-        let own = [
-            QuotaEntity::UserClient(name.clone(), client_id.into()),
-            QuotaEntity::UserClient(name.clone(), QuotaName::Default),
-            QuotaEntity::User(name),
-        ];
-        let has_own = own.iter().any(|entity| limits.contains_key(entity));
+        let limits = &self.limits[kind as usize];
+        let has_own = self.names_user(kind, user, client_id);
         let limited = groups
             .filter(|_| !has_own)
             .filter_map(|group| Some((*limits.get(&QuotaEntity::User(group.into()))?, group)));

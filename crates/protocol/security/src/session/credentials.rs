@@ -1,17 +1,17 @@
 //! Credentials that clients are checked against.
 
 use ottla_record::Timestamp;
-use ottla_sasl::{ScramCredential, ScramMechanism, Secret};
+use ottla_sasl::{Mechanism, ScramCredential, ScramMechanism, Secret};
 
 use crate::{Principal, RefusedToken};
 
 /// The credentials that a listener accepts.
 pub trait CredentialStore {
-    /// Checks a password for PLAIN.
+    /// Checks a password for PLAIN, and returns the user with its canonical name.
     ///
     /// # Errors
     /// Why the user is not admitted.
-    fn check_password(&self, username: &str, password: &Secret) -> Result<(), PasswordError>;
+    fn check_password(&self, username: &str, password: &Secret) -> Result<Principal, PasswordError>;
 
     /// Whether that check asks a directory, and so may block.
     fn asks_directory(&self, _username: &str) -> bool {
@@ -20,6 +20,24 @@ pub trait CredentialStore {
 
     /// Whether a user who has logged in by a password still exists. It does not block.
     fn has_user(&self, username: &str) -> bool;
+
+    /// Whether a directory has disabled this user. It does not block.
+    fn is_disabled(&self, _user: &Principal) -> bool {
+        false
+    }
+
+    /// Whether [`identify`](Self::identify) asks a directory, and so may block.
+    fn has_directory(&self) -> bool {
+        false
+    }
+
+    /// The user, with its canonical name, for a name that Kerberos or a token has proved.
+    ///
+    /// # Errors
+    /// The name belongs to another source of logins, or the account is disabled.
+    fn identify(&self, _mechanism: Mechanism, user: Principal) -> Result<Principal, String> {
+        Ok(user)
+    }
 
     /// Begins a login by Kerberos. It may block, as may each step.
     ///
@@ -58,8 +76,6 @@ pub struct BearerIdentity {
     pub principal: Principal,
     /// Wall-clock time.
     pub expires: Timestamp,
-    /// What binds the token to one sign-in by OpenID Connect.
-    pub nonce: Option<String>,
 }
 
 /// Why a password admits no user.

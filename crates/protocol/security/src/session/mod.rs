@@ -197,13 +197,14 @@ impl ServerSession {
         matches!(self.state, State::Ready) && expires.is_some_and(|expires| now.steady > expires)
     }
 
-    /// Whether the user has logged in by a password, and was deleted since. The next request closes the connection.
+    /// Whether the user was deleted or disabled since its login. The next request closes the connection.
     pub fn has_lost_user(&mut self, now: Now, credentials: &dyn CredentialStore) -> bool {
         let is_due = |login: &&mut Login| now.steady.0 - login.checked.0 >= USER_CHECK_INTERVAL_MS;
         let Some(login) = self.login.as_mut().filter(is_due) else { return false };
         let is_by_password =
             matches!(login.mechanism, Mechanism::Plain | Mechanism::Scram(_)) && !login.principal.is_by_token;
-        let is_lost = is_by_password && !credentials.has_user(login.principal.name());
+        let is_lost = is_by_password && !credentials.has_user(login.principal.name())
+            || credentials.is_disabled(&login.principal);
         if !is_lost {
             login.checked = now.steady;
         }
@@ -219,6 +220,7 @@ impl ServerSession {
     pub fn may_block(&self, message: &[u8], credentials: &dyn CredentialStore) -> bool {
         match self.state {
             State::Authenticate(Mechanism::Gssapi, _) => true,
+            State::Authenticate(Mechanism::Oauthbearer, _) => credentials.has_directory(),
             State::Authenticate(Mechanism::Plain, _) => PlainMessage::parse(message)
                 .is_ok_and(|message| credentials.asks_directory(&message.username)),
             _ => false,
@@ -430,24 +432,32 @@ fn step(
         (Mechanism::Plain, _) => plain(message, credentials),
         (Mechanism::Scram(mechanism), _) => scram(mechanism, message, nonce, credentials),
         (Mechanism::Oauthbearer, _) => bearer(now, message, credentials),
-        (_, Exchange::Kerberos(exchange)) => kerberos(exchange, message),
-        (Mechanism::Gssapi, _) => kerberos(credentials.ticket_exchange().map_err(Failure::hidden)?, message),
+        (_, Exchange::Kerberos(exchange)) => kerberos(exchange, message, credentials),
+        (Mechanism::Gssapi, _) => {
+            kerberos(credentials.ticket_exchange().map_err(Failure::hidden)?, message, credentials)
+        }
     }
 }
 
 /// As in Kafka, the session outlives the ticket.
-fn kerberos(mut exchange: Box<dyn TicketExchange>, message: &[u8]) -> Result<Step, Failure> {
+fn kerberos(
+    mut exchange: Box<dyn TicketExchange>,
+    message: &[u8],
+    credentials: &dyn CredentialStore,
+) -> Result<Step, Failure> {
     Ok(match exchange.handle(message).map_err(Failure::hidden)? {
         TicketStep::Challenge(answer) => Step::Challenge(answer, Exchange::Kerberos(exchange)),
         TicketStep::User(name) => {
-            Step::Done(Vec::new(), Identity { principal: Principal::user(&name), expires: None })
+            let principal =
+                credentials.identify(Mechanism::Gssapi, Principal::user(&name)).map_err(Failure::open)?;
+            Step::Done(Vec::new(), Identity { principal, expires: None })
         }
     })
 }
 
 fn plain(message: &[u8], credentials: &dyn CredentialStore) -> Result<Step, Failure> {
     let message = PlainMessage::parse(message).map_err(|error| Failure::open(error.to_string()))?;
-    credentials.check_password(&message.username, &message.password).map_err(|error| {
+    let principal = credentials.check_password(&message.username, &message.password).map_err(|error| {
         let (text, reason) = match error {
             PasswordError::Wrong(reason) => ("Invalid username or password", reason),
             PasswordError::NoDirectory(reason) => (PasswordError::NO_DIRECTORY, reason),
@@ -455,7 +465,7 @@ fn plain(message: &[u8], credentials: &dyn CredentialStore) -> Result<Step, Fail
         Failure { client_message: Some(format!("Authentication failed: {text}")), reason }
     })?;
     check_authorization_id(&message.authorization_id, &message.username)?;
-    Ok(Step::Done(Vec::new(), Identity { principal: Principal::user(&message.username), expires: None }))
+    Ok(Step::Done(Vec::new(), Identity { principal, expires: None }))
 }
 
 fn scram(
@@ -503,7 +513,10 @@ fn bearer(now: Now, message: &[u8], credentials: &dyn CredentialStore) -> Result
              name ({name})"
         )));
     }
-    Ok(Step::Done(Vec::new(), Identity { principal: identity.principal, expires: Some(identity.expires) }))
+
+    let principal =
+        credentials.identify(Mechanism::Oauthbearer, identity.principal).map_err(Failure::open)?;
+    Ok(Step::Done(Vec::new(), Identity { principal, expires: Some(identity.expires) }))
 }
 
 /// As in Kafka, a user cannot act as another one.

@@ -10,9 +10,9 @@ const START: i64 = 1_000_000;
 struct Store;
 
 impl CredentialStore for Store {
-    fn check_password(&self, username: &str, password: &Secret) -> Result<(), PasswordError> {
+    fn check_password(&self, username: &str, password: &Secret) -> Result<Principal, PasswordError> {
         match username {
-            "alice" | "leaver" if password.matches("secret") => Ok(()),
+            "alice" | "leaver" if password.matches("secret") => Ok(Principal::user(username)),
             "remote" => Err(PasswordError::NoDirectory("ldap://hidden".to_owned())),
             _ => Err(PasswordError::Wrong("wrong".to_owned())),
         }
@@ -43,7 +43,7 @@ impl CredentialStore for Store {
         let refused = || RefusedToken { reason: "no time".to_owned(), rejection: Rejection::invalid_token() };
         let (name, expiry) = token.expose().split_once('.').ok_or_else(refused)?;
         let expires = Timestamp(expiry.parse().map_err(|_| refused())?);
-        Ok(BearerIdentity { principal: Principal::user(name), expires, nonce: None })
+        Ok(BearerIdentity { principal: Principal::user(name), expires })
     }
 }
 

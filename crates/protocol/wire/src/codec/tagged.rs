@@ -32,6 +32,11 @@ impl UnknownTaggedFields {
         self.0.as_ref().map_or(&[], |fields| fields)
     }
 
+    /// The bytes of the field with this tag.
+    pub fn get(&self, tag: u32) -> Option<&Bytes> {
+        self.as_slice().iter().find(|(other, _)| *other == tag).map(|(_, bytes)| bytes)
+    }
+
     /// One field that holds a message. With a tag far above Kafka's own, this extends a request that Apache Kafka still answers.
     ///
     /// # Errors
@@ -44,7 +49,7 @@ impl UnknownTaggedFields {
 
     /// The message in the field with this tag, if there is one. Bytes behind it are ignored, so that a later release can add fields.
     pub fn carried<M: Message>(&self, tag: u32) -> Option<Result<M, DecodeError>> {
-        let (_, bytes) = self.as_slice().iter().find(|(other, _)| *other == tag)?;
+        let bytes = self.get(tag)?;
         Some(M::decode_prefix(&mut Bytes::clone(bytes), 0))
     }
 
