@@ -29,6 +29,8 @@ pub async fn rules_of(admin: &Admin) -> (Rules, Option<ClientError>) {
                     rules.0.insert(rule, value.to_string());
                 } else if entry.name == PREFIXES {
                     rules.0.extend(Rules::of_prefixes(&PrefixRules::parse(&value).unwrap_or_default()).0);
+                } else {
+                    rules.add_limits(&entry.name, &value);
                 }
             }
         }

@@ -187,7 +187,7 @@ pub(super) fn selected_topics(metadata: &MetadataResponse, filter: &Filter) -> V
         // During a reassignment a partition has more replicas.
         let replicas = topic.partitions.iter().map(|partition| partition.replica_nodes.len()).min()?;
         Some(SourceTopic {
-            // Each cluster writes its own audit trail.
+            // Each cluster writes its own audit log.
             name: topic.name.as_ref().filter(|name| filter.selects(name) && **name != AUDIT_TOPIC)?.detach(),
             id: topic.topic_id,
             partitions: i32::try_from(topic.partitions.len()).ok()?,

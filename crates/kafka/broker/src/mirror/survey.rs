@@ -8,6 +8,7 @@ use ottla_config::Definition;
 use ottla_controller::image::{ConfigResource, MetadataImage};
 use ottla_mirror::messages::{MirrorRequest, MirrorResponse, SourceTopic};
 use ottla_mirror::origin::ORIGIN;
+use ottla_mirror::rules::RATE_KEYS;
 use ottla_mirror::topics::{Configuration, Relation, is_local_key, relation};
 use ottla_mirror::{Filter, Link, Part, Settings, count, listed};
 use ottla_residency::{PLACEMENT, PREFIXES, Region};
@@ -16,7 +17,7 @@ use ottla_wire::KafkaString;
 use ottla_wire::api::metadata::MetadataResponse;
 
 use super::source::{Source, selected_topics};
-use super::topics::{default_replication_factor, is_copied, selected_rules, topic_defaults};
+use super::topics::{default_replication_factor, is_copied, selected_rules, team_of, topic_defaults};
 use crate::broker::Broker;
 
 type Configurations = Results<KafkaString, Configuration>;
@@ -62,7 +63,7 @@ pub(super) async fn survey(broker: &Broker, request: &MirrorRequest) -> Result<M
     if settings.copies(Part::Acls) {
         survey.acls(broker, &source, &settings.acl_filter()?).await?;
     }
-    survey.users_and_quotas(broker, &source).await;
+    survey.users_and_quotas(broker, &source, settings).await;
     let texts = |lines: Vec<String>| lines.into_iter().map(KafkaString::from).collect();
     Ok(MirrorResponse {
         findings: texts(survey.findings),
@@ -287,7 +288,7 @@ impl Survey {
     }
 
     /// Many sources do not show these to the mirror's user, which is no reason to refuse the mirror.
-    async fn users_and_quotas(&mut self, broker: &Broker, source: &Source) {
+    async fn users_and_quotas(&mut self, broker: &Broker, source: &Source, settings: &Settings) {
         let image = broker.metadata.image();
         let users = source.admin.describe_user_scram_credentials(&[]).await.unwrap_or_default();
         let missing = users.into_iter().filter(|(user, credentials)| {
@@ -298,7 +299,14 @@ impl Survey {
         });
         let what = "no request returns passwords; set them here with ottla configs, or use --users, for";
         self.warn_of(what, missing.map(|(user, _)| user).collect());
-        let quotas = source.admin.describe_client_quotas(&BTreeMap::new(), false).await.unwrap_or_default();
+
+        let mut quotas =
+            source.admin.describe_client_quotas(&BTreeMap::new(), false).await.unwrap_or_default();
+        if settings.topics.is_none() && settings.copies(Part::Configs) {
+            quotas.retain(|entity, rates| {
+                team_of(entity).is_none() || rates.keys().any(|key| !RATE_KEYS.contains(&key.as_str()))
+            });
+        }
         let entities = quotas.into_keys().map(|entity| {
             let parts = entity
                 .into_iter()

@@ -7,15 +7,16 @@ use std::time::Duration;
 
 use ottla_backup::rules_of;
 use ottla_client::ClientError;
+use ottla_client::admin::QuotaEntity;
 use ottla_config::{Definition, Written};
 use ottla_controller::image::{ConfigResource, MetadataImage};
 use ottla_mirror::messages::{Action, CARRIER_VERSION, MirrorRequest, MirrorResponse, Pair, SourceTopic};
-use ottla_mirror::rules::{Rule, Rules};
+use ottla_mirror::rules::{RATE_KEYS, Rule, Rules};
 use ottla_mirror::topics::{Relation, is_local_key, name_clash, raised_epoch, relation};
 use ottla_mirror::{Link, Part, Settings, listed};
 use ottla_residency::{PLACEMENT, Region};
-use ottla_security::{AccessRule, ResourceType};
-use ottla_wire::{KafkaString, Uuid};
+use ottla_security::{AccessRule, Principal, ResourceType};
+use ottla_wire::{ErrorCode, KafkaString, Uuid};
 use tokio::time::{Instant, timeout};
 
 use super::LinkTask;
@@ -179,12 +180,37 @@ pub(super) async fn selected_rules(
     source: &Source,
     settings: &Settings,
 ) -> Result<(Rules, Option<ClientError>), String> {
-    let (groups, (mut rules, error)) = (settings.group_filter()?, rules_of(&source.admin).await);
+    let groups = settings.group_filter()?;
+    let (mut rules, mut error) = rules_of(&source.admin).await;
+    if error.is_none() && settings.topics.is_none() {
+        error = add_rates(source, &mut rules)
+            .await
+            .err()
+            .filter(|error| error.code() != ErrorCode::UnsupportedVersion);
+    }
+
     rules.0.retain(|rule, _| match rule {
         Rule::Group { name, .. } => groups.selects(name),
-        Rule::Prefix(_) => settings.topics.is_none(),
+        Rule::Prefix(_) | Rule::Limit { .. } | Rule::Rate { .. } => settings.topics.is_none(),
     });
     Ok((rules, error))
+}
+
+pub(super) fn team_of(entity: &QuotaEntity) -> Option<&str> {
+    Principal::group_name(entity.get("user").filter(|_| entity.len() == 1)?.as_deref()?)
+}
+
+async fn add_rates(source: &Source, rules: &mut Rules) -> Result<(), ClientError> {
+    for (entity, rates) in source.admin.describe_client_quotas(&BTreeMap::new(), false).await? {
+        let Some(team) = team_of(&entity) else { continue };
+
+        for key in RATE_KEYS {
+            rules.0.extend(
+                rates.get(key).map(|rate| (Rule::Rate { key, team: team.to_owned() }, rate.to_string())),
+            );
+        }
+    }
+    Ok(())
 }
 
 async fn copy_rules(task: &LinkTask, source: &Source) -> Result<(), String> {

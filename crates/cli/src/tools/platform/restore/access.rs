@@ -93,14 +93,6 @@ pub(super) async fn restore_acls(admin: &Admin, manifest: &Manifest) -> anyhow::
         }
         created.context("cannot restore the ACLs; --without acls leaves them out")?;
     }
-    if rules.iter().any(|rule| {
-        rule.principal.starts_with("Group:") && rule.resource_name.starts_with(AccessRule::SUBJECT)
-    }) {
-        notes.push(
-            "a backup lacks the teams' limits of partitions and bytes; set them with ottla team change"
-                .to_owned(),
-        );
-    }
     if !of_cluster.is_empty() {
         let described = of_cluster.iter().map(|rule| {
             format!("{} {} for {} from {}", rule.permission, rule.operation, rule.principal, rule.host)

@@ -47,7 +47,7 @@ const RENAME: OptionSpec = OptionSpec::value(
 const WITHOUT: OptionSpec = OptionSpec::value(
     "without",
     "PARTS",
-    "Leave out offsets, acls, quotas or rules, separated by commas. Rules are the keys of groups and the regions of prefixes.",
+    "Leave out offsets, acls, quotas or rules, separated by commas. Rules are the keys of groups and the regions and limits of prefixes.",
 );
 const NO_RETENTION: OptionSpec = OptionSpec::flag(
     "no-retention",
@@ -222,7 +222,7 @@ async fn plan(arguments: &Arguments, backup: &Backup, moment: Moment) -> Result<
     if let Some(index) = plan.topics.iter().position(|topic| topic.new_name == AUDIT_TOPIC) {
         let name = plan.topics.remove(index).name;
         plan.warnings.push(format!(
-            "{name} is left out, since each cluster writes its own audit trail; --topics {name} --rename {name}=NAME restores it as a plain topic"
+            "{name} is left out, since each cluster writes its own audit log; --topics {name} --rename {name}=NAME restores it as a plain topic"
         ));
     }
     Ok(plan)

@@ -68,7 +68,7 @@ pub(super) async fn survey(target: &Target<'_>, plan: &mut Plan, parts: &Parts) 
         _ if !parts.rules || parts.is_whole => parts.rules,
         // The groups of a living cluster have the keys that they should have.
         Rule::Group { name, .. } => !target.is_origin && plan.groups.iter().any(|group| group.name == **name),
-        Rule::Prefix(_) => false,
+        Rule::Prefix(_) | Rule::Limit { .. } | Rule::Rate { .. } => false,
     });
     let (mut here, error) = rules_of(&target.mirror.admin).await;
     if let Some(error) = error.filter(|_| !wanted.0.is_empty()) {
@@ -87,22 +87,29 @@ pub(super) async fn survey(target: &Target<'_>, plan: &mut Plan, parts: &Parts) 
         operation: AlterOperation::Set,
         value: Some(value.into()),
     };
+    let mut of_cluster = BTreeMap::new();
     for (rule, value) in &wanted.0 {
         match rule {
             Rule::Group { name, key } => {
                 let group = ConfigResource::new(ConfigResourceType::Group, name.as_str());
                 changes.entry(group).or_default().push(set(key, value));
             }
+            Rule::Rate { .. } => {}
+            Rule::Limit { key, .. } => _ = of_cluster.entry(*key).or_insert_with(|| here.limits_value(key)),
             Rule::Prefix(_) if target.defaults.contains_key(PLACEMENT) => {
-                changes.insert(
-                    ConfigResource::new(ConfigResourceType::Broker, ""),
-                    vec![set(PREFIXES, &prefixes)],
-                );
+                _ = of_cluster.insert(PREFIXES, prefixes.clone())
             }
             // Brokers accept any key for themselves, also one that they do not know.
             Rule::Prefix(_) => drop(unknown.insert(PREFIXES.to_owned())),
         }
     }
+    for (key, value) in of_cluster {
+        changes
+            .entry(ConfigResource::new(ConfigResourceType::Broker, ""))
+            .or_default()
+            .push(set(key, &value));
+    }
+
     while let Err((resource, error)) = alter(&target.mirror.admin, &changes, true).await {
         let text = error.to_string();
         let keys = changes.get(&resource).into_iter().flatten().map(|change| change.name.to_string());
@@ -150,7 +157,7 @@ fn check_regions(
 pub(super) fn described(resource: &ConfigResource) -> String {
     match resource.resource_type {
         ConfigResourceType::Group => format!("the keys of group {}", resource.name),
-        _ => PREFIXES.to_owned(),
+        _ => format!("the rules of prefixes ({PREFIXES}, ottla.limit.*)"),
     }
 }
 
