@@ -32,6 +32,15 @@ impl TopicCreator {
     /// Creates the missing topics among these, if their names are valid, and waits until they exist. Failures only go
     /// to the log, and the caller does not find those topics afterwards. Returns those that this call has created.
     pub async fn create_missing(&self, names: &[KafkaString]) -> Vec<KafkaString> {
+        self.ask_controller(names, false).await
+    }
+
+    /// Those of these topics that are missing, and that the controller would create.
+    pub async fn creatable(&self, names: &[KafkaString]) -> Vec<KafkaString> {
+        self.ask_controller(names, true).await
+    }
+
+    async fn ask_controller(&self, names: &[KafkaString], validate_only: bool) -> Vec<KafkaString> {
         let missing: Vec<CreatableTopic> = {
             let image = self.metadata.peek();
             let config = self.config.peek();
@@ -45,10 +54,12 @@ impl TopicCreator {
         if missing.is_empty() {
             return created;
         }
-        let request = CreateTopicsRequest { topics: missing, ..CreateTopicsRequest::default() };
+        let request =
+            CreateTopicsRequest { topics: missing, validate_only, ..CreateTopicsRequest::default() };
         let Ok(response) = self.controller.create_topics(request).await else { return created };
         for topic in response.topics {
             match ErrorCode::from_number(topic.error_code) {
+                Some(ErrorCode::None) if validate_only => created.push(topic.name),
                 Some(ErrorCode::None) => {
                     tracing::info!(topic = %topic.name, "created a missing topic");
                     created.push(topic.name);

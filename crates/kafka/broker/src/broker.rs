@@ -27,7 +27,7 @@ use crate::metrics::{IdleShare, RequestMetrics, ServiceMetrics};
 use crate::mirror::Mirrors;
 use crate::partitions::Partitions;
 use crate::quotas::Quotas;
-use crate::security::{AccessControl, Audit, Certificates};
+use crate::security::{AccessControl, Audit, Certificates, Identities};
 use crate::service_reports::ServiceReports;
 use crate::share::SharePartitionManager;
 use crate::telemetry::Telemetry;
@@ -98,6 +98,8 @@ pub struct Broker {
     pub access: Option<Arc<AccessControl>>,
     /// Logins, denials and changes.
     pub audit: Arc<Audit>,
+    /// The sources of users.
+    pub identities: Arc<Identities>,
     /// Signs the tickets by which the services of this node name their callers to other services. Random for each start.
     pub ticket_key: [u8; 16],
 }

@@ -171,9 +171,22 @@ impl Quotas {
         if user.as_str() == Principal::AUDIT_WRITER {
             return None;
         }
-        let (limits, name) = (self.limits.load(), if user.is_group() { user.as_str() } else { user.name() });
-        match self.access.as_ref().filter(|_| limits.has_groups()) {
-            Some(access) => limits.find_in_groups(kind, name, access.authorizer().groups_of(user), client_id),
+        let limits = self.limits.load();
+        let authorizer = self.access.as_ref().map(|access| access.authorizer());
+
+        // A quota may name a user of the directory in another spelling.
+        let spellings = authorizer
+            .as_ref()
+            .and_then(|authorizer| authorizer.person(user))
+            .into_iter()
+            .flat_map(|person| &person.names);
+        let name = spellings
+            .filter_map(|name| name.strip_prefix("User:"))
+            .find(|name| limits.names_user(kind, name, client_id));
+        let name = name.unwrap_or_else(|| if user.is_group() { user.as_str() } else { user.name() });
+
+        match authorizer.as_ref().filter(|_| limits.has_groups()) {
+            Some(authorizer) => limits.find_in_groups(kind, name, authorizer.groups_of(user), client_id),
             None => limits.find(kind, name, client_id),
         }
     }

@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use ottla_config::Endpoint;
 use ottla_controller::Via;
 use ottla_log::validate::BatchSample;
-use ottla_quorum::{ClientOrigin, hosts};
+use ottla_quorum::{AuditOrigin, ClientOrigin, hosts};
 use ottla_security::{AuditEvent, AuditKind, Caller, Principal, ServiceResource};
 use ottla_wire::KafkaString;
 use ottla_wire::api::{ApiKey, Listener};
@@ -18,7 +18,7 @@ use ottla_zones::{ClientZone, Reference};
 use crate::broker::Broker;
 use crate::metrics::RequestType;
 use crate::quotas::Account;
-use crate::security::Access;
+use crate::security::{Access, CommitStreaks};
 use crate::share::ShareConnection;
 use crate::zones::QueuedRequests;
 
@@ -80,6 +80,10 @@ pub struct Connection {
     grants: Option<Arc<[ServiceResource]>>,
     /// The user who acts as the team that is its principal.
     member: Option<Arc<str>>,
+    /// Set while a request runs whose changes the controller is to store with their audit events.
+    pub audit_origin: ArcSwapOption<AuditOrigin>,
+    /// Tells its resets of offsets from the commits of a consumer.
+    pub commit_streaks: CommitStreaks,
     /// Whether a request has failed because this node's controller is not the active one.
     pub found_no_controller: AtomicBool,
     /// Time of the last traffic, in milliseconds since the node's start.
@@ -111,6 +115,8 @@ impl Connection {
             acts_for_user: false,
             grants: None,
             member: None,
+            audit_origin: ArcSwapOption::empty(),
+            commit_streaks: CommitStreaks::default(),
             found_no_controller: AtomicBool::new(false),
             last_active_ms: AtomicU64::new(0),
             share: OnceLock::new(),
@@ -165,10 +171,23 @@ impl Connection {
             .as_ref()
             .filter(|_| !self.origin.is_entry())?
             .of(self.principal(), self.client_address.ip())?;
-        Some(access.with_grants(self.grants.clone()).at(&self.endpoint))
+        Some(access.with_grants(self.grants.clone()).at(&self.endpoint, self.member.clone()))
     }
 
-    /// An event of this client for the audit trail.
+    /// Whether a query or a connector uses it.
+    pub const fn is_of_job(&self) -> bool {
+        self.grants.is_some()
+    }
+
+    /// Notes that the client reads a topic, if the reads of that one are audited.
+    pub fn note_read(&self, broker: &Broker, api: ApiKey, topic: &str) {
+        if broker.audit.notes_reads_of(topic) {
+            let detail = if self.is_of_job() { "by a query or connector of this owner" } else { "" };
+            broker.audit.note(self.event(AuditKind::Read, &api.to_string()).on("TOPIC", topic).with(detail));
+        }
+    }
+
+    /// An event of this client for the audit log.
     pub fn event(&self, kind: AuditKind, operation: &str) -> AuditEvent {
         let caller = Caller::new(Principal::clone(&self.principal()), self.client_address.ip());
         let caller = Caller { member: self.member.clone(), ..caller };
@@ -240,6 +259,7 @@ impl RequestContext {
             client_id: self.client_id.clone(),
             address: self.connection.client_address.ip(),
             principal: self.connection.principal(),
+            audit: self.connection.audit_origin.load_full(),
         }
     }
 
@@ -263,7 +283,12 @@ impl RequestContext {
 
     /// The client's permissions; `None` if it may do everything.
     pub fn access(&self, broker: &Broker) -> Option<Access> {
-        self.connection.access(broker)
+        let access = self.connection.access(broker)?;
+        Some(
+            access.for_console(
+                self.connection.acts_for_user && self.client_id.as_deref() == Some("ottla-console"),
+            ),
+        )
     }
 
     /// The client's address as Kafka writes it in the data of group members: after a slash.

@@ -16,7 +16,11 @@ pub struct ServiceReports {
     pub memory: OnceLock<Box<dyn Fn() -> MemoryReport + Send + Sync>>,
     /// The samples of the console, once it has started. They cover all topics and groups, so only nodes get them.
     pub console_samples: OnceLock<ReadConsoleSamples>,
+    /// The fields that are hidden from a caller, for tools that run queries in their own process.
+    pub masks: OnceLock<ReadMasks>,
 }
+
+type ReadMasks = Box<dyn Fn(&ottla_security::Caller) -> String + Send + Sync>;
 
 impl fmt::Debug for ServiceReports {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

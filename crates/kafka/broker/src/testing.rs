@@ -49,7 +49,7 @@ use crate::partitions::{
 };
 use crate::quotas::Quotas;
 use crate::request::{Connection, RequestContext};
-use crate::security::{AccessControl, Audit};
+use crate::security::{AccessControl, Audit, Identities};
 use crate::share::{SharePartitionManager, ShareStates};
 use crate::telemetry::Telemetry;
 
@@ -167,8 +167,9 @@ impl Rig {
             contracts: Default::default(),
             mirrors: Mirrors::default(),
             quotas: Arc::new(Quotas::new(&config, &node_clock)),
-            access: AccessControl::new(&config, &audit, None).expect("users").map(Arc::new),
+            access: AccessControl::new(&config, &audit).expect("users").map(Arc::new),
             audit,
+            identities: Identities::new(&config, &metadata, &node_clock).expect("a directory"),
             ticket_key: [7; 16],
             groups,
             membership: Arc::clone(&transactions) as Arc<dyn Membership>,

@@ -12,6 +12,9 @@ use crate::image::MetadataImage;
 /// The tag of the field, far above Kafka's own: "inci".
 const TAG: u32 = 0x696e_6369;
 
+/// The tag of the field with [`SecurityReport`]: "secr".
+const SECURITY_TAG: u32 = 0x7365_6372;
+
 /// How long a loss is reported.
 pub const LOSS_SHOWN_MS: i64 = 24 * 3_600_000;
 
@@ -60,6 +63,39 @@ pub struct CertificateProblem {
     pub is_expired: bool,
     /// The listeners and services that use it.
     pub ports: Vec<KafkaString>,
+}
+
+/// What a broker reports beside its [`IncidentReport`] about the directory and the audit log.
+#[derive(Clone, Debug, PartialEq, Eq, Message)]
+#[message(data, valid = "0", flexible = "none")]
+pub struct SecurityReport {
+    /// The problems of this moment.
+    pub problems: Vec<SecurityIncident>,
+}
+
+/// A problem with the directory or the audit log.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Struct)]
+pub struct SecurityIncident {
+    /// What is wrong, as a sentence without a full stop.
+    pub text: KafkaString,
+    /// What to do.
+    pub remedy: KafkaString,
+    /// Whether logins or events fail.
+    pub is_urgent: bool,
+}
+
+impl SecurityReport {
+    /// Adds the report to the tagged fields of a message.
+    pub fn add_to(&self, fields: &mut UnknownTaggedFields) {
+        if let Ok(bytes) = self.to_bytes(0) {
+            fields.insert(SECURITY_TAG, bytes);
+        }
+    }
+
+    /// The report in the tagged fields of a message, if they have one that can be read.
+    pub fn within(fields: &UnknownTaggedFields) -> Option<Self> {
+        fields.carried(SECURITY_TAG)?.ok()
+    }
 }
 
 impl IncidentReport {

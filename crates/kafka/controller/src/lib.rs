@@ -7,6 +7,7 @@
 //! [`Controller`], which processes requests in the active controller. [`features`] lists the features and their
 //! dependencies.
 
+pub mod audit;
 mod controller;
 pub mod features;
 pub mod health;
@@ -15,6 +16,7 @@ pub mod incidents;
 pub mod log_ends;
 mod outcome;
 pub mod scrub;
+pub mod security_tables;
 pub mod state_topics;
 
 pub use controller::{

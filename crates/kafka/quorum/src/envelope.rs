@@ -2,9 +2,10 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::{Buf, Bytes, BytesMut};
-use ottla_security::Principal;
+use ottla_security::{Principal, StoredEvent};
 use ottla_wire::api::envelope::{EnvelopeRequest, EnvelopeResponse};
 use ottla_wire::api::{ApiKey, Listener, Property, RequestBody, ResponseBody, encode_request};
 use ottla_wire::codec::UnknownTaggedFields;
@@ -21,13 +22,59 @@ pub struct ClientOrigin {
     pub address: IpAddr,
     /// Its authenticated principal.
     pub principal: Arc<Principal>,
+    /// Set if the controller is to store audit events with the changes.
+    pub audit: Option<Arc<AuditOrigin>>,
+}
+
+/// The tagged field of an envelope with an [`AuditOrigin`]: "audt". A controller that knows it returns an empty one.
+const AUDIT_TAG: u32 = 0x6175_6474;
+
+/// What the audit events of one request have in common.
+#[derive(Debug)]
+pub struct AuditOrigin {
+    pub(crate) template: StoredEvent,
+    is_stored: AtomicBool,
+}
+
+impl AuditOrigin {
+    /// The event has the user, its address, the port and the request.
+    pub fn new(template: StoredEvent) -> Arc<Self> {
+        Arc::new(Self { template, is_stored: AtomicBool::new(false) })
+    }
+
+    /// The origin that a broker has put into an envelope.
+    pub fn within(fields: &UnknownTaggedFields) -> Option<Arc<Self>> {
+        StoredEvent::from_text(str::from_utf8(fields.get(AUDIT_TAG)?).ok()?).map(Self::new)
+    }
+
+    /// Whether a controller has answered that stores events. Those of Apache Kafka and of earlier releases do not.
+    pub fn is_stored(&self) -> bool {
+        self.is_stored.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_stored(&self) {
+        self.is_stored.store(true, Ordering::Release);
+    }
+
+    /// Passes [`is_stored`](Self::is_stored) on to the broker.
+    pub fn confirm_in(&self, response: &mut EnvelopeResponse) {
+        if self.is_stored() {
+            response.unknown_tagged_fields.insert(AUDIT_TAG, Bytes::new());
+        }
+    }
+
+    pub(crate) fn read_confirmation(&self, response: &EnvelopeResponse) {
+        if response.unknown_tagged_fields.get(AUDIT_TAG).is_some() {
+            self.set_stored();
+        }
+    }
 }
 
 impl Default for ClientOrigin {
     /// The broker itself.
     fn default() -> Self {
         let principal = Arc::new(Principal::anonymous());
-        Self { client_id: None, address: std::net::Ipv4Addr::LOCALHOST.into(), principal }
+        Self { client_id: None, address: std::net::Ipv4Addr::LOCALHOST.into(), principal, audit: None }
     }
 }
 
@@ -54,11 +101,16 @@ pub(super) fn wrap(
         IpAddr::V4(address) => Bytes::copy_from_slice(&address.octets()),
         IpAddr::V6(address) => Bytes::copy_from_slice(&address.octets()),
     };
+    let mut unknown_tagged_fields = UnknownTaggedFields::default();
+    if let Some(audit) = &client.audit {
+        unknown_tagged_fields.insert(AUDIT_TAG, audit.template.to_text().into());
+    }
+
     Ok(EnvelopeRequest {
         request_data: request_data.freeze(),
         request_principal: Some(write_principal(&client.principal)?),
         client_host_address,
-        ..EnvelopeRequest::default()
+        unknown_tagged_fields,
     })
 }
 

@@ -312,7 +312,8 @@ impl ControllerHandle {
             None => request.clone(),
         };
         let answer = match self.network.send(&endpoint.host, endpoint.port, sent).await {
-            Ok(ResponseBody::Envelope(answer)) if client.is_some() => {
+            Ok(ResponseBody::Envelope(answer)) if let Some(client) = client => {
+                client.audit.iter().for_each(|audit| audit.read_confirmation(&answer));
                 envelope::unwrap(api, version, answer).map_err(|_| incompatible)?
             }
             Ok(answer) => Some(answer),

@@ -51,7 +51,7 @@ use thiserror::Error;
 use log::{MetadataLogError, OpenMetadataLogError};
 
 pub(crate) use ended::QuorumEnded;
-pub use envelope::{ClientOrigin, read_principal};
+pub use envelope::{AuditOrigin, ClientOrigin, read_principal};
 pub use handle::{ControllerHandle, ControllerUnavailable};
 pub(crate) use handle::{RefusedBroker, WeakInbox};
 pub use messages::is_not_controller;

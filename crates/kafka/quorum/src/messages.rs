@@ -81,6 +81,9 @@ macro_rules! not_controller {
                 ResponseBody::CreateTopics(response) => {
                     response.topics.iter().any(|topic| topic.error_code == not_controller)
                 }
+                ResponseBody::IncrementalAlterConfigs(response) => {
+                    response.responses.iter().any(|resource| resource.error_code == not_controller)
+                }
                 ResponseBody::DescribeQuorum(response) => {
                     let not_leading = ErrorCode::NotLeaderOrFollower.number();
                     let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);

@@ -10,10 +10,12 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_controller::audit::event_records;
 use ottla_controller::{Controller, Outcome, VersionedRecord, Via};
 use ottla_io::Clock;
 use ottla_raft::{BatchPlace, Inbound, LeaderAndEpoch, Output, Raft, RequestId};
 use ottla_record::{LeaderEpoch, Offset, Timestamp};
+use ottla_security::StoredEvent;
 use ottla_wire::ErrorCode;
 use ottla_wire::api::{RequestBody, ResponseBody};
 use ottla_wire::metadata::MetadataRecord;
@@ -305,11 +307,24 @@ impl QuorumThread {
             }
             return Ok(false);
         };
-        let Some(RequestOutcome { outcome, kraft_version }) =
+        let Some(RequestOutcome { mut outcome, kraft_version }) =
             decide_for(controller, now, round.next_offset(), &request, version, via, &client)
         else {
             return Ok(false);
         };
+
+        if let Some(origin) = &client.audit {
+            origin.set_stored();
+            if !outcome.records.is_empty() || kraft_version.is_some() {
+                // One clock orders the events of all brokers.
+                let template =
+                    StoredEvent { time: Timestamp(self.clock.now_ms()), ..origin.template.clone() };
+                let events =
+                    event_records(controller.image(), &template, &request, &outcome, round.next_offset());
+                outcome.records.splice(..0, events);
+            }
+        }
+
         let Outcome { records, mut response, atomic } = outcome;
         let Some(level) = kraft_version else {
             let answer = Some(PendingResponse { to: answer, response, awaits });

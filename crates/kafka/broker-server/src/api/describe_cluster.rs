@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use ottla_broker::Broker;
 use ottla_broker::request::RequestContext;
+use ottla_broker::security::answer_review;
 use ottla_residency::messages::UnawareNodes;
-use ottla_security::AclOperation;
+use ottla_security::{AclOperation, ReviewRequest};
 use ottla_wire::api::Listener;
 use ottla_wire::api::describe_cluster::{
     DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
@@ -33,6 +34,19 @@ pub(super) async fn handle(
     if request.endpoint_type != served {
         return refused(context, &request, served);
     }
+    if let Some(review) = ReviewRequest::within(&request.unknown_tagged_fields) {
+        let broker = Arc::clone(broker);
+        let connection = Arc::clone(&context.connection);
+        let fields = tokio::task::spawn_blocking(move || {
+            ReviewRequest::fields_of(&answer_review(&broker, &connection, review))
+        });
+        return DescribeClusterResponse {
+            endpoint_type: served,
+            unknown_tagged_fields: fields.await.unwrap_or_default(),
+            ..Default::default()
+        };
+    }
+
     let image = broker.metadata.image();
     let view = ClusterView { image: &image, listener: context.connection.endpoint.listener.as_str() };
     let node_id = broker.config.node_id;

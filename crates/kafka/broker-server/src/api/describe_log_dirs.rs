@@ -44,6 +44,7 @@ pub(super) async fn handle(
     }
     if IncidentReport::within(&request.unknown_tagged_fields).is_some() {
         incidents(broker, context).await.add_to(&mut unknown_tagged_fields);
+        ottla_broker::security::security_report(broker).add_to(&mut unknown_tagged_fields);
     }
     if let Some(wanted) = ScrubRequest::within(&request.unknown_tagged_fields) {
         match scrub(broker, context, wanted).await {

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use bytes::{Bytes, BytesMut};
 use ottla_broker::Broker;
 use ottla_broker::request::{Connection, RequestContext};
-use ottla_quorum::read_principal;
+use ottla_quorum::{AuditOrigin, read_principal};
 use ottla_wire::ErrorCode;
 use ottla_wire::api::envelope::{EnvelopeRequest, EnvelopeResponse};
 use ottla_wire::api::{Listener, Property, decode_request_header, encode_response};
@@ -19,9 +19,13 @@ pub(super) async fn handle(
     context: &RequestContext,
     request: EnvelopeRequest,
 ) -> EnvelopeResponse {
-    match answer(broker, context, request).await {
+    let audit = AuditOrigin::within(&request.unknown_tagged_fields);
+    match answer(broker, context, request, audit.clone()).await {
         Ok(response_data) => {
-            EnvelopeResponse { response_data: Some(response_data), ..EnvelopeResponse::default() }
+            let mut response =
+                EnvelopeResponse { response_data: Some(response_data), ..EnvelopeResponse::default() };
+            audit.iter().for_each(|audit| audit.confirm_in(&mut response));
+            response
         }
         Err(error) => EnvelopeResponse { error_code: error.number(), ..EnvelopeResponse::default() },
     }
@@ -31,6 +35,7 @@ async fn answer(
     broker: &Arc<Broker>,
     context: &RequestContext,
     request: EnvelopeRequest,
+    audit: Option<Arc<AuditOrigin>>,
 ) -> Result<Bytes, ErrorCode> {
     context.exempt_from_quotas();
     let mut data = request.request_data;
@@ -47,6 +52,7 @@ async fn answer(
         .and_then(read_principal)
         .ok_or(ErrorCode::PrincipalDeserializationFailure)?;
     let connection = Arc::new(Connection::of_envelope(&context.connection, address, principal));
+    connection.audit_origin.store(audit);
     let inner = RequestContext {
         api_key,
         api_version: version,

@@ -6,10 +6,13 @@ use std::sync::Arc;
 use ottla_broker::Broker;
 use ottla_broker::request::RequestContext;
 use ottla_config::{Change, Operation};
+use ottla_controller::Via;
 use ottla_controller::image::ConfigResourceType;
+use ottla_controller::security_tables::TableUpdate;
 use ottla_forget::messages::{ErasureRequest, Notes};
 use ottla_mirror::messages::MirrorRequest;
 use ottla_mirror::restore::AppendRequest;
+use ottla_security::AclOperation;
 use ottla_wire::KafkaString;
 use ottla_wire::api::incremental_alter_configs::{
     AlterConfigsResource, AlterConfigsResourceResponse, AlterableConfig, IncrementalAlterConfigsRequest,
@@ -22,6 +25,12 @@ use super::forwarding::UNAVAILABLE;
 use super::{broker_loggers, erasure, mirror};
 
 const DELETE: i8 = 1;
+
+/// Whether a broker sends the request in its own name.
+fn is_of_broker(broker: &Broker, context: &RequestContext) -> bool {
+    context.via() == Via::Controller
+        && context.access(broker).is_none_or(|access| access.cluster(AclOperation::ClusterAction))
+}
 
 pub(super) async fn handle(
     broker: &Arc<Broker>,
@@ -38,6 +47,17 @@ pub(super) async fn handle(
         let notes = Notes::within(&request.unknown_tagged_fields);
         return erasure::with_notes(broker, &erasure::handle(broker, context, within, &notes).await);
     }
+    if TableUpdate::within(&request).is_some() && is_of_broker(broker, context) {
+        // An error for the whole request needs a resource, and tells the broker to ask the next controller.
+        let refusal = AlterConfigsResourceResponse { error_code: UNAVAILABLE.number(), ..Default::default() };
+        let response =
+            super::forwarding::ask(broker, context, request).await.ok().filter(TableUpdate::is_confirmed_by);
+        return response.unwrap_or_else(|| IncrementalAlterConfigsResponse {
+            responses: vec![refusal],
+            ..Default::default()
+        });
+    }
+
     let resources = request.resources;
     if context.connection.listener == Listener::Controller {
         return ask_controller(broker, context, resources, request.validate_only).await;

@@ -13,6 +13,7 @@ use ottla_broker::Broker;
 use ottla_broker::auto_create::TopicCreator;
 use ottla_broker::partitions::INTERNAL_TOPICS;
 use ottla_broker::request::RequestContext;
+use ottla_broker::security::ChangeIntent;
 use ottla_controller::image::{MetadataImage, PartitionRegistration, TopicImage};
 use ottla_controller::topic_name_fault;
 use ottla_security::{AuditKind, ChangeKind};
@@ -21,8 +22,10 @@ use ottla_wire::api::metadata::{
     MetadataResponseTopic,
 };
 use ottla_wire::{ErrorCode, KafkaString, Uuid};
+use tokio::time::timeout;
 
 use super::authorized_operations;
+use super::changes::CLIENT_WAIT_MAX;
 use super::cluster_view::{ClusterView, VisibleBroker};
 use super::entries::Entries;
 
@@ -40,6 +43,32 @@ enum RequestedTopics {
     All,
     Names(Vec<KafkaString>),
     Ids(Vec<Uuid>),
+}
+
+/// The broker creates the topics in its own name, so the controller cannot name the client in their audit events.
+async fn create_missing(broker: &Broker, context: &RequestContext, names: &[KafkaString]) {
+    let Some(first) = names.iter().find(|name| broker.metadata.peek().topics().topic_id(name).is_none())
+    else {
+        return;
+    };
+
+    // Clients keep asking for a topic that cannot be created, and each intent costs two writes of the metadata.
+    let creator = TopicCreator::of(broker);
+    if broker.config.keys.company.audit_enable
+        && timeout(CLIENT_WAIT_MAX, creator.creatable(names)).await.unwrap_or_default().is_empty()
+    {
+        return;
+    }
+
+    let event = |name: &KafkaString| {
+        context.connection.event(AuditKind::Change(ChangeKind::Create), "Metadata").on("TOPIC", name)
+    };
+
+    // Without a controller, the topic could not be created either.
+    if let Ok(Ok(intent)) = timeout(CLIENT_WAIT_MAX, ChangeIntent::begin(broker, event(first))).await {
+        let created = creator.create_missing(names).await;
+        let _ = timeout(CLIENT_WAIT_MAX, intent.finish(created.iter().map(event).collect())).await;
+    }
 }
 
 pub(super) async fn handle(
@@ -61,10 +90,7 @@ pub(super) async fn handle(
         && request.allow_auto_topic_creation
         && broker.dynamic_config.peek().keys.log.auto_create_topics_enable
     {
-        for name in TopicCreator::of(broker).create_missing(names).await {
-            let event = context.connection.event(AuditKind::Change(ChangeKind::Create), "Metadata");
-            broker.audit.note(event.on("TOPIC", &name));
-        }
+        Box::pin(create_missing(broker, context, names)).await;
     }
     let listener = context.connection.endpoint.listener.as_str();
     let view = ClusterView { image: &image, listener };

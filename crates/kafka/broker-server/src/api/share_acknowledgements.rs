@@ -71,6 +71,8 @@ pub(super) fn check(
     if access.is_some_and(|access| !access.allows(AclOperation::Read, ResourceType::Topic, &topic.name)) {
         return Err(ErrorCode::TopicAuthorizationFailed);
     }
+    context.connection.note_read(broker, context.api_key, &topic.name);
+
     match topic.partitions.contains_key(&place.partition) {
         true => Ok(()),
         false => Err(ErrorCode::UnknownTopicOrPartition),

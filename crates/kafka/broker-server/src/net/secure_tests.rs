@@ -54,7 +54,8 @@ impl Scene {
             host: None,
             port: 9092,
         };
-        let security = ListenerSecurity::new(&config, &endpoint, &rig.broker.metadata, None).unwrap();
+        let security =
+            ListenerSecurity::new(&config, &endpoint, &rig.broker.metadata, &rig.broker.identities).unwrap();
         Self { rig, security: Arc::new(security), stop: watch::channel(false).0 }
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ottla_broker::metrics::MetricsEndpoint;
 use ottla_broker::partitions::is_ample;
-use ottla_broker::security::{AccessControl, Audit, ListenerSecurity, NodeDirectory, NodeLogins};
+use ottla_broker::security::{AccessControl, Audit, Identities, ListenerSecurity, NodeLogins};
 use ottla_config::ServerConfig;
 use ottla_controller::image::MetadataImage;
 use ottla_io::{Clock, Disk, DiskSpace, EntryKind, MemoryDisk, OpenMode};
@@ -53,15 +53,15 @@ impl StartCheck {
             unsupported::in_configuration(config).into_iter().map(StartError::from).collect();
         errors.extend(NodeLogins::new(config).err().map(StartError::from));
         // Other authorizers are refused already.
-        let access = AccessControl::new(config, &Audit::new(config, &self.options.clock), None);
+        let access = AccessControl::new(config, &Audit::new(config, &self.options.clock));
         errors.extend(access.err().map(|error| StartError::from(SuperUserError(error))));
-        let directory = NodeDirectory::new(config).unwrap_or_else(|error| {
-            errors.push(error.into());
-            None
-        });
+        let identities = match Identities::new(config, &Arc::default(), &self.options.clock) {
+            Ok(identities) => identities,
+            Err(error) => return errors.into_iter().chain([error.into()]).collect(),
+        };
         for endpoint in &config.listeners.listeners {
             errors.extend(
-                ListenerSecurity::new(config, endpoint, &Arc::default(), directory.as_ref())
+                ListenerSecurity::new(config, endpoint, &Arc::default(), &identities)
                     .err()
                     .map(StartError::from),
             );

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ottla_broker::gates::Gates;
 use ottla_broker::partitions::{Partition, Partitions};
 use ottla_broker::quotas::Quotas;
-use ottla_broker::security::{AccessControl, Certificates, ListenerSecurity, NodeLogins};
+use ottla_broker::security::{AccessControl, Audit, Certificates, Identities, ListenerSecurity, NodeLogins};
 use ottla_config::ServerConfig;
 use ottla_controller::image::{MetadataDelta, MetadataImage};
 use ottla_controller::log_ends::{LogEnd, ReplicaLogEnd};
@@ -136,21 +136,37 @@ impl MetadataPublisher for GatesPublisher {
     }
 }
 
-/// Applies changes of the ACLs.
-pub(super) struct AccessPublisher(pub(super) Option<Arc<AccessControl>>);
+/// The parts of a node that follow ACLs, users and audit events.
+pub(super) struct NodeSecurity {
+    pub(super) access: Option<Arc<AccessControl>>,
+    pub(super) audit: Arc<Audit>,
+    pub(super) identities: Arc<Identities>,
+}
 
-impl MetadataPublisher for AccessPublisher {
+impl MetadataPublisher for NodeSecurity {
     fn apply(&mut self, delta: &MetadataDelta) {
-        let Some(access) = &self.0 else { return };
+        self.audit.handle_image(&delta.image);
+        if !std::ptr::eq(delta.image.scram(), delta.previous.scram()) {
+            self.identities.refresh();
+        }
+        let Some(access) = &self.access else { return };
 
         let authorizer = access.authorizer();
         match authorizer.rules() {
-            None => access.set_rules(AccessRules::new(delta.image.effective_acls())),
+            None => self.identities.load_rules(access, AccessRules::new(delta.image.effective_acls())),
             // Only this publisher sets the ACLs, so they are those of the previous image.
             Some(rules) if delta.acls_changed() || delta.features_changed() => {
                 access.set_rules(delta.apply_to_acls(rules))
             }
             Some(_) => {}
+        }
+
+        if authorizer
+            .rules()
+            .zip(access.authorizer().rules())
+            .is_none_or(|(before, now)| !now.has_same_principals(before))
+        {
+            self.identities.refresh();
         }
     }
 }

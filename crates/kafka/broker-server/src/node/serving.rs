@@ -99,6 +99,7 @@ impl ServingOptions {
                     }
                 });
                 let (certificates, audit) = (broker.certificates.clone(), Arc::clone(&broker.audit));
+                let relay = ottla_broker::security::relay_forever(Arc::clone(&broker));
                 let limits = ottla_broker::byte_limits::check_forever(Arc::clone(&broker));
                 let (watching, mut stop) = (watch_health(Arc::clone(&broker), prober), stopped.clone());
                 tasks.spawn(async move {
@@ -107,6 +108,7 @@ impl ServingOptions {
                         () = certificates.check_forever() => {}
                         () = audit.count_forever() => {}
                         () = limits => {}
+                        () = relay => {}
                         _ = stop.wait_for(|stop| *stop) => {}
                     }
                 });

@@ -31,7 +31,7 @@ use ottla_broker::partitions::{
 use ottla_broker::quotas::Quotas;
 use ottla_broker::remote::{RemotePublisher, RemoteSettings, RemoteTier};
 use ottla_broker::security::{
-    AccessControl, Audit, ListenerSecurity, LocalAccess, NodeDirectory, NodeLogins, SecurityError,
+    AccessControl, Audit, Identities, ListenerSecurity, LocalAccess, NodeLogins, SecurityError,
 };
 use ottla_broker::share::{SharePartitionManager, SharePartitionPublisher, ShareStates};
 use ottla_broker::telemetry::Telemetry;
@@ -58,7 +58,7 @@ use tracing::{debug, info, warn};
 
 use super::error::SuperUserError;
 use super::publish::{
-    AccessPublisher, CertificatesPublisher, GatesPublisher, PartitionsPublisher, QuotasPublisher,
+    CertificatesPublisher, GatesPublisher, NodeSecurity, PartitionsPublisher, QuotasPublisher,
 };
 use super::serving::{ServingOptions, ServingThreads, buffer_bytes, io_thread_count};
 use super::{BoundListener, Node, NodeOptions, StartError, in_use, unsupported};
@@ -76,9 +76,8 @@ pub(super) fn start(options: NodeOptions) -> Result<Node, StartError> {
     let probes = Probes::open(&config)?;
 
     let logins = NodeLogins::new(&config)?;
-    let (audit, directory) = (Audit::new(&config, &options.clock), NodeDirectory::new(&config)?);
-    let access =
-        AccessControl::new(&config, &audit, directory.clone()).map_err(SuperUserError)?.map(Arc::new);
+    let audit = Audit::new(&config, &options.clock);
+    let access = AccessControl::new(&config, &audit).map_err(SuperUserError)?.map(Arc::new);
     let links = open_links(&options.written, &config, logins.clone()).map_err(StartError::Thread)?;
     let (suspects, suspected) = Suspects::new();
     let suspects = Some(suspects).filter(|_| config.keys.quorum.ottla_quick_failover_enable);
@@ -88,6 +87,7 @@ pub(super) fn start(options: NodeOptions) -> Result<Node, StartError> {
     if let Some(unsupported) = unsupported::in_topics(&metadata.image(), &config).next() {
         return Err(unsupported.into());
     }
+    let identities = Identities::new(&config, &metadata.cache(), &options.clock)?;
     metadata.release_lock();
 
     config.keys.platform.client_racks.parse::<ottla_zones::ClientRacks>().map_err(StartError::ClientRacks)?;
@@ -98,13 +98,20 @@ pub(super) fn start(options: NodeOptions) -> Result<Node, StartError> {
     }
     probes.enter(Phase::Registering);
     let directories = loaded_directories(&opened.partitions, opened.previous_broker_epoch);
-    let securities = securities(&config, &sockets, &metadata.cache(), directory.as_ref())?;
+    let securities = securities(&config, &sockets, &metadata.cache(), &identities)?;
     let parts = Parts::new(&options, &config, &metadata, opened.partitions, links);
     let coordinators = Coordinators::new(&parts);
     let pools = IoPool::start_all(io_thread_count(&options.written, &config));
     let pools: Arc<[IoPool]> = pools.map_err(StartError::Thread)?.into();
     parts.partitions.connect(Arc::clone(&parts.peers), Arc::clone(&pools));
-    let broker = Arc::new(broker(options.loggers, &storage, &parts, &coordinators, access, audit, suspects));
+    let broker = Arc::new(broker(
+        options.loggers,
+        &storage,
+        &parts,
+        &coordinators,
+        NodeSecurity { access, audit, identities },
+        suspects,
+    ));
 
     let listeners = sockets.iter().map(BoundListener::of).collect();
     let metrics_address = metrics.as_ref().map(MetricsEndpoint::address);
@@ -127,9 +134,7 @@ pub(super) fn start(options: NodeOptions) -> Result<Node, StartError> {
     let (unregistered, metadata) = metadata.start(publishers)?;
     let partitions = Arc::clone(&parts.partitions);
     unregistered.register(&config, directories, Box::new(move |epoch| partitions.set_broker_epoch(epoch)))?;
-    if let Some(directory) = directory {
-        directory.follow(broker.access.as_ref()).map_err(StartError::Thread)?;
-    }
+    broker.identities.follow_directory(&broker).map_err(StartError::Thread)?;
     for_clients.into_iter().try_for_each(|socket| acceptor.listen(socket))?;
     if config.process_roles.broker {
         // Testcontainers waits for Kafka's words before it connects.
@@ -303,8 +308,7 @@ fn broker(
     storage: &NodeStorage,
     parts: &Parts,
     coordinators: &Coordinators,
-    access: Option<Arc<AccessControl>>,
-    audit: Arc<Audit>,
+    NodeSecurity { access, audit, identities }: NodeSecurity,
     suspects: Option<Suspects>,
 ) -> Broker {
     let config = &parts.config;
@@ -342,6 +346,7 @@ fn broker(
         gates: Gates::new(&parts.dynamic_config.current(), &parts.clock),
         access,
         audit,
+        identities,
         ticket_key: random_bytes(),
     }
 }
@@ -373,7 +378,11 @@ fn publishers(
         Box::new(ZonesPublisher::new(broker, peers)),
         Box::new(GatesPublisher::new(Arc::clone(&broker.gates), config())),
         Box::new(certificates),
-        Box::new(AccessPublisher(broker.access.clone())),
+        Box::new(NodeSecurity {
+            access: broker.access.clone(),
+            audit: Arc::clone(&broker.audit),
+            identities: Arc::clone(&broker.identities),
+        }),
         Box::new(QuotasPublisher::new(Arc::clone(&broker.quotas), Arc::clone(&broker.gates))),
     ]
 }
@@ -385,10 +394,10 @@ fn securities(
     config: &ServerConfig,
     sockets: &[BoundSocket],
     metadata: &Arc<MetadataCache>,
-    directory: Option<&Arc<NodeDirectory>>,
+    identities: &Arc<Identities>,
 ) -> Result<Securities, SecurityError> {
     let security = |socket: &BoundSocket| {
-        let security = ListenerSecurity::new(config, &socket.endpoint, metadata, directory)?;
+        let security = ListenerSecurity::new(config, &socket.endpoint, metadata, identities)?;
         Ok((socket.endpoint.listener.clone(), Arc::new(security)))
     };
     sockets.iter().map(security).collect()

@@ -82,6 +82,20 @@ fn incidents(out: &mut Exposition, broker: &Broker) {
     out.gauges(&node::RECENT_LOSSES, [(Labels::new(), (losses.len() + report.lost.len()) as f64)]);
     repairs(out, broker, &report);
 
+    let directory =
+        broker.identities.directory.as_ref().map(|directory| directory.state()).unwrap_or_default();
+    let doubtful = directory.snapshot.groups.values().filter(|group| !group.problem.is_empty());
+    let (waiting, delay) = broker.audit.backlog(&broker.metadata.image());
+    for (metric, value) in [
+        (&node::DIRECTORY_DOWN, f64::from(directory.failure.is_some())),
+        (&node::DIRECTORY_AGE, directory.read_ms.map_or(0.0, |read_ms| (now_ms - read_ms) as f64 / 1000.0)),
+        (&node::DIRECTORY_PROBLEMS, doubtful.count() as f64),
+        (&node::AUDIT_WAITING, waiting as f64),
+        (&node::AUDIT_DELAY, delay.as_secs_f64()),
+    ] {
+        out.gauges(metric, [(Labels::new(), value)]);
+    }
+
     let ports = broker.certificates.check();
     let left = ports.iter().filter_map(|(port, stores)| {
         Some((

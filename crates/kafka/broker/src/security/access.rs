@@ -6,11 +6,11 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use ottla_config::{Endpoint, PlatformConfig, ServerConfig};
 use ottla_security::{
-    AUDIT_TOPIC, AccessRules, AclOperation, AuditEvent, AuditKind, Authorizer, DirectoryGroups,
-    MalformedPrincipal, Principal, ResourceType, ServiceResource,
+    AUDIT_TOPIC, AccessRules, AclOperation, AuditEvent, AuditKind, Authorizer, Caller, MalformedPrincipal,
+    People, Principal, ResourceType, ServiceResource,
 };
 
-use super::{Audit, NodeDirectory};
+use super::Audit;
 
 /// The only supported authorizer, by the name of Kafka's class.
 pub const AUTHORIZER_CLASS: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
@@ -19,7 +19,6 @@ pub const AUTHORIZER_CLASS: &str = "org.apache.kafka.metadata.authorizer.Standar
 pub struct AccessControl {
     authorizer: ArcSwap<Authorizer>,
     audit: Arc<Audit>,
-    directory: Option<Arc<NodeDirectory>>,
 }
 
 impl AccessControl {
@@ -28,11 +27,7 @@ impl AccessControl {
     /// # Errors
     ///
     /// `super.users` has a malformed principal.
-    pub fn new(
-        config: &ServerConfig,
-        audit: &Arc<Audit>,
-        directory: Option<Arc<NodeDirectory>>,
-    ) -> Result<Option<Self>, MalformedPrincipal> {
+    pub fn new(config: &ServerConfig, audit: &Arc<Audit>) -> Result<Option<Self>, MalformedPrincipal> {
         if config.keys.general.authorizer_class_name.is_empty() {
             return Ok(None);
         }
@@ -46,27 +41,18 @@ impl AccessControl {
         if keys.audit_enable {
             authorizer = authorizer.with_audit_trail();
         }
-        if directory.is_some() && keys.ldap_group_base.is_some() {
-            authorizer = authorizer.with_directory(None);
-        }
-        Ok(Some(Self { authorizer: ArcSwap::from_pointee(authorizer), audit: Arc::clone(audit), directory }))
+        Ok(Some(Self { authorizer: ArcSwap::from_pointee(authorizer), audit: Arc::clone(audit) }))
     }
 
     /// Replaces the ACLs. Until the first call, only super users are authorized.
     pub fn set_rules(&self, rules: AccessRules) {
         let rules = Arc::new(rules);
-        let before = self.authorizer.rcu(|authorizer| authorizer.with_rules(Arc::clone(&rules)));
-        if let Some(directory) = &self.directory
-            && before.rules().is_none_or(|before| !before.has_same_groups(&rules))
-        {
-            directory.wake();
-        }
+        self.authorizer.rcu(|authorizer| authorizer.with_rules(Arc::clone(&rules)));
     }
 
-    /// Replaces the groups of the directory.
-    pub(super) fn set_directory_groups(&self, groups: DirectoryGroups) {
-        let groups = Arc::new(groups);
-        self.authorizer.rcu(|authorizer| authorizer.with_directory(Some(Arc::clone(&groups))));
+    /// Replaces the users and groups of the directory.
+    pub(super) fn set_people(&self, people: Arc<People>) {
+        self.authorizer.rcu(|authorizer| authorizer.with_people(Arc::clone(&people)));
     }
 
     /// The ACLs and groups of this moment.
@@ -85,6 +71,8 @@ impl AccessControl {
             host,
             grants: None,
             endpoint: None,
+            member: None,
+            is_of_console: false,
         })
     }
 }
@@ -154,8 +142,12 @@ pub struct Access {
     principal: Arc<Principal>,
     host: IpAddr,
     grants: Option<Arc<[ServiceResource]>>,
-    /// The listener, for the audit trail.
+    /// The listener, for the audit log.
     endpoint: Option<Arc<Endpoint>>,
+    /// The user who acts as this team.
+    member: Option<Arc<str>>,
+    /// See [`Self::for_console`].
+    is_of_console: bool,
 }
 
 impl Access {
@@ -164,9 +156,14 @@ impl Access {
         Self { grants, ..self }
     }
 
-    /// Names the listener at which the client is.
-    pub(crate) fn at(self, endpoint: &Arc<Endpoint>) -> Self {
-        Self { endpoint: Some(Arc::clone(endpoint)), ..self }
+    /// Names the listener at which the client is, and the member who acts as a team.
+    pub(crate) fn at(self, endpoint: &Arc<Endpoint>, member: Option<Arc<str>>) -> Self {
+        Self { endpoint: Some(Arc::clone(endpoint)), member, ..self }
+    }
+
+    /// Pages of the console add figures of the cluster if their user may see them. The user has not asked, so a refusal is no denial.
+    pub(crate) fn for_console(self, is_of_console: bool) -> Self {
+        Self { is_of_console, ..self }
     }
 
     /// Whether the client would escape a denial without the groups of its login.
@@ -174,7 +171,7 @@ impl Access {
         self.authorizer.check_lasting(&self.principal).is_err()
     }
 
-    /// Whether this topic is the audit trail, on which rights for the whole cluster have no effect.
+    /// Whether this topic is the audit log, on which rights for the whole cluster have no effect.
     pub fn is_audit_trail(&self, topic: &str) -> bool {
         self.authorizer.is_audit_trail(topic)
     }
@@ -186,15 +183,18 @@ impl Access {
     /// Whether the client may do this. Logs a denial.
     pub fn allows(&self, operation: AclOperation, resource: ResourceType, name: &str) -> bool {
         let allows = self.hides_nothing(operation, resource, name);
-        if !allows {
+        let is_optional = || {
+            self.is_of_console
+                && resource == ResourceType::Cluster
+                && matches!(operation, AclOperation::Describe | AclOperation::DescribeConfigs)
+        };
+        if !allows && !is_optional() {
             let port = self.endpoint.as_ref().map_or("", |endpoint| endpoint.listener.as_str());
-            let event = AuditEvent::new(
-                AuditKind::Denial,
-                self.principal.as_str(),
-                self.host,
-                port,
-                operation.name(),
-            );
+            let caller = Caller {
+                member: self.member.clone(),
+                ..Caller::new(Principal::clone(&self.principal), self.host)
+            };
+            let event = AuditEvent::of(AuditKind::Denial, &caller, port, operation.name());
             self.control.audit.note(event.on(resource.name(), name));
         }
         allows

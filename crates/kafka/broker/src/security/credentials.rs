@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use ottla_quorum::metadata::cache::MetadataCache;
 use ottla_record::Timestamp;
-use ottla_sasl::{LoginModule, Rejection, ScramCredential, ScramMechanism, Secret, TokenHmac};
+use ottla_sasl::{LoginModule, Mechanism, Rejection, ScramCredential, ScramMechanism, Secret, TokenHmac};
 use ottla_security::{
-    BearerIdentity, CredentialStore, PasswordError, RefusedToken, TicketExchange, TokenCredential,
+    BearerIdentity, CredentialStore, PasswordError, Principal, RefusedToken, TicketExchange, TokenCredential,
 };
 
-use super::NodeDirectory;
+use super::Identities;
 use super::bearer::BearerTokens;
 use super::kerberos::Kerberos;
 
@@ -24,8 +24,9 @@ pub(super) struct ListenerCredentials {
     pub(super) passwords: HashMap<String, Secret>,
     pub(super) bearer: Option<BearerTokens>,
     pub(super) kerberos: Option<Kerberos>,
-    /// For users without a password in the cluster.
-    pub(super) directory: Option<Arc<NodeDirectory>>,
+    pub(super) identities: Arc<Identities>,
+    /// Whether the directory's passwords are valid here. They are not at the listeners of controllers.
+    pub(super) has_directory: bool,
     /// The user as which nodes log in here. Its connections outlive its password, or a mistake would stop the cluster at once.
     pub(super) node_user: Option<Secret>,
     /// `delegation.token.secret.key`
@@ -38,6 +39,10 @@ impl ListenerCredentials {
         module.users().map(|(name, password)| (name.to_owned(), password.clone())).collect()
     }
 
+    fn is_node(&self, user: &Principal) -> bool {
+        self.node_user.as_ref().is_some_and(|own| own.expose() == user.name())
+    }
+
     fn has_own_user(&self, username: &str) -> bool {
         self.passwords.contains_key(username)
             || self.node_user.as_ref().is_some_and(|own| own.expose() == username)
@@ -45,30 +50,45 @@ impl ListenerCredentials {
                 .into_iter()
                 .any(|mechanism| self.scram_credential(mechanism, username).is_some())
     }
-
-    fn directory_for(&self, username: &str) -> Option<&NodeDirectory> {
-        self.directory
-            .as_deref()
-            .filter(|directory| directory.may_admit(username) && !self.has_own_user(username))
-    }
 }
 
 impl CredentialStore for ListenerCredentials {
-    fn check_password(&self, username: &str, password: &Secret) -> Result<(), PasswordError> {
-        match (self.passwords.get(username), self.directory_for(username)) {
-            (Some(expected), _) if expected.matches(password.expose()) => Ok(()),
-            (None, Some(directory)) => directory.check_password(username, password),
-            _ => Err(PasswordError::Wrong("Authentication failed: Invalid username or password".to_owned())),
+    fn check_password(&self, username: &str, password: &Secret) -> Result<Principal, PasswordError> {
+        let wrong = || PasswordError::Wrong("Authentication failed: Invalid username or password".to_owned());
+        match self.passwords.get(username) {
+            Some(expected) if expected.matches(password.expose()) => Ok(Principal::user(username)),
+            // A node that logs in by Kerberos may have a namesake in the directory.
+            None if self.has_directory => Some(self.identities.check_password(username, password)?)
+                .filter(|user| !self.is_node(user))
+                .ok_or_else(wrong),
+            _ => Err(wrong()),
         }
     }
 
     fn asks_directory(&self, username: &str) -> bool {
-        self.directory_for(username).is_some()
+        self.has_directory
+            && !self.passwords.contains_key(username)
+            && self.identities.asks_directory(username)
     }
 
     fn has_user(&self, username: &str) -> bool {
         self.has_own_user(username)
-            || self.directory.as_ref().is_some_and(|directory| directory.has_user(username))
+            || self.identities.directory.as_ref().is_some_and(|directory| directory.has_user(username))
+    }
+
+    fn is_disabled(&self, user: &Principal) -> bool {
+        !self.is_node(user) && self.identities.is_disabled(user)
+    }
+
+    fn has_directory(&self) -> bool {
+        self.identities.directory.is_some()
+    }
+
+    fn identify(&self, mechanism: Mechanism, user: Principal) -> Result<Principal, String> {
+        // An upgrade must not lock the nodes out of their own cluster.
+        let is_own = mechanism == Mechanism::Gssapi
+            && self.kerberos.as_ref().and_then(Kerberos::own_user).is_some_and(|own| own == user.name());
+        if is_own { Ok(user) } else { self.identities.identify(mechanism, user) }
     }
 
     fn ticket_exchange(&self) -> Result<Box<dyn TicketExchange>, String> {

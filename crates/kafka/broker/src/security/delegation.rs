@@ -40,7 +40,7 @@ pub fn answer_service(
         && listener.is_some_and(|own| own.sasl.is_some())
         && *principal != node_principal(listener)
     {
-        Some(format!("{principal} may not write the audit trail: all nodes must log in as the same user"))
+        Some(format!("{principal} may not write the audit log: all nodes must log in as the same user"))
     } else {
         None
     };
@@ -49,6 +49,12 @@ pub fn answer_service(
         response.error_code = ErrorCode::SaslAuthenticationFailed.number();
         response.error_message = Some(problem.into());
     } else if let Some(caller) = caller {
+        broker
+            .identities
+            .directory
+            .iter()
+            .filter(|_| !is_for_trail)
+            .for_each(|directory| directory.watch(&caller.principal));
         *connection = Arc::new(Connection::acting_for(connection, caller));
     } else if let Some(request) = samples_request {
         let samples = broker.service_reports.console_samples.get().map(|read| read(request));

@@ -12,7 +12,7 @@ use ottla_tls::rustls::pki_types::CertificateDer;
 use ottla_tls::{ClientAuth, PemFiles, StoreWatch, TlsError, TlsSettings, distinguished_name, rustls};
 use tracing::warn;
 
-use super::NodeDirectory;
+use super::Identities;
 use super::bearer::BearerTokens;
 use super::credentials::ListenerCredentials;
 use super::kerberos::Kerberos;
@@ -81,9 +81,9 @@ impl ListenerSecurity {
         config: &ServerConfig,
         endpoint: &Endpoint,
         metadata: &Arc<MetadataCache>,
-        directory: Option<&Arc<NodeDirectory>>,
+        identities: &Arc<Identities>,
     ) -> Result<Self, SecurityError> {
-        Self::read(config, endpoint, metadata, directory)
+        Self::read(config, endpoint, metadata, identities)
             .map_err(|problem| SecurityError::new(&endpoint.listener, problem))
     }
 
@@ -91,7 +91,7 @@ impl ListenerSecurity {
         config: &ServerConfig,
         endpoint: &Endpoint,
         metadata: &Arc<MetadataCache>,
-        directory: Option<&Arc<NodeDirectory>>,
+        identities: &Arc<Identities>,
     ) -> Result<Self, SecurityProblem> {
         let keys = config.for_listener(&endpoint.listener)?;
         let protocol = endpoint.security_protocol;
@@ -105,7 +105,8 @@ impl ListenerSecurity {
             passwords: Default::default(),
             bearer: None,
             kerberos: None,
-            directory: directory.filter(|_| !is_of_controllers).cloned(),
+            identities: Arc::clone(identities),
+            has_directory: identities.directory.is_some() && !is_of_controllers,
             node_user: None,
             token_secret: token_secret.cloned(),
         };
@@ -129,7 +130,7 @@ impl ListenerSecurity {
                         credentials.kerberos = Some(Kerberos::new(&of_mechanism.sasl, module)?)
                     }
                     (Mechanism::Scram(_), _) => {}
-                    (Mechanism::Plain, None) if credentials.directory.is_some() => {}
+                    (Mechanism::Plain, None) if credentials.has_directory => {}
                     (_, None) => return Err(no_module(endpoint, mechanism)),
                 }
                 if *name == keys.sasl.sasl_mechanism_inter_broker_protocol {

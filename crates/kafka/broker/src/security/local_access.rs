@@ -7,11 +7,11 @@ use aws_lc_rs::constant_time::verify_slices_are_equal;
 use ottla_link::Security;
 use ottla_sasl::{Mechanism, ScramCredential, ScramMechanism, Secret};
 use ottla_security::{
-    AclOperation, BearerIdentity, Caller, PasswordError, Principal, QuotaKind, ResourceType,
+    AclOperation, AuditEvent, BearerIdentity, Caller, PasswordError, Principal, QuotaKind, ResourceType,
 };
 
 use super::delegation::node_principal;
-use super::{Audit, ListenerSecurity};
+use super::{Audit, ChangeIntent, ListenerSecurity};
 use crate::broker::Broker;
 use crate::request::Connection;
 
@@ -72,14 +72,9 @@ impl LocalAccess {
     /// # Errors
     ///
     /// Why the user is not admitted.
-    pub fn check_password(&self, user: &str, password: &str) -> Result<(), PasswordError> {
+    pub fn check_password(&self, user: &str, password: &str) -> Result<Principal, PasswordError> {
         let wrong = || PasswordError::Wrong("user or password is wrong".to_owned());
         let broker = self.broker.upgrade().ok_or_else(wrong)?;
-        if let Some(first) = self.listeners.first()
-            && self.listeners.iter().all(|listener| listener.credentials.asks_directory(user))
-        {
-            return first.credentials.check_password(user, &password.into());
-        }
         let accepts = |listener: &Arc<ListenerSecurity>| {
             let Some(sasl) = &listener.sasl else { return false };
             let credentials = &listener.credentials;
@@ -95,7 +90,34 @@ impl LocalAccess {
                 Mechanism::Oauthbearer | Mechanism::Gssapi => false,
             })
         };
-        self.listeners.iter().any(accepts).then_some(()).ok_or_else(wrong)
+
+        if self.listeners.iter().any(accepts) {
+            return Ok(Principal::user(user));
+        }
+        broker.identities.check_password(user, &password.into())
+    }
+
+    /// The user, with its canonical name, for a name that an identity provider has proved. It may wait for the directory.
+    ///
+    /// # Errors
+    ///
+    /// The name belongs to the cluster, or the account is disabled.
+    pub fn identify(&self, user: Principal) -> Result<Principal, String> {
+        self.broker.upgrade().ok_or("the node has stopped")?.identities.identify(Mechanism::Oauthbearer, user)
+    }
+
+    /// Whether the directory has disabled this user.
+    pub fn is_disabled(&self, user: &Principal) -> bool {
+        self.broker.upgrade().is_some_and(|broker| broker.identities.is_disabled(user))
+    }
+
+    /// See [`ChangeIntent::begin`].
+    ///
+    /// # Errors
+    ///
+    /// The change must not be made.
+    pub async fn begin_change(&self, event: AuditEvent) -> Result<ChangeIntent, String> {
+        ChangeIntent::begin(&*self.broker.upgrade().ok_or("the node has stopped")?, event).await
     }
 
     /// Whether a user who has logged in by a password still exists.
@@ -173,7 +195,9 @@ impl LocalAccess {
                 continue;
             }
             outcome = match listener.credentials.check_bearer_token(broker.now(), &token.into()) {
-                Ok(identity) if identity.expires > broker.now() => return Ok(identity),
+                Ok(identity) if identity.expires > broker.now() => {
+                    return Ok(BearerIdentity { principal: self.identify(identity.principal)?, ..identity });
+                }
                 Ok(_) => Err("the token has expired".to_owned()),
                 Err(refused) => Err(refused.reason),
             };
@@ -185,6 +209,8 @@ impl LocalAccess {
     pub fn allows(&self, caller: &Caller, operation: AclOperation, kind: ResourceType, name: &str) -> bool {
         let Some(broker) = self.broker.upgrade() else { return false };
         let Some(control) = &broker.access else { return true };
+        broker.identities.directory.iter().for_each(|directory| directory.watch(&caller.principal));
+
         let access = control.of(Arc::new(caller.principal.clone()), caller.address);
         access.is_none_or(|access| {
             access.with_grants(Some(Arc::clone(&caller.grants))).hides_nothing(operation, kind, name)
@@ -250,7 +276,10 @@ mod tests {
         ));
         let config = &rig.broker.config;
         let security = |endpoint: &Endpoint| {
-            Arc::new(ListenerSecurity::new(config, endpoint, &rig.broker.metadata, None).unwrap())
+            Arc::new(
+                ListenerSecurity::new(config, endpoint, &rig.broker.metadata, &rig.broker.identities)
+                    .unwrap(),
+            )
         };
         let access = LocalAccess::new(
             &rig.broker,
@@ -280,7 +309,10 @@ mod tests {
             ));
             let config = &rig.broker.config;
             let security = |endpoint: &Endpoint| {
-                Arc::new(ListenerSecurity::new(config, endpoint, &rig.broker.metadata, None).unwrap())
+                Arc::new(
+                    ListenerSecurity::new(config, endpoint, &rig.broker.metadata, &rig.broker.identities)
+                        .unwrap(),
+                )
             };
             let access = LocalAccess::new(
                 &rig.broker,

@@ -1,4 +1,4 @@
-//! Company logins, groups, the audit trail, limits of teams and keys for secrets. Kafka has none of these keys.
+//! Company logins, groups, the audit log, limits of teams and keys for secrets. Kafka has none of these keys.
 
 use ottla_sasl::Secret;
 
@@ -6,7 +6,7 @@ use crate::key::{Key, Type};
 use crate::section::section;
 
 section! {
-    /// Company logins, groups, the audit trail, limits of teams and keys for secrets.
+    /// Company logins, groups, the audit log, limits of teams and keys for secrets.
     pub struct CompanyConfig {
         /// Servers of an LDAP directory, as `ldaps://HOST` or `ldap://HOST`, separated by commas. Empty: there is none.
         ldap_urls: Vec<String> = Key::list("ottla.ldap.urls", "").internal(),
@@ -34,10 +34,14 @@ section! {
             .internal(),
         /// The attribute with a group's name.
         ldap_group_attribute: String = Key::string("ottla.ldap.group.attribute", "cn").internal(),
-        /// How often a node reads the groups that ACLs name, and checks that connected users still exist.
+        /// How often a node reads the groups that ACLs name, and checks that users still exist and are not disabled.
         ldap_refresh_ms: i64 = Key::long("ottla.ldap.refresh.ms", 20_000).at_least(100).internal(),
         /// How long a connection to the directory, or a request, may take.
         ldap_timeout_ms: i64 = Key::long("ottla.ldap.timeout.ms", 5000).at_least(100).internal(),
+        /// Users of the cluster, and super users, whose names the directory, Kerberos and tokens may use, too; `*` for all but super users.
+        identity_shared_users: Vec<String> = Key::list("ottla.identity.shared.users", "").internal(),
+        /// Names that belong to the cluster although they have no password there, such as those of client certificates.
+        identity_local_users: Vec<String> = Key::list("ottla.identity.local.users", "").internal(),
         /// The claim of tokens that lists their user's groups, such as `groups` or `realm_access.roles`. Not set: tokens name none.
         groups_claim: Option<String> = Key::optional(Type::String, "ottla.groups.claim").internal(),
         /// The OpenID Connect provider at which users sign in to the console, by its issuer. Not set: there is none.
@@ -56,7 +60,9 @@ section! {
         console_oidc_ca_file: Option<String> = Key::optional(Type::String, "ottla.console.oidc.ca.file").internal(),
         /// Whether logins, denials and changes are written to the topic `_ottla_audit`, which no user can change. It needs an authorizer.
         audit_enable: bool = Key::boolean("ottla.audit.enable", false).internal(),
-        /// How long that topic keeps them; -1 for ever.
+        /// Topics whose reads are audited, such as `cards,hr.*`. With `connect-configs`, reads of connectors' settings are, too.
+        audit_reads: Vec<String> = Key::list("ottla.audit.reads", "").internal(),
+        /// How long the audit log keeps its events; -1 for ever.
         audit_retention_ms: i64 = Key::long("ottla.audit.retention.ms", 400 * 86_400_000).at_least(-1).internal(),
         /// The most partitions of all topics with a prefix, such as `payments.:100,shop.:20`. It is set for the whole cluster, by
         /// `ottla team` or `ottla configs`.
@@ -66,6 +72,13 @@ section! {
         /// A file of `ottla secrets`, with the keys that encrypt the settings of connectors and webhooks. With it, the node also closes
         /// its directories to other users of the machine.
         secrets_key_file: Option<String> = Key::optional(Type::String, "ottla.secrets.key.file").internal(),
+    }
+}
+
+impl CompanyConfig {
+    /// Whether users come from a directory or from SSO. Otherwise all logins with one name are one user, as in Apache Kafka.
+    pub const fn separates_logins(&self) -> bool {
+        !self.ldap_urls.is_empty() || self.console_oidc_issuer.is_some() || self.groups_claim.is_some()
     }
 }
 

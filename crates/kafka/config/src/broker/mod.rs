@@ -81,7 +81,7 @@ sections! {
     network: NetworkConfig,
     /// The services beside Kafka.
     platform: PlatformConfig,
-    /// Company logins, groups and the audit trail.
+    /// Company logins, groups and the audit log.
     company: CompanyConfig,
     /// Threads, limits of requests, plug-ins.
     general: GeneralConfig,

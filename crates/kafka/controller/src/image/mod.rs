@@ -55,7 +55,9 @@ pub use topics::{TopicImage, TopicsImage};
 
 use crate::features::MetadataVersion;
 use crate::outcome::VersionedRecord;
+use crate::security_tables::{self, SecurityTable};
 use delta::Touched;
+use ottla_wire::KafkaString;
 
 /// The position in the log up to which records were replayed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -91,6 +93,7 @@ pub struct MetadataImage {
     mirrors: Arc<Links>,
     erasures: Arc<Orders>,
     losses: losses::LossesImage,
+    security_tables: [SharedMap<KafkaString, KafkaString>; SecurityTable::ALL.len()],
 }
 
 impl Default for MetadataImage {
@@ -109,6 +112,7 @@ impl Default for MetadataImage {
             mirrors: Arc::default(),
             erasures: Arc::default(),
             losses: losses::LossesImage::default(),
+            security_tables: Default::default(),
         }
     }
 }
@@ -189,6 +193,11 @@ impl MetadataImage {
         self.losses.iter()
     }
 
+    /// The rows of a table that brokers keep here.
+    pub fn security_table(&self, table: SecurityTable) -> &SharedMap<KafkaString, KafkaString> {
+        &self.security_tables[table as usize]
+    }
+
     /// Mirrors of other clusters.
     pub fn mirrors(&self) -> &Links {
         &self.mirrors
@@ -224,6 +233,14 @@ impl MetadataImage {
                 mirrors::replay(Arc::make_mut(&mut self.mirrors), record);
             }
             R::Config(record) if record.resource_type == losses::RESOURCE_TYPE => self.losses.replay(record),
+            R::Config(record) if record.resource_type == security_tables::RESOURCE_TYPE => {
+                let Some(table) = SecurityTable::named(&record.resource_name) else { return Ok(()) };
+                let rows = &mut self.security_tables[table as usize];
+                match &record.value {
+                    Some(value) => rows.insert(record.name.clone(), value.clone()),
+                    None => _ = rows.remove(&record.name),
+                }
+            }
             R::Config(record) => touched.configs.extend(Arc::make_mut(&mut self.configs).replay(record)),
             R::FeatureLevel(record) => {
                 Arc::make_mut(&mut self.features).replay(record)?;
@@ -260,7 +277,7 @@ impl MetadataImage {
     fn effective_acl(&self, rule: AccessRule) -> AccessRule {
         match AddressRange::is_meant_by(&rule.host) && !self.has_acl_address_ranges() {
             // It still counts as an ACL of its resource, for `allow.everyone.if.no.acl.found`.
-            true => AccessRule { host: ottla_wire::KafkaString::EMPTY, ..rule },
+            true => AccessRule { host: KafkaString::EMPTY, ..rule },
             false => rule,
         }
     }
@@ -367,6 +384,11 @@ impl MetadataImage {
         mirrors::write(&self.mirrors, &mut records);
         erasures::write(&self.erasures, &mut records);
         records.extend(self.losses().map(RecordLoss::record));
+        for table in SecurityTable::ALL {
+            records.extend(
+                self.security_table(table).iter().map(|(key, value)| table.change(key, Some(value)).record()),
+            );
+        }
         self.client_quotas.write(&mut records);
         if self.next_producer_id >= 0 {
             let record = ProducerIdsRecord {

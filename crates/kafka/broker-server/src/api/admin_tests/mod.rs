@@ -43,7 +43,7 @@ impl Node {
         broker.metadata = Arc::clone(&running.cache);
         broker.controller = running.handle.clone();
         broker.dynamic_config = Arc::clone(&running.config);
-        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         Self { rig, running, runtime }
     }
 

@@ -179,7 +179,9 @@ fn targets_of(
 
     let mut targets = Target::find_all(&broker.partitions.topics(), wanted);
     if let Some(access) = context.access(broker) {
-        refuse::forbidden(&access, sender.is_follower(), &mut targets);
+        refuse::forbidden(&access, sender.is_follower(), &mut targets, |topic| {
+            context.connection.note_read(broker, context.api_key, topic)
+        });
     }
     session.watch(
         targets.iter().filter_map(|target| Some((target.wanted.slot, target.partition.as_ref().ok()?))),

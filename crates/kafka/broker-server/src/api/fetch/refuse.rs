@@ -43,7 +43,12 @@ pub(super) fn whole(request: &FetchRequest, version: i16) -> FetchResponse {
 }
 
 /// Refuses the partitions that the client may not read. For a follower, one ACL on the cluster decides for all of them.
-pub(super) fn forbidden(access: &Access, is_follower: bool, targets: &mut [Target]) {
+pub(super) fn forbidden(
+    access: &Access,
+    is_follower: bool,
+    targets: &mut [Target],
+    note_read: impl Fn(&str),
+) {
     let may_copy = is_follower && access.cluster(AclOperation::ClusterAction);
     for of_topic in targets.chunk_by_mut(Target::has_topic_of) {
         let name = match (&of_topic[0].topic, &of_topic[0].wanted.key.topic) {
@@ -55,6 +60,8 @@ pub(super) fn forbidden(access: &Access, is_follower: bool, targets: &mut [Targe
         let is_allowed = if is_follower { may_copy } else { access.topic(AclOperation::Read, name) };
         if !is_allowed {
             of_topic.iter_mut().for_each(|target| target.partition = Err(PartitionError::NotAllowed));
+        } else if !is_follower {
+            note_read(name);
         }
     }
 }

@@ -163,7 +163,7 @@ const fn operation_to_alter<R>(_: &Access, _: &R) -> ottla_security::AclOperatio
     AlterConfigs
 }
 
-/// Moving the replicas of the audit trail needs throttles, and changes none of its records.
+/// Moving the replicas of the audit log needs throttles, and changes none of its records.
 fn operation_to_alter_keys(
     access: &Access,
     resource: &incremental_alter_configs::AlterConfigsResource,

@@ -50,6 +50,38 @@ family! { "Node":
         summary: "Partitions have continued with a replica that may lack acknowledged records.",
         remedy: "ottla top names the partitions and offsets. Produce these records again, or restore them from a backup under another name.",
     });
+    DIRECTORY_DOWN = Metric::gauge("ottla_directory_unavailable", Unit::Number, "1 if the last read of the LDAP directory has failed")
+    .alert(Alert {
+        name: "OttlaDirectoryIsUnavailable",
+        expression: "ottla_directory_unavailable",
+        limit: Limit::Above(0.0),
+        minutes: 2,
+        severity: Severity::Critical,
+        summary: "{{ $labels.instance }} cannot read the LDAP directory: its passwords fail, and groups stay as they were last read.",
+        remedy: "Check the servers of ottla.ldap.urls; ottla top and the node's log report the cause.",
+    });
+    DIRECTORY_AGE = Metric::gauge("ottla_directory_age_seconds", Unit::Seconds, "Time since the groups in use were read from the directory");
+    DIRECTORY_PROBLEMS = Metric::gauge("ottla_directory_doubtful_groups", Unit::Number, "Groups in ACLs whose names are ambiguous, mean a mailing list, or have lost their group")
+    .alert(Alert {
+        name: "OttlaGroupIsDoubtful",
+        expression: "ottla_directory_doubtful_groups",
+        limit: Limit::Above(0.0),
+        minutes: 15,
+        severity: Severity::Warning,
+        summary: "An ACL or a team names a group that is not exactly one security group of the directory.",
+        remedy: "ottla top names the group. Use its DN or SID, or correct the directory.",
+    });
+    AUDIT_WAITING = Metric::gauge("ottla_audit_waiting_events", Unit::Number, "Events that wait for the audit log, in this node's memory and in the cluster's metadata");
+    AUDIT_DELAY = Metric::gauge("ottla_audit_delay_seconds", Unit::Seconds, "Age of the oldest event that waits for the audit log")
+    .alert(Alert {
+        name: "OttlaAuditLogIsStalled",
+        expression: "ottla_audit_delay_seconds",
+        limit: Limit::Above(120.0),
+        minutes: 2,
+        severity: Severity::Critical,
+        summary: "The audit log takes no events of {{ $labels.instance }}.",
+        remedy: "Bring the replicas of _ottla_audit back; the node's log reports the cause.",
+    });
     CERTIFICATE_LEFT = Metric::gauge("ottla_certificate_remaining_seconds", Unit::Seconds, "Time until the first certificate of a port's chain and trust store expires")
     .by(&["listener"])
     .alert(Alert {

@@ -15,6 +15,7 @@ use super::alter_configs::{RequestedChanges, ResourceResult};
 use crate::controller::error::ApiError;
 use crate::controller::{Controller, Via};
 use crate::outcome::Outcome;
+use crate::security_tables::TableUpdate;
 
 impl Controller {
     /// Changes each valid resource. The response has an error for each of the others. Changes of a broker's log levels
@@ -40,6 +41,10 @@ impl Controller {
                 .map_or_else(malformed, |request| self.handle_erasure(now, &request, &notes))
                 .map(|response| response.wrap());
         }
+        if let Some(update) = TableUpdate::within(request) {
+            return update.decide(&self.image);
+        }
+
         let requested = request.resources.iter().map(requested).collect();
         let outcome = self.alter_each(requested, via, request.validate_only);
         outcome.map(|results| IncrementalAlterConfigsResponse {

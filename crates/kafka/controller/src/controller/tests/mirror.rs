@@ -227,6 +227,28 @@ fn keys_of_groups_follow_the_source() {
 }
 
 #[test]
+fn limits_and_rates_of_teams_follow_the_source() {
+    let mut cluster = following();
+    let mut sync = |rules: &[(&str, &str)]| {
+        assert_eq!(cluster.sync_rules(rules), "");
+
+        let image = cluster.image();
+        let rates =
+            image.client_quotas().entities.values().flat_map(|rates| rates.values().map(f64::to_string));
+        Vec::from_iter(
+            rates.chain(image.configs().texts(&ConfigResource::ALL_BROKERS).remove("ottla.limit.bytes")),
+        )
+    };
+
+    assert_eq!(
+        sync(&[("rate/producer_byte_rate/pay", "10"), ("limit/ottla.limit.bytes/pay.", "7")]),
+        ["10", "pay.:7"]
+    );
+    assert_eq!(sync(&[("rate/producer_byte_rate/pay", "20")]), ["20"]);
+    assert_eq!(sync(&[]), [""; 0]);
+}
+
+#[test]
 fn rule_for_a_prefix_is_copied_and_never_lifted() {
     let mut cluster = following();
     assert_eq!(cluster.sync_rules(&[("prefix/eu.", "eu-*")]), "eu.:eu-*");

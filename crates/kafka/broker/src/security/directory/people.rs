@@ -1,0 +1,113 @@
+//! Joins the directory's accounts and groups with the names that the cluster uses.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ottla_directory::Snapshot;
+use ottla_security::{People, Person, Principal};
+
+/// `names` are the users of ACLs, quotas and passwords. Those that the cluster `reserves` are never spellings of another user, and
+/// are not disabled with a namesake. They do have the groups that list them, since a directory may hold only the groups.
+pub(super) fn join(
+    snapshot: &Snapshot,
+    names: &BTreeSet<String>,
+    reserves: impl Fn(&str) -> bool,
+    unread_groups: &[&str],
+) -> People {
+    let group = |name: &str| Box::<str>::from(Principal::group(name).as_str());
+    let key = |name: &str| snapshot.accounts.get(name).map_or(name, |account| &account.name).to_lowercase();
+
+    // Each person has plain names here, of which the first is the canonical one.
+    let mut by_key = BTreeMap::<String, Person>::new();
+    for (spelling, account) in &snapshot.accounts {
+        let person = person_named(&mut by_key, &account.name);
+        person.names.push(spelling.as_str().into());
+        person.is_disabled |= account.is_disabled;
+    }
+    for (name, found) in &snapshot.groups {
+        found.members.iter().for_each(|user| person_named(&mut by_key, user).groups.push(group(name)));
+        found
+            .doubtful
+            .iter()
+            .for_each(|user| person_named(&mut by_key, user).doubtful_groups.push(group(name)));
+    }
+
+    let user = |name: &str| Box::<str>::from(Principal::user(name).as_str());
+    let mut people = Vec::new();
+    for name in names {
+        let person = by_key.get_mut(&key(name));
+        if reserves(name) {
+            let listed = person
+                .filter(|person| person.names[..2].iter().any(|own| **own == **name))
+                .cloned()
+                .unwrap_or_default();
+            people.push(Person { names: vec![user(name)], is_disabled: false, ..listed });
+        } else if let Some(person) = person {
+            person.names.push(name.as_str().into());
+        }
+    }
+
+    for person in by_key.into_values() {
+        let mut seen = BTreeSet::new();
+        let names = person
+            .names
+            .iter()
+            .filter(|name| seen.insert(*name) && !reserves(name))
+            .map(|name| user(name))
+            .collect();
+        people.push(Person { names, ..person });
+    }
+    People::new(people, unread_groups.iter().map(|name| group(name)).collect())
+}
+
+/// Rules for Kerberos and identity providers often lower the case, so each person has that spelling, too.
+fn person_named<'a>(by_key: &'a mut BTreeMap<String, Person>, name: &str) -> &'a mut Person {
+    by_key.entry(name.to_lowercase()).or_insert_with_key(|lower| Person {
+        names: vec![name.into(), lower.as_str().into()],
+        ..Person::default()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_directory::{Account, Group};
+
+    use super::*;
+
+    fn people() -> People {
+        let account = |spelling: &str, name: &str, is_disabled| {
+            (spelling.to_owned(), Account { name: name.to_owned(), is_disabled })
+        };
+        let snapshot = Snapshot {
+            groups: [("pay".to_owned(), Group { members: ["Ann".to_owned()].into(), ..Group::default() })]
+                .into(),
+            accounts: [account("a@bank", "Ann", false), account("Billing", "Billing", true)].into(),
+        };
+        join(
+            &snapshot,
+            &["ANN", "billing", "stranger"].map(str::to_owned).into(),
+            |name| name == "billing",
+            &[],
+        )
+    }
+
+    #[test]
+    fn all_spellings_are_one_person() {
+        let people = people();
+        let ann = people.get("User:ANN").unwrap();
+
+        assert_eq!(ann.names.join(" "), "User:Ann User:ann User:a@bank User:ANN");
+        assert_eq!(ann.groups.join(" "), "Group:pay");
+        assert_eq!(people.get("User:stranger"), None);
+    }
+
+    #[test]
+    fn user_of_the_cluster_is_not_its_namesake() {
+        let people = people();
+
+        assert_eq!(people.get("User:Billing").unwrap().names.join(" "), "User:Billing");
+        assert_eq!(
+            ["User:Billing", "User:billing"].map(|name| people.get(name).unwrap().is_disabled),
+            [true, false]
+        );
+    }
+}
