@@ -102,20 +102,18 @@ impl Cluster {
         AuditEvent::of(kind, caller, self.service, operation)
     }
 
-    /// Takes an event to the node's log and audit trail.
+    /// Takes an event to the node's log and audit log.
     pub fn audit(&self, event: AuditEvent) {
         self.node().into_iter().for_each(|node| node.audit(event.clone()));
     }
 
-    /// Whether the cluster has an audit trail that the caller may read.
+    /// Whether the cluster has an audit log that the caller may read.
     pub fn reads_audit_trail(&self, caller: &Caller) -> bool {
-        self.node()
-            .and_then(|node| node.authorizer())
-            .is_some_and(|authorizer| authorizer.is_audit_trail(AUDIT_TOPIC))
+        self.authorizer().is_some_and(|authorizer| authorizer.is_audit_trail(AUDIT_TOPIC))
             && self.allows(caller, AclOperation::Read, ResourceType::Topic, AUDIT_TOPIC)
     }
 
-    /// The login that alone may write the audit trail.
+    /// The login that alone may write the audit log.
     pub fn audit_writer(&self) -> KafkaLogin {
         let delegation = Delegation { caller: Principal::AUDIT_WRITER.into(), is_optional: false };
         KafkaLogin::new(self.own().servers(), self.own().security().delegated(delegation))
@@ -127,10 +125,7 @@ impl Cluster {
     ///
     /// Why it may not.
     pub fn check_acting(&self, user: &Principal, team: &Principal) -> Result<(), String> {
-        self.node()
-            .and_then(|node| node.authorizer())
-            .ok_or("teams need a node with authorizer.class.name")?
-            .check_acting(user, team)
+        self.authorizer().ok_or("teams need a node with authorizer.class.name")?.check_acting(user, team)
     }
 
     /// Checks that the caller gains no right by a job of its own, which lacks the groups of its token.
@@ -139,9 +134,7 @@ impl Cluster {
     ///
     /// Why a team must own the job.
     pub fn check_lasting(&self, caller: &Caller) -> Result<(), String> {
-        self.node()
-            .and_then(|node| node.authorizer())
-            .map_or(Ok(()), |acls| acls.check_lasting(&caller.principal))
+        self.authorizer().map_or(Ok(()), |acls| acls.check_lasting(&caller.principal))
     }
 
     /// The fields that are hidden from the caller.
@@ -151,7 +144,27 @@ impl Cluster {
 
     /// Whether the caller is this owner of a job, or may act as it.
     pub fn is_owner(&self, caller: &Caller, owner: &Principal) -> bool {
-        *owner == caller.principal || owner.is_group() && self.check_acting(&caller.principal, owner).is_ok()
+        let is_same =
+            || self.authorizer().is_some_and(|authorizer| authorizer.is_same_user(&caller.principal, owner));
+        *owner == caller.principal
+            || is_same()
+            || owner.is_group() && self.check_acting(&caller.principal, owner).is_ok()
+    }
+
+    /// The ACLs and groups of this moment; none without a node or an authorizer.
+    pub fn authorizer(&self) -> Option<Arc<ottla_security::Authorizer>> {
+        self.node()?.authorizer()
+    }
+
+    /// Notes that a caller reads what a topic has, if the reads of that topic are audited.
+    pub fn note_read(&self, caller: &Caller, topic: &str, detail: &str) {
+        if self.node().is_some_and(|node| node.audits_reads(topic)) {
+            self.audit(
+                self.event(AuditKind::Read, caller, AclOperation::Read.name())
+                    .on("TOPIC", topic)
+                    .with(detail),
+            );
+        }
     }
 
     /// The node that the service runs in.
@@ -228,6 +241,10 @@ impl Cluster {
         name: &str,
     ) -> Result<(), Denied> {
         if self.allows(caller, operation, kind, name) {
+            // The service may read with its own login, or from memory, so that no broker sees the caller.
+            if (operation, kind) == (AclOperation::Read, ResourceType::Topic) {
+                self.note_read(caller, name, "");
+            }
             return Ok(());
         }
         self.audit(self.event(AuditKind::Denial, caller, operation.name()).on(kind.name(), name));
@@ -245,7 +262,31 @@ impl Cluster {
     ///
     /// It is not.
     pub fn require_administrator(&self, caller: &Caller) -> Result<(), Denied> {
-        self.require(caller, AclOperation::Alter, ResourceType::Cluster, ResourceType::CLUSTER_NAME)
+        self.require_administrator_for(caller, "")
+    }
+
+    /// The same, with a purpose for the audit log.
+    ///
+    /// # Errors
+    ///
+    /// The caller is no administrator.
+    pub fn require_administrator_for(&self, caller: &Caller, purpose: &str) -> Result<(), Denied> {
+        if self.is_administrator(caller) {
+            return Ok(());
+        }
+
+        let denied = Denied {
+            principal: caller.principal.clone(),
+            operation: AclOperation::Alter,
+            kind: ResourceType::Cluster,
+            name: ResourceType::CLUSTER_NAME.to_owned(),
+        };
+        self.audit(
+            self.event(AuditKind::Denial, caller, denied.operation.name())
+                .on(denied.kind.name(), &denied.name)
+                .with(purpose),
+        );
+        Err(denied)
     }
 
     /// Charges the caller for bytes that a client of the service itself has moved. Returns how long the caller must pause.

@@ -3,9 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use ottla_security::{
-    AclOperation, AuditEvent, Authorizer, BearerIdentity, Caller, PasswordError, QuotaKind, ResourceType,
+    AclOperation, AuditEvent, Authorizer, BearerIdentity, Caller, PasswordError, Principal, QuotaKind,
+    ResourceType,
 };
+
+/// Stores the outcome of a change. If it is dropped, the outcome is audited as unknown.
+pub type FinishChange = Box<dyn FnOnce(AuditEvent) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// The node that a service runs in. It answers from memory.
 pub trait HostNode: Send + Sync + 'static {
@@ -15,12 +20,22 @@ pub trait HostNode: Send + Sync + 'static {
     /// Whether the cluster has ACLs. Without them, all callers may do everything.
     fn has_authorizer(&self) -> bool;
 
-    /// Checks the password of a user of Kafka or of the directory. It blocks, for a millisecond or more.
+    /// Checks the password of a user of Kafka or of the directory, and returns its canonical name. It blocks, for a millisecond or more.
     ///
     /// # Errors
     ///
     /// Why the user is not admitted.
-    fn check_password(&self, user: &str, password: &str) -> Result<(), PasswordError>;
+    fn check_password(&self, user: &str, password: &str) -> Result<Principal, PasswordError>;
+
+    /// The user, with its canonical name, for a name that an identity provider has proved. It may wait for the directory.
+    ///
+    /// # Errors
+    ///
+    /// The name belongs to the cluster, or the account is disabled.
+    fn identify(&self, user: Principal) -> Result<Principal, String>;
+
+    /// Whether the directory has disabled this user.
+    fn is_disabled(&self, user: &Principal) -> bool;
 
     /// Whether a user who has logged in by a password still exists.
     fn has_user(&self, user: &str) -> bool;
@@ -41,8 +56,14 @@ pub trait HostNode: Send + Sync + 'static {
     /// The ACLs and groups of this moment, for questions about teams and subjects.
     fn authorizer(&self) -> Option<Arc<Authorizer>>;
 
-    /// Takes an event to the node's log and audit trail.
+    /// Takes an event to the node's log and audit log.
     fn audit(&self, event: AuditEvent);
+
+    /// Stores in the cluster that a change begins. After an error, whose text is for the client, the change must not be made.
+    fn begin_change(&self, event: AuditEvent) -> BoxFuture<'_, Result<FinishChange, String>>;
+
+    /// Whether the reads of this topic are audited.
+    fn audits_reads(&self, topic: &str) -> bool;
 
     /// A setting that a topic has of its own.
     fn topic_setting(&self, topic: &str, key: &str) -> Option<String>;

@@ -7,6 +7,7 @@
 //!
 //! The crate never decides what a route of a service needs: that service does.
 
+mod audited_change;
 mod cluster;
 mod context;
 mod followed_topic;
@@ -22,18 +23,20 @@ mod passwords;
 mod peer;
 mod read_access;
 mod regions;
+mod review;
 mod segment_limit;
 mod service_client;
 pub mod testing;
 mod tickets;
 mod topic_identity;
 
+pub use audited_change::AuditedChange;
 pub use cluster::{Cluster, Denied};
 pub use context::ServiceContext;
 pub use followed_topic::{
     FollowedTopic, FollowedTopicConfig, Follower, KeyValue, StartAt, TopicError, TopicEvent,
 };
-pub use host_node::HostNode;
+pub use host_node::{FinishChange, HostNode};
 pub use kafka_login::KafkaLogin;
 pub use login_end::Login;
 pub use logins::{LoginError, LoginRules, Logins, TEAM_HEADER};
@@ -43,11 +46,12 @@ pub use ottla_mirror::origin::{Resume, TopicIdentity, TopicMark};
 pub use ottla_secrets::{Keys, SecretError};
 pub use ottla_security::{
     AclOperation, AuditEvent, AuditKind, Caller, ChangeKind, Principal, QuotaKind, ResourceType,
-    ServiceResource, SubjectVerdict,
+    ServiceResource, SubjectVerdict, Team,
 };
 pub use peer::Peer;
 pub use read_access::{ReadAccess, SharingRule};
 pub use regions::{Regions, ResidencyError, nodes_with_sql};
+pub use review::{ReviewError, review};
 pub use segment_limit::limit_segments;
 pub use service_client::ServiceClient;
 pub use topic_identity::{copied_end, first_own_offset, topic_identity};

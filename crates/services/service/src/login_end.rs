@@ -110,6 +110,9 @@ impl Logins {
                 if matches!(proof, Proof::Password(_) | Proof::User) && !node.has_user(user.name()) {
                     return "the user no longer exists";
                 }
+                if node.is_disabled(user) {
+                    return "the account is disabled";
+                }
                 if let Proof::Password(password) = &proof
                     && node.session_max().is_some_and(|session_max| checked.elapsed() >= session_max)
                 {

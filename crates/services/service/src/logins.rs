@@ -138,7 +138,12 @@ impl Logins {
         }
     }
 
-    fn as_team(&self, Login { caller: user, proof, .. }: Login, team: &str) -> Result<Login, LoginError> {
+    /// The same login as a team of its user.
+    ///
+    /// # Errors
+    ///
+    /// The user may not act as that team.
+    pub fn as_team(&self, Login { caller: user, proof, .. }: Login, team: &str) -> Result<Login, LoginError> {
         let (cluster, team) = (self.cluster(), Principal::group(team));
         if let Err(refusal) = cluster.check_acting(&user.principal, &team) {
             cluster.audit(
@@ -162,13 +167,12 @@ impl Logins {
         password: &str,
         address: IpAddr,
     ) -> Result<Login, LoginError> {
-        let login =
-            || Login::new(Caller::new(Principal::user(user), address), Proof::Password(password.into()));
+        let login = |principal| Login::new(Caller::new(principal, address), Proof::Password(password.into()));
         self.noted(
             "password",
             user,
             address,
-            self.check_password_with_reason(user, password).await.map(|()| login()),
+            self.check_password_with_reason(user, password).await.map(login),
         )
     }
 
@@ -193,14 +197,14 @@ impl Logins {
     }
 
     pub(crate) async fn check_password(&self, user: &str, password: &str) -> Result<(), LoginError> {
-        self.check_password_with_reason(user, password).await.map_err(|(error, _)| error)
+        self.check_password_with_reason(user, password).await.map(drop).map_err(|(error, _)| error)
     }
 
     async fn check_password_with_reason(
         &self,
         user: &str,
         password: &str,
-    ) -> Result<(), (LoginError, String)> {
+    ) -> Result<Principal, (LoginError, String)> {
         let node = self.0.cluster.node().ok_or((LoginError::WrongPassword, String::new()))?;
         self.0.passwords.check(node, user, password).await
     }
@@ -217,7 +221,7 @@ impl Logins {
         Ok(Login::until(Caller::new(identity.principal, address), identity.expires.0))
     }
 
-    /// Takes an attempt to the audit trail. `user` is the name that it claims, and the text of an error its reason.
+    /// Takes an attempt to the audit log. `user` is the name that it claims, and the text of an error its reason.
     fn noted(
         &self,
         way: &str,
@@ -314,7 +318,8 @@ mod tests {
     #[tokio::test]
     async fn each_scheme_names_its_user() {
         let ticket = tickets::issue(&FakeNode::with_acls(&[]), &caller("ann"), tickets::LOCAL);
-        for authorization in [&basic("ann:ann-secret"), "Bearer ann-token", &ticket] {
+        for authorization in [&basic("ann:ann-secret"), &basic("ANN:ann-secret"), "Bearer ann-token", &ticket]
+        {
             assert_eq!(user(ALL, authorization).await.as_deref(), Ok("ann"));
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use aws_lc_rs::hmac;
-use ottla_security::PasswordError;
+use ottla_security::{PasswordError, Principal};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
@@ -27,8 +27,8 @@ const CACHE_MAX: usize = 10_000;
 pub(crate) struct Passwords {
     /// Only keyed hashes of passwords are kept. The key never leaves this process.
     key: hmac::Key,
-    /// When each login was last found right.
-    cache: Mutex<HashMap<Vec<u8>, Instant>>,
+    /// When each login was last found right, with its canonical name.
+    cache: Mutex<HashMap<Vec<u8>, (Instant, Principal)>>,
     places: Semaphore,
 }
 
@@ -45,37 +45,38 @@ impl Passwords {
         node: &Arc<dyn HostNode>,
         user: &str,
         password: &str,
-    ) -> Result<(), (LoginError, String)> {
+    ) -> Result<Principal, (LoginError, String)> {
         let hash =
             hmac::sign(&self.key, format!("{}:{user}{password}", user.len()).as_bytes()).as_ref().to_vec();
         let cache_time = node.session_max().map_or(CACHE_TIME, |session_max| session_max.min(CACHE_TIME));
-        let is_cached = || {
-            self.cache.lock().get(&hash).is_some_and(|checked| checked.elapsed() < cache_time)
-                && node.has_user(user)
+        let cached = || {
+            let (checked, principal) = self.cache.lock().get(&hash).cloned()?;
+            (checked.elapsed() < cache_time && node.has_user(principal.name())).then_some(principal)
         };
-        if is_cached() {
-            return Ok(());
+        if let Some(principal) = cached() {
+            return Ok(principal);
         }
         let _place = timeout(WAIT_MAX, self.places.acquire())
             .await
             .map_err(|_| (LoginError::Busy, LoginError::Busy.to_string()))?;
         // Many requests of one user may have waited together.
-        if is_cached() {
-            return Ok(());
+        if let Some(principal) = cached() {
+            return Ok(principal);
         }
         let (node, user, password) = (Arc::clone(node), user.to_owned(), password.to_owned());
         let checked = tokio::task::spawn_blocking(move || node.check_password(&user, &password)).await;
-        checked.map_err(|error| (LoginError::WrongPassword, error.to_string()))?.map_err(
-            |error| match error {
-                PasswordError::Wrong(reason) => (LoginError::WrongPassword, reason),
-                PasswordError::NoDirectory(reason) => (LoginError::NoDirectory, reason),
-            },
-        )?;
+        let principal =
+            checked.map_err(|error| (LoginError::WrongPassword, error.to_string()))?.map_err(|error| {
+                match error {
+                    PasswordError::Wrong(reason) => (LoginError::WrongPassword, reason),
+                    PasswordError::NoDirectory(reason) => (LoginError::NoDirectory, reason),
+                }
+            })?;
         let mut cache = self.cache.lock();
         if cache.len() >= CACHE_MAX {
             cache.clear();
         }
-        cache.insert(hash, Instant::now());
-        Ok(())
+        cache.insert(hash, (Instant::now(), principal.clone()));
+        Ok(principal)
     }
 }

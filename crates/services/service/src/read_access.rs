@@ -55,7 +55,7 @@ impl SharingRule {
             // Without sharing, the brokers refuse, audit and throttle the caller as they do any client.
             Self::Caller(node, caller) => {
                 let may_read = node.allows(caller, AclOperation::Read, ResourceType::Topic, topic);
-                if may_read && !node.has_fetch_quota(caller, client_id) {
+                if may_read && !node.has_fetch_quota(caller, client_id) && !node.audits_reads(topic) {
                     Sharing::All
                 } else {
                     Sharing::None
@@ -78,9 +78,14 @@ mod tests {
 
     #[test]
     fn caller_shares_only_what_it_may_read_without_a_quota() {
-        let node = Arc::new(FakeNode::with_acls(&["ann READ TOPIC orders", "throttled READ TOPIC orders"]));
+        let node = Arc::new(FakeNode::with_acls(&[
+            "ann READ TOPIC orders",
+            "ann READ TOPIC audited",
+            "throttled READ TOPIC orders",
+        ]));
         let decide = |user, topic| SharingRule::Caller(node.clone(), caller(user)).decide("client", topic);
         assert_eq!(decide("ann", "orders"), Sharing::All);
+        assert_eq!(decide("ann", "audited"), Sharing::None);
         assert_eq!(decide("ann", "salaries"), Sharing::None);
         assert_eq!(decide("throttled", "orders"), Sharing::None);
     }

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use ottla_security::{
     AccessRule, AccessRules, AclOperation, AuditEvent, Authorizer, BearerIdentity, Caller, PasswordError,
     PatternType, Permission, Principal, QuotaKind, ResourceType,
 };
 
-use crate::{Cluster, HostNode, KafkaLogin};
+use crate::{Cluster, FinishChange, HostNode, KafkaLogin};
 
 /// A node where the password of each user is `NAME-secret`, its token is `NAME-token`, and `admin` is a super user. The user
 /// `leaver` is deleted after its login.
@@ -19,6 +20,8 @@ pub struct FakeNode {
     pub settings: Vec<(&'static str, &'static str, &'static str)>,
     /// Hidden from all users.
     pub masks: crate::Masks,
+    /// What it has audited. That includes the reads of the topic `audited`.
+    pub events: Arc<parking_lot::Mutex<Vec<AuditEvent>>>,
 }
 
 /// The user with this name, on another machine.
@@ -61,6 +64,7 @@ impl FakeNode {
             authorizer: authorizer.with_rules(Arc::new(AccessRules::new(acls.iter().map(rule)))),
             settings: Vec::new(),
             masks: crate::Masks::default(),
+            events: Arc::default(),
         }
     }
 
@@ -84,10 +88,19 @@ impl HostNode for FakeNode {
         true
     }
 
-    fn check_password(&self, user: &str, password: &str) -> Result<(), PasswordError> {
-        (password.strip_suffix("-secret") == Some(user))
-            .then_some(())
+    fn check_password(&self, user: &str, password: &str) -> Result<Principal, PasswordError> {
+        let user = user.to_lowercase();
+        (password == format!("{user}-secret"))
+            .then(|| Principal::user(&user))
             .ok_or_else(|| PasswordError::Wrong(String::new()))
+    }
+
+    fn identify(&self, user: Principal) -> Result<Principal, String> {
+        Ok(user)
+    }
+
+    fn is_disabled(&self, _: &Principal) -> bool {
+        false
     }
 
     fn has_user(&self, user: &str) -> bool {
@@ -100,7 +113,7 @@ impl HostNode for FakeNode {
 
     fn user_of_token(&self, token: &str) -> Result<BearerIdentity, String> {
         let principal = Principal::user(token.strip_suffix("-token").ok_or("no token")?);
-        Ok(BearerIdentity { principal, expires: ottla_record::Timestamp(i64::MAX), nonce: None })
+        Ok(BearerIdentity { principal, expires: ottla_record::Timestamp(i64::MAX) })
     }
 
     fn allows(&self, caller: &Caller, operation: AclOperation, kind: ResourceType, name: &str) -> bool {
@@ -112,7 +125,19 @@ impl HostNode for FakeNode {
         Some(Arc::new(self.authorizer.clone()))
     }
 
-    fn audit(&self, _: AuditEvent) {}
+    fn audit(&self, event: AuditEvent) {
+        self.events.lock().push(event);
+    }
+
+    fn begin_change(&self, _: AuditEvent) -> BoxFuture<'_, Result<FinishChange, String>> {
+        let events = Arc::clone(&self.events);
+        let finish: FinishChange = Box::new(move |event| Box::pin(async move { events.lock().push(event) }));
+        Box::pin(async { Ok(finish) })
+    }
+
+    fn audits_reads(&self, topic: &str) -> bool {
+        topic == "audited"
+    }
 
     fn topic_epochs(&self, _: &str) -> Option<(ottla_wire::Uuid, Vec<i32>)> {
         None

@@ -14,9 +14,10 @@ use ottla_connect_core::rest::{
 };
 use ottla_connect_data::topics::{ConfigRecord, TargetState};
 use ottla_http::server::{BodyError, BodyLimits, read_body};
-use ottla_service::{AuditKind, Caller, ChangeKind};
+use ottla_service::Caller;
 use tokio::sync::{Mutex, OnceCell, mpsc, oneshot, watch};
 
+use super::audit::RequestAudit;
 use super::connector_offsets::{ConnectorOffsets, remains};
 use super::copies::Verifications;
 use super::java::Outage;
@@ -78,7 +79,13 @@ async fn respond(
 ) -> Response {
     let user = User { config: &api.worker.config, caller: &caller };
     let (method, uri) = (request.method().clone(), request.uri().clone());
+    let mut audit = Box::new(RequestAudit::new(user, &method, uri.path()));
+    let is_own_route =
+        [REWRITE_SECRETS, HAND_OVER, SNAPSHOTS].iter().any(|route| uri.path().starts_with(route));
+    let begun = if is_own_route { audit.begin(None).await } else { Ok(()) };
+
     let answer = match (&method, uri.path()) {
+        _ if let Err(cause) = begun => Err(Answer::error(503, &cause)),
         (&Method::POST, REWRITE_SECRETS) => api.rewrite_secrets(user).await,
         (&Method::POST, HAND_OVER) => api.hand_over(user),
         (&Method::GET, LEGACY) => {
@@ -91,18 +98,15 @@ async fn respond(
         (&Method::GET, path) if let Some(topic) = path.strip_prefix(TABLES) => {
             super::copies::divergence(&api.worker, user, topic)
         }
-        _ => api.answer(user, request).await,
+        _ => Box::pin(api.answer(user, request, &mut audit)).await,
     };
     let Answer { status, body, location } = answer.unwrap_or_else(|refusal| refusal);
     let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    if let Some(kind) = change_of(&method, uri.path()).filter(|_| status != StatusCode::FORBIDDEN) {
-        let kind = if status.is_success() { AuditKind::Change(kind) } else { AuditKind::FailedChange(kind) };
-        let (cluster, path) =
-            (&user.config.context.cluster, location.as_deref().unwrap_or_else(|| uri.path()));
-        // The settings have passwords.
-        cluster
-            .audit(cluster.event(kind, &caller, method.as_str()).on("CONNECTOR", path).with(status.as_str()));
+    Box::pin(audit.finish(status.as_u16(), location.as_deref())).await;
+    if method == Method::GET && body.as_ref().is_some_and(has_settings) {
+        user.config.context.cluster.note_read(&caller, &user.config.configs().name, &uri.to_string());
     }
+
     let mut headers = HeaderMap::new();
     if let Some(location) = location.and_then(|location| location.parse().ok()) {
         headers.insert(header::LOCATION, location);
@@ -115,15 +119,11 @@ async fn respond(
     }
 }
 
-/// What a request changes, if anything.
-fn change_of(method: &Method, path: &str) -> Option<ChangeKind> {
-    let parts: Vec<_> = path.split('/').filter(|part| !part.is_empty()).collect();
-    match (method, &parts[..]) {
-        (&Method::GET | &Method::HEAD, _) | (_, ["connector-plugins", ..]) => None,
-        (&Method::POST, ["connectors"]) => Some(ChangeKind::Create),
-        (&Method::DELETE, _) => Some(ChangeKind::Delete),
-        _ => Some(ChangeKind::Update),
-    }
+/// Whether a response has the settings of a connector or of its tasks.
+fn has_settings(json: &serde_json::Value) -> bool {
+    let members = json.as_object().into_iter().flat_map(|object| object.values());
+    json.get("connector.class").is_some()
+        || members.chain(json.as_array().into_iter().flatten()).any(has_settings)
 }
 
 fn body_error(error: &BodyError) -> Answer {
@@ -180,7 +180,12 @@ impl Api {
         Ok(Answer::ok(serde_json::json!({"topic": user.config.configs().name, "connectors": connectors})))
     }
 
-    async fn answer(&self, user: User<'_>, request: axum::extract::Request) -> Result<Answer, Answer> {
+    async fn answer(
+        &self,
+        user: User<'_>,
+        request: axum::extract::Request,
+        audit: &mut RequestAudit<'_>,
+    ) -> Result<Answer, Answer> {
         let (head, body) = request.into_parts();
         let body = read_body(body, &BODY_LIMITS).await.map_err(|error| body_error(&error))?;
         let text = |name: HeaderName| head.headers.get(name).and_then(|value| value.to_str().ok());
@@ -215,6 +220,7 @@ impl Api {
             return Err(Answer::error(503, &problem));
         }
         let outcome = self.decide(user, &request).await?;
+        audit.begin(Some(&outcome)).await.map_err(|cause| Answer::error(503, &cause))?;
         self.carry_out(user, outcome, &request).await
     }
 

@@ -11,6 +11,7 @@
 
 #[cfg(feature = "jemalloc")]
 mod arena;
+mod audit;
 mod batches;
 mod checks;
 mod clients;

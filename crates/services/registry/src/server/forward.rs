@@ -81,33 +81,31 @@ impl Change<'_> {
         }
     }
 
-    /// Serializers register the same schema at each start, which the audit trail leaves out.
+    /// Serializers register the same schema at each start, which the audit log leaves out.
     async fn make_as_leader(&self, store: &Store) -> Result<Reply, ApiError> {
-        let is_changed = std::sync::atomic::AtomicBool::new(false);
-        let decide = |state: &crate::core::State| {
-            let decided = api::change(state, self.request, self.rights);
-            decided.inspect(|(records, _)| {
-                is_changed.store(!records.is_empty(), std::sync::atomic::Ordering::Relaxed)
-            })
+        let kind = match self.request.method {
+            api::Method::Post => ChangeKind::Create,
+            api::Method::Delete => ChangeKind::Delete,
+            api::Method::Get | api::Method::Put => ChangeKind::Update,
         };
-        let reply = store.change(decide).await;
-        if is_changed.into_inner() {
-            let kind = match self.request.method {
-                api::Method::Post => ChangeKind::Create,
-                api::Method::Delete => ChangeKind::Delete,
-                api::Method::Get | api::Method::Put => ChangeKind::Update,
-            };
-            let kind = if reply.is_ok() { AuditKind::Change(kind) } else { AuditKind::FailedChange(kind) };
-            let event = self
-                .rights
-                .cluster
-                .event(kind, self.rights.caller, self.method)
+        let cluster = &self.rights.cluster;
+        let mut audited = None;
+        let begin = async {
+            let event = cluster
+                .event(AuditKind::Change(kind), self.rights.caller, self.method)
                 .on("SCHEMA", &self.request.path.join("/"));
-            self.rights
-                .cluster
-                .audit(event.with(reply.as_ref().map_or_else(|error| &error.message, |reply| &reply.body)));
+            audited = Some(cluster.begin_change(event).await.map_err(|cause| ApiError::new(503, cause))?);
+            Ok(())
+        };
+
+        // After an error, the records may be written all the same.
+        let reply =
+            store.change(|state| api::change(state, self.request, self.rights), Box::pin(begin)).await?;
+        if let Some(mut audited) = audited {
+            audited.event = audited.event.with(&reply.body);
+            audited.succeed().await;
         }
-        reply
+        Ok(reply)
     }
 
     async fn forward(&self, store: &Store, url: &str) -> Attempt {

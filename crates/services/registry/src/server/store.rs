@@ -152,10 +152,12 @@ impl Store {
         values.into_iter().map(|(name, value)| (name, Vec::new(), value as f64)).collect()
     }
 
-    /// Decides on a change and writes its records. Returns once they are written and read back.
+    /// Decides on a change and writes its records. Returns once they are written and read back. `before_write` runs only if there
+    /// are records, and can refuse them.
     pub(super) async fn change<T>(
         &self,
         decide: impl FnOnce(&State) -> Result<(Vec<Record>, T), ApiError>,
+        before_write: impl Future<Output = Result<(), ApiError>>,
     ) -> Result<T, ApiError> {
         let _turn = self.turn.lock().await;
         if let Log::Topic { topic, .. } = &self.log {
@@ -167,6 +169,10 @@ impl Store {
             return Err(no_leader());
         }
         let (records, answer) = self.work(decide).await??;
+        if !records.is_empty() {
+            before_write.await?;
+        }
+
         match &self.log {
             Log::Topic { topic, .. } => topic.write(&records).await?,
             Log::Memory => {

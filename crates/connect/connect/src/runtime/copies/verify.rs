@@ -157,7 +157,18 @@ impl Verifications {
         let mut report = report.lock();
         report.asked = Instant::now();
         let running = report.topic.as_ref().map(|topic| json!({"topic": topic, "rows": report.rows}));
-        Ok(Answer::ok(json!({"running": running, "tables": report.tables})))
+
+        let masks = user.config.context.cluster.masks(user.caller);
+        let mut tables = report.tables.clone();
+        for table in tables
+            .iter_mut()
+            .filter(|table| !masks.of(table["topic"].as_str().unwrap_or_default()).is_empty())
+        {
+            // The text of a key does not tell which of its parts is a hidden field.
+            let rows = table.get_mut("named").and_then(Value::as_array_mut);
+            rows.into_iter().flatten().for_each(|row| row["key"] = "[hidden]".into());
+        }
+        Ok(Answer::ok(json!({"running": running, "tables": tables})))
     }
 }
 

@@ -188,6 +188,9 @@ async fn change(context: &ServiceContext, caller: &Caller, name: &str, body: Opt
     let records: Vec<_> = records.iter().map(|(key, value)| (key.as_bytes(), value.as_deref())).collect();
     // Owners need not be allowed to change ACLs, so the node gives the webhook's user its right.
     let admin = cluster.own().admin(&[("client.id", CLIENT_ID)]).map_err(failed)?;
+    let event = cluster.event(AuditKind::Change(kind), caller, "webhook").on("WEBHOOK", name).with(&detail);
+    let audited = cluster.begin_change(event).await.map_err(failed)?;
+
     if let Some(rule) = new_rule.clone() {
         admin.create_acls(&[rule].into()).await.into_values().collect::<Result<(), _>>().map_err(failed)?;
     }
@@ -195,7 +198,6 @@ async fn change(context: &ServiceContext, caller: &Caller, name: &str, body: Opt
     if let Some(rule) = old_rule.filter(|rule| new_rule.as_ref() != Some(rule)) {
         admin.delete_acls(&[rule.into()]).await.map_err(failed)?;
     }
-    cluster
-        .audit(cluster.event(AuditKind::Change(kind), caller, "webhook").on("WEBHOOK", name).with(&detail));
+    audited.succeed().await;
     Ok(json!({}))
 }
