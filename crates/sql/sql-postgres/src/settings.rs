@@ -44,6 +44,8 @@ const REPORTED: usize = 10;
 /// Those of the transaction, and of the session.
 pub(crate) const READ_ONLY: [&str; 2] = ["transaction_read_only", "default_transaction_read_only"];
 
+pub(crate) const ROLE: &str = "role";
+
 /// Settings that clients make up for themselves.
 const OTHERS_MAX: usize = 200;
 
@@ -62,6 +64,7 @@ pub enum TypeRules {
 
 #[derive(Debug, Clone)]
 pub(crate) struct Settings {
+    /// The user of the login.
     pub(crate) user: String,
     /// Any name is accepted, since there is only one database.
     pub(crate) database: String,
@@ -78,7 +81,12 @@ impl Settings {
     }
 
     pub(crate) fn get(&self, name: &str) -> Result<&str> {
-        let value = self.values.get(&name.to_ascii_lowercase()).map(String::as_str).or_else(|| default(name));
+        let value = self
+            .values
+            .get(&name.to_ascii_lowercase())
+            .map(String::as_str)
+            .or_else(|| default(name))
+            .or_else(|| (name == ROLE).then_some("none"));
         value.ok_or_else(|| {
             QueryError::new(code::NO_SETTING, format!("unrecognized configuration parameter \"{name}\""))
         })
@@ -88,6 +96,18 @@ impl Settings {
     pub(crate) fn is_read_only(&self) -> bool {
         let value = READ_ONLY.iter().find_map(|name| self.values.get(*name));
         value.is_some_and(|value| !["off", "false", "no", "0"].contains(&&*value.to_ascii_lowercase()))
+    }
+
+    /// The team of `SET ROLE`. The connection checks that the user may act as it.
+    pub(crate) fn team(&self) -> Option<&str> {
+        self.values
+            .get(ROLE)
+            .map(String::as_str)
+            .filter(|role| !role.eq_ignore_ascii_case("none") && *role != self.user)
+    }
+
+    pub(crate) fn current_user(&self) -> &str {
+        self.team().unwrap_or(&self.user)
     }
 
     pub(crate) fn type_rules(&self) -> TypeRules {
@@ -147,7 +167,7 @@ impl Settings {
             "intervalstyle" | "bytea_output" | "standard_conforming_strings" => {
                 return only(Some(&*lower) == default(&name));
             }
-            "role" | "session_authorization" if lower != "none" && value != self.user => {
+            "session_authorization" if lower != "none" && value != self.user => {
                 return Err(invalid("log in as that user"));
             }
             _ if self.values.len() >= OTHERS_MAX && !self.values.contains_key(&name) => {
@@ -189,9 +209,12 @@ mod tests {
     #[test]
     fn settings_that_change_results_are_followed_or_refused() {
         let mut settings = Settings::new("ann");
-        for (name, value) in
-            [("DateStyle", "German"), ("client_encoding", "LATIN1"), ("role", "bob"), ("timezone", "x")]
-        {
+        for (name, value) in [
+            ("DateStyle", "German"),
+            ("client_encoding", "LATIN1"),
+            ("session_authorization", "bob"),
+            ("timezone", "x"),
+        ] {
             assert_eq!(settings.set(name, value).unwrap_err().code, code::INVALID_SETTING, "{name}");
         }
         settings.set("Statement_Timeout", "1.5s").unwrap();

@@ -274,7 +274,11 @@ impl Statement {
                 Self::Set(READ_ONLY[1].to_owned(), read_only)
             }
             ["set", "transaction", ..] | ["set", "session", "characteristics", ..] => Self::Ignored("SET"),
-            ["set", "session", "authorization", user] => set(&["role", user])?,
+            // Pools of connections reset the role in this way.
+            ["set", "session", "authorization", "default"]
+            | ["reset", "session", "authorization"]
+            | ["reset", "session_authorization"] => Self::Set(crate::settings::ROLE.to_owned(), None),
+            ["set", "session", "authorization", user] => set(&["session_authorization", "=", user])?,
             ["set", "local", ref rest @ ..] => Self::Local(Box::new(set(rest)?)),
             ["set", "session", ref rest @ ..] | ["set", ref rest @ ..] => set(rest)?,
             ["reset", "all"] => Self::ResetAll,

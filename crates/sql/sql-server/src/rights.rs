@@ -4,8 +4,11 @@
 //! caller. But they never see the catalogue, the stores or the models, and a query has grants that its owner must not use otherwise.
 
 use ottla_service::AclOperation::{Create, Describe, Read, Write};
-use ottla_service::{AclOperation, Caller, Cluster, Denied, Principal, ResourceType};
-use ottla_sql::parser::ast::{Asserted, Explained, IfTaken, Name, Query, Statement};
+use ottla_service::{
+    AclOperation, AuditEvent, AuditKind, Caller, ChangeKind, Cluster, Denied, Principal, ResourceType, Team,
+};
+use ottla_sql::models::Definition;
+use ottla_sql::parser::ast::{Asserted, CreateModel, Explained, IfTaken, Name, Query, Statement};
 use ottla_sql::plan::{Catalogue, Origin, PersistentQuery, Plan, Source, With};
 use ottla_sql::predictions::bind;
 
@@ -31,6 +34,14 @@ pub(crate) enum Forbidden {
     Masked(String),
     #[error("{0}")]
     Token(String),
+    #[error("the new owner must be you or one of your teams; only an administrator can choose {0}")]
+    NewOwner(Principal),
+    #[error("it belongs to {0}; only an administrator can give it to a single user")]
+    OfTeam(Principal),
+    #[error(
+        "{0} cannot own it: check that name, and that it may read the sources, write the result and use the models"
+    )]
+    UnfitOwner(Principal),
 }
 
 /// What a query uses of its user's rights, for as long as it runs.
@@ -88,10 +99,12 @@ impl Rights {
                 let Some(topic) = With::new(&create.properties).ok().and_then(|with| with.topic) else {
                     return Ok(());
                 };
+                self.check_prefix(&create.name.text, Some(&topic))?;
                 let only_writes = !create.is_source && self.may_write(&topic);
                 self.require_topic(if only_writes { Write } else { Read }, &topic)
             }
             Statement::CreateAs(create) => {
+                self.check_prefix(&create.name.text, None)?;
                 self.check_replacement(catalogue, &create.name, create.if_taken)?;
                 self.cluster.check_lasting(&self.caller).map_err(Forbidden::Token)?;
                 self.check_query(catalogue, &create.query, Read)
@@ -118,6 +131,7 @@ impl Rights {
                     .all_queries()
                     .try_for_each(|query| self.require_owner(Some(&query.origin), "one of the queries")),
             },
+            Statement::CreateModel(create) if self.may_create_model(create) => Ok(()),
             Statement::CreateType { .. }
             | Statement::DropType { .. }
             | Statement::CreateModel(_)
@@ -237,14 +251,101 @@ impl Rights {
         if origin.is_some_and(|origin| self.cluster.is_owner(&self.caller, &origin.owner.principal)) {
             return Ok(());
         }
-        let required = self.cluster.require_administrator(&self.caller);
+        let required = self.cluster.require_administrator_for(&self.caller, &format!("to change {what}"));
         required.map_err(|denied| Forbidden::NotOwner { what: what.to_owned(), denied })
     }
 
-    /// Takes a statement that has changed the catalogue or a query to the audit trail.
-    pub(crate) fn note_change(&self, kind: ottla_service::ChangeKind, what: &str, detail: &str) {
-        let event = self.cluster.event(ottla_service::AuditKind::Change(kind), &self.caller, "statement");
-        self.cluster.audit(event.on("SQL", what).with(detail));
+    /// Checks `OWNER TO`. The new owner has not asked for anything, so the audit log gets no denial in its name.
+    pub(crate) fn check_handover(
+        &self,
+        old: &Principal,
+        new: &Caller,
+        needs: &Needs,
+    ) -> Result<(), Forbidden> {
+        if old.is_group() && !new.principal.is_group() && !self.cluster.is_administrator(&self.caller) {
+            return Err(Forbidden::OfTeam(old.clone()));
+        }
+
+        Self::new(&self.cluster, new)
+            .meets(needs)
+            .then_some(())
+            .ok_or_else(|| Forbidden::UnfitOwner(new.principal.clone()))
+    }
+
+    /// The audit event of a statement that changes the catalogue or a query.
+    pub(crate) fn change_event(&self, kind: ChangeKind, what: &str, detail: &str) -> AuditEvent {
+        self.cluster.event(AuditKind::Change(kind), &self.caller, "statement").on("SQL", what).with(detail)
+    }
+
+    /// The owner of a new view. It runs without the groups of the caller's token, so if it needs those, it belongs to the team
+    /// whose ACL lets the caller write its topic.
+    pub(crate) fn view_owner(&self, name: &str, needs: &Needs) -> Result<Caller, Forbidden> {
+        let Caller { principal, address, .. } = &self.caller;
+        let can_run =
+            |owner: &Principal| Self::new(&self.cluster, &Caller::new(owner.clone(), *address)).meets(needs);
+        let Some(authorizer) =
+            self.cluster.authorizer().filter(|_| !can_run(&principal.clone().with_groups([""; 0])))
+        else {
+            return Ok(self.caller.clone());
+        };
+
+        let acl = authorizer.explain(principal, *address, Write, ResourceType::Topic, name).acl;
+        let team = acl.and_then(|acl| Principal::group_name(&acl.principal).map(Principal::group));
+        match team.filter(|team| self.cluster.is_owner(&self.caller, team) && can_run(team)) {
+            Some(team) => {
+                Ok(Caller { member: Some(principal.as_str().into()), ..Caller::new(team, *address) })
+            }
+            None => Err(Forbidden::Token(format!(
+                "the view needs groups in the token of {principal}, and would outlive that token: let a team own it, with SET ROLE or --team"
+            ))),
+        }
+    }
+
+    /// The owner that `OWNER TO` names: a team, or else a user. Only administrators give away what they could not act as.
+    pub(crate) fn new_owner(&self, name: &str) -> Result<Caller, Forbidden> {
+        let team = Principal::group(name);
+        let rules = self.cluster.authorizer().and_then(|authorizer| authorizer.rules().cloned());
+        let owner = match name.split_once(':') {
+            _ if ["current_user", "current_role"].contains(&name) => {
+                self.caller.principal.clone().with_groups([""; 0])
+            }
+            Some((kind @ (Principal::USER | Principal::GROUP), name)) => Principal::new(kind, name),
+            _ if rules.is_some_and(|rules| rules.principals().any(|known| known == team.as_str())) => team,
+            _ => Principal::user(name),
+        };
+
+        if !self.manages(&owner) {
+            return Err(Forbidden::NewOwner(owner));
+        }
+        if !owner.is_group() {
+            self.cluster.check_lasting(&self.caller).map_err(Forbidden::Token)?;
+        }
+        Ok(Caller::new(owner, self.caller.address))
+    }
+
+    /// The topics among these of which any user has fields hidden.
+    pub(crate) fn masked_topics<'a>(&self, topics: &'a [String]) -> impl Iterator<Item = &'a String> {
+        let masks = self.cluster.masks(&Caller::new(Principal::user(""), self.caller.address));
+        topics.iter().filter(move |topic| !masks.of(topic).is_empty())
+    }
+
+    /// Queries find a stream by its name in any case, so one in the prefix of another team would stand in for that team's topic.
+    fn check_prefix(&self, name: &str, topic: Option<&str>) -> Result<(), Forbidden> {
+        let Some(rules) = self.cluster.authorizer().and_then(|authorizer| authorizer.rules().cloned()) else {
+            return Ok(());
+        };
+
+        for prefix in Team::all(rules.iter()).into_values().flat_map(|team| team.prefixes) {
+            if let Some((_, rest)) =
+                name.split_at_checked(prefix.len()).filter(|(start, _)| start.eq_ignore_ascii_case(&prefix))
+            {
+                let shadowed = format!("{prefix}{}", rest.to_lowercase());
+                if topic.is_none_or(|topic| !topic.eq_ignore_ascii_case(&shadowed)) {
+                    self.require_topic(Write, &shadowed)?;
+                }
+            }
+        }
+        Ok(())
     }
 
     pub(crate) fn require_administrator(&self) -> Result<(), Forbidden> {
@@ -321,6 +422,16 @@ impl Rights {
 
     pub(crate) fn may_write(&self, topic: &str) -> bool {
         self.allows(Write, topic)
+    }
+
+    /// Whether an ACL for the model's name lets the caller create it. Only a local model from the hub qualifies: others can name the
+    /// files and keys of the nodes, and a replacement changes the queries of other users.
+    fn may_create_model(&self, create: &CreateModel) -> bool {
+        let group = format!("{MODEL_GROUP_PREFIX}{}", create.name.text);
+
+        create.if_taken != IfTaken::Replace
+            && Definition::read(&create.name, &create.properties).is_ok_and(|model| model.is_from_hub())
+            && self.cluster.allows(&self.caller, AclOperation::AlterConfigs, ResourceType::Group, &group)
     }
 
     /// Whether the caller may send rows to a model, and see its definition.
@@ -555,5 +666,92 @@ pub(crate) mod tests {
         let may = |acl| rights("ann", &[acl]).require_creation("new").is_ok();
         let acls = ["ann CREATE TOPIC new", "ann CREATE CLUSTER kafka-cluster", "ann WRITE TOPIC new"];
         assert_eq!(acls.map(may), [true, true, false]);
+    }
+
+    const TEAM: [&str; 5] = [
+        "Group:pay ALL TOPIC pay.*",
+        "Group:pay ALL GROUP pay.*",
+        "Group:pay ALL TRANSACTIONAL_ID pay.*",
+        "Group:pay ALL TOPIC subject:pay.*",
+        "ann READ USER Group:pay",
+    ];
+
+    #[test]
+    fn view_that_needs_the_groups_of_a_token_belongs_to_their_team() {
+        let cluster = FakeNode::with_acls(&[&TEAM[..], &["bob READ TOPIC own"]].concat()).cluster();
+        let owner = |user, source: &str| {
+            let caller = Caller { principal: Principal::user(user).with_groups(["pay"]), ..caller(user) };
+            let needs = Needs {
+                reads: vec![source.to_owned()],
+                writes: vec!["pay.sum".to_owned()],
+                ..Needs::default()
+            };
+            Rights::new(&cluster, &caller)
+                .view_owner("pay.sum", &needs)
+                .ok()
+                .map(|owner| owner.principal.to_string())
+        };
+
+        assert_eq!(owner("ann", "pay.in").as_deref(), Some("User:ann"));
+        assert_eq!(owner("bob", "pay.in").as_deref(), Some("Group:pay"));
+        assert_eq!(owner("bob", "own"), None);
+    }
+
+    #[test]
+    fn only_administrators_choose_any_owner() {
+        let cases = [
+            ("ann", "pay"),
+            ("ann", "current_user"),
+            ("admin", "bob"),
+            ("bob", "pay"),
+            ("ann", "User:admin"),
+        ];
+
+        let owners = cases.map(|(user, name)| {
+            rights(user, &TEAM).new_owner(name).map(|owner| owner.principal.to_string()).unwrap_or_default()
+        });
+
+        assert_eq!(owners, ["Group:pay", "User:ann", "User:bob", "", ""]);
+    }
+
+    #[test]
+    fn stream_cannot_take_a_name_of_another_team() {
+        let acls = [&TEAM[..], &["* READ TOPIC *"]].concat();
+        let may = |user, topic| {
+            check(user, &acls, &format!("CREATE STREAM `PAY.in` (a INT) WITH (KAFKA_TOPIC='{topic}');"))
+                .is_ok()
+        };
+
+        assert_eq!([may("ann", "other"), may("bob", "pay.in"), may("bob", "other")], [true, true, false]);
+    }
+
+    #[test]
+    fn acl_for_a_model_name_allows_only_new_models_from_the_hub() {
+        let acls = [
+            "ann ALL GROUP _confluent-ksql-default_model_PAY_*",
+            "ann READ GROUP _confluent-ksql-default_model_M",
+        ];
+        let may = |text: &str| check("ann", &acls, text).is_ok();
+
+        assert!(may("CREATE MODEL pay_m WITH (PROVIDER='local', MODEL='a/b');"));
+        for refused in [
+            "CREATE MODEL m WITH (PROVIDER='local', MODEL='a/b');",
+            "CREATE MODEL pay_m WITH (PROVIDER='local', MODEL='/srv/b');",
+            "CREATE MODEL pay_m WITH (PROVIDER='openai', MODEL='b');",
+            "CREATE OR REPLACE MODEL pay_m WITH (PROVIDER='local', MODEL='a/b');",
+        ] {
+            assert!(!may(refused), "{refused}");
+        }
+    }
+
+    #[test]
+    fn member_cannot_take_a_view_from_its_team() {
+        let may = |user| {
+            rights(user, &TEAM)
+                .check_handover(&Principal::group("pay"), &caller("ann"), &Needs::default())
+                .is_ok()
+        };
+
+        assert_eq!(["ann", "admin"].map(may), [false, true]);
     }
 }

@@ -212,6 +212,7 @@ impl Binder<'_> {
             return match self.unqualified(name)? {
                 Some(value) => Ok(value),
                 None if self.table_named(parts).is_some() => self.row_of(parts),
+                None if folded(name) == "current_role" => self.context.apply("current_role", Vec::new()),
                 None if folded(name) == "current_schema" => self.context.apply("current_schema", Vec::new()),
                 None => self.no_column(parts),
             };

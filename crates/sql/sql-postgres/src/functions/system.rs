@@ -19,7 +19,8 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     ("version() text", |_, _| {
         text(format!("PostgreSQL {SERVER_VERSION} (Ottla {})", env!("CARGO_PKG_VERSION")))
     }),
-    ("current_user|session_user|current_role|user() text", |_, context| text(context.settings.user.clone())),
+    ("current_user|current_role|user() text", |_, context| text(context.settings.current_user().to_owned())),
+    ("session_user() text", |_, context| text(context.settings.user.clone())),
     ("pg_get_userbyid(int) text", |_, context| text(context.settings.user.clone())),
     ("current_database|current_catalog() text", |_, context| text(context.settings.database.clone())),
     ("current_schema() text", |_, _| text("public")),

@@ -9,7 +9,7 @@ use super::connection::{Connection, Portal};
 use crate::answer::Answer;
 use crate::dialect::Parameter;
 use crate::error::Result;
-use crate::settings::READ_ONLY;
+use crate::settings::{READ_ONLY, ROLE};
 use crate::statement::Statement;
 
 impl Connection<'_> {
@@ -21,6 +21,7 @@ impl Connection<'_> {
     ) -> Result<&'static str> {
         Ok(match command {
             Statement::Set(name, value) => {
+                self.check_role(&name, value.as_deref())?;
                 let committed = self.later_settings.iter_mut().map(|[_, committed]| committed);
                 for settings in committed.chain([&mut self.session.settings]) {
                     settings.change(&name, value.as_deref(), &self.first_settings)?;
@@ -29,12 +30,15 @@ impl Connection<'_> {
             }
             Statement::Local(set) => {
                 if let (Statement::Set(name, value), Some(_)) = (*set, &self.later_settings) {
+                    self.check_role(&name, value.as_deref())?;
                     self.session.settings.change(&name, value.as_deref(), &self.first_settings)?;
                 }
                 "SET"
             }
             Statement::ResetAll => {
-                self.session.settings = self.first_settings.clone();
+                // As in PostgreSQL, the role stays.
+                let before = std::mem::replace(&mut self.session.settings, self.first_settings.clone());
+                self.session.settings.set(ROLE, before.get(ROLE)?)?;
                 "RESET"
             }
             Statement::Begin { wants_snapshot, read_only } => {
@@ -55,7 +59,8 @@ impl Connection<'_> {
                 let views = std::mem::take(&mut self.pending_views);
                 let made = if tag == "COMMIT" { self.make_views(views).await } else { Ok(()) };
                 if let Some([rolled_back, committed]) = self.later_settings.take() {
-                    self.session.settings = if tag == "COMMIT" { committed } else { rolled_back };
+                    self.session.settings =
+                        if tag == "COMMIT" && made.is_ok() { committed } else { rolled_back };
                 }
                 made.map(|()| tag)?
             }
@@ -88,6 +93,7 @@ impl Connection<'_> {
                 if removed.is_some() { "DEALLOCATE" } else { "DEALLOCATE ALL" }
             }
             Statement::DiscardAll => {
+                self.check_role(ROLE, None)?;
                 self.session.settings = self.first_settings.clone();
                 self.statements.clear();
                 self.portals.clear();

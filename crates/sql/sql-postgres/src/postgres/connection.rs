@@ -14,9 +14,10 @@ use pgwire::messages::extendedquery::{
 use pgwire::messages::response::{CommandComplete, EmptyQueryResponse, ReadyForQuery, TransactionStatus};
 use pgwire::messages::startup::{BackendKeyData, ParameterStatus, SecretKey};
 use pgwire::messages::{PgWireBackendMessage as Backend, PgWireFrontendMessage as Frontend};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, mpsc};
 
 use super::login::Admitted;
+use super::role::Role;
 use super::socket::{MESSAGE_BYTES_MAX, Socket};
 use super::{QueryService, binary};
 use crate::answer::{Answer, AnswerColumn, Rows};
@@ -39,7 +40,8 @@ const PORTALS_MAX: usize = 50;
 const CURSORS_MAX: usize = 8;
 
 pub(super) struct Connection<'a> {
-    service: &'a QueryService,
+    pub(super) service: &'a QueryService,
+    pub(super) role: Role,
     pub(super) socket: Socket,
     pub(super) session: Session,
     /// The settings after the login.
@@ -85,7 +87,11 @@ pub(super) struct Portal {
 }
 
 impl<'a> Connection<'a> {
-    pub(super) fn new(service: &'a QueryService, Admitted { mut socket, session, .. }: Admitted) -> Self {
+    pub(super) fn new(
+        service: &'a QueryService,
+        Admitted { mut socket, session, .. }: Admitted,
+        role: Role,
+    ) -> Self {
         socket.stalls = Some(StallWatch::new(service.row_pressure()));
 
         let random = || i32::from_str_radix(&ottla_service::random_text::<4>()[1..], 16).unwrap_or_default();
@@ -93,6 +99,7 @@ impl<'a> Connection<'a> {
         service.0.cancels.lock().insert(key, Arc::clone(&cancel));
         Self {
             service,
+            role,
             socket,
             first_settings: session.settings.clone(),
             session,
@@ -110,10 +117,10 @@ impl<'a> Connection<'a> {
     }
 
     /// Serves the client until it leaves, or its login ends.
-    pub(super) async fn run_until(mut self, ended: impl Future<Output = &'static str>) -> io::Result<()> {
+    pub(super) async fn run_until(mut self, mut ended: mpsc::Receiver<&'static str>) -> io::Result<()> {
         let cause = tokio::select! {
             served = Box::pin(self.run()) => return served,
-            cause = ended => cause,
+            Some(cause) = ended.recv() => cause,
         };
         self.socket
             .send_error("FATAL", &QueryError::new(code::LOGIN, format!("the login has ended: {cause}")));
@@ -121,6 +128,11 @@ impl<'a> Connection<'a> {
     }
 
     async fn run(&mut self) -> io::Result<()> {
+        if let Err(error) = self.follow_role() {
+            self.socket.send_error("FATAL", &error);
+            return self.socket.flush().await;
+        }
+
         self.socket
             .send(Backend::BackendKeyData(BackendKeyData::new(self.key.0, SecretKey::I32(self.key.1))));
         self.ready().await?;
@@ -423,7 +435,11 @@ impl<'a> Connection<'a> {
                 let insert = Insert { parameters: portal.parameters.clone(), ..insert.clone() };
                 format!("INSERT 0 {}", Box::pin(self.insert(insert)).await?)
             }
-            Some(command) => Box::pin(self.command(command, portal.parameters.clone())).await?.to_owned(),
+            Some(command) => {
+                // A COMMIT that fails also ends its local role.
+                let tag = Box::pin(self.command(command, portal.parameters.clone())).await;
+                self.follow_role().and(tag)?.to_owned()
+            }
         };
         self.socket.send(Backend::CommandComplete(CommandComplete::new(tag)));
         Ok(())

@@ -8,6 +8,7 @@ mod commands;
 mod connection;
 mod copy;
 mod login;
+mod role;
 mod socket;
 mod views;
 
@@ -165,8 +166,8 @@ impl QueryService {
     async fn serve(self, stream: Stream, address: SocketAddr) {
         let served = async {
             let Some(admitted) = Box::pin(login::admit(&self, stream, address)).await? else { return Ok(()) };
-            let ended = self.0.context.logins.ended(&admitted.login);
-            Box::pin(Connection::new(&self, admitted).run_until(ended)).await
+            let (role, ended) = role::Role::new(&self.0.context.logins, &admitted.login);
+            Box::pin(Connection::new(&self, admitted, role).run_until(ended)).await
         };
         if let Err::<(), io::Error>(error) = served.await {
             tracing::debug!(%address, %error, "a connection for queries has ended");

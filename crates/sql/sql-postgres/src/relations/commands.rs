@@ -58,6 +58,9 @@ impl Planner {
                 "drop",
                 json!({ "names": names, "ifExists": if_exists, "cascade": cascades, "alerts": true }),
             ),
+            RelationStatement::Owner { name, owner, .. } => {
+                ("changeOwner", json!({ "name": name, "owner": owner }))
+            }
             RelationStatement::Rename { from, to, swaps } => {
                 ("rename", json!({ "name": from, "to": to, "swap": swaps }))
             }

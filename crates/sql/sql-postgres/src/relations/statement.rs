@@ -22,6 +22,12 @@ pub(crate) enum RelationStatement {
         to: String,
         swaps: bool,
     },
+    /// `ALTER … OWNER TO`, also of a materialized view.
+    Owner {
+        tag: &'static str,
+        name: String,
+        owner: String,
+    },
     Insert(Insert),
     /// `CREATE MODEL` or `DROP MODEL`, whose text the SQL server reads.
     Model {
@@ -80,6 +86,21 @@ impl RelationStatement {
             return Some(Ok(Self::DropAlerts { names, if_exists, cascades }));
         }
 
+        if let ["alter", ref object @ .., "owner", "to", owner] = *all {
+            let (tag, mut rest) = match object {
+                ["materialized", "view", rest @ ..] => ("ALTER MATERIALIZED VIEW", rest),
+                ["view", rest @ ..] => ("ALTER VIEW", rest),
+                ["table", rest @ ..] => ("ALTER TABLE", rest),
+                ["source", rest @ ..] => ("ALTER SOURCE", rest),
+                ["alert", rest @ ..] => ("ALTER ALERT", rest),
+                _ => return None,
+            };
+            let name = name(&mut rest)
+                .filter(|_| rest.is_empty())
+                .ok_or_else(|| usage(&format!("{tag} name OWNER TO team")));
+            return Some(name.map(|name| Self::Owner { tag, name, owner: owner.to_owned() }));
+        }
+
         let replaces = verb == "create" && skips(&mut words, &["or", "replace"]);
         if ["create", "drop"].contains(&verb) && skips(&mut words, &["model"]) {
             return Some(Ok(Self::Model { text: text(0..all.len()), drops: verb == "drop" }));
@@ -118,6 +139,7 @@ impl RelationStatement {
             Self::Drop { kind, .. } => ["DROP SOURCE", "DROP TABLE", "DROP VIEW"][*kind as usize],
             Self::DropAlerts { .. } => "DROP ALERT",
             Self::Rename { .. } => "ALTER VIEW",
+            Self::Owner { tag, .. } => tag,
             Self::Insert(_) => "INSERT",
             Self::Model { drops: true, .. } => "DROP MODEL",
             Self::Model { .. } => "CREATE MODEL",
@@ -153,6 +175,7 @@ impl RelationStatement {
                 if *swaps { "SWAP WITH" } else { "RENAME TO" },
                 quoted(to)
             ),
+            Self::Owner { tag, name, owner } => format!("{tag} {} OWNER TO {}", quoted(name), quoted(owner)),
             Self::Insert(Insert { text, .. }) | Self::Model { text, .. } => text.clone(),
         }
     }
@@ -197,5 +220,14 @@ mod tests {
                 "{question:?}"
             );
         }
+    }
+
+    #[test]
+    fn change_of_owner_is_written_as_it_is_read() {
+        let words = ["alter", "materialized", "view", "pay", ".", "sum", "owner", "to", "User:Ann"];
+
+        let statement = RelationStatement::read(&words, &|_| String::new()).unwrap().unwrap();
+
+        assert_eq!(statement.text(), r#"ALTER MATERIALIZED VIEW "pay.sum" OWNER TO "User:Ann""#);
     }
 }

@@ -95,6 +95,10 @@ fn relation_changes(mut statements: &[ViewStatement]) -> Vec<ViewChange> {
 }
 
 impl PendingViews {
+    pub(crate) const fn has_savepoints(&self) -> bool {
+        !self.savepoints.is_empty()
+    }
+
     pub(crate) fn add(&mut self, statement: ViewStatement) {
         self.statements.push(statement);
     }
@@ -127,6 +131,10 @@ impl PendingViews {
         self.statements.iter().any(|statement| {
             matches!(statement, ViewStatement::Relation(RelationStatement::Model { drops: false, .. }))
         })
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.statements.is_empty()
     }
 
     pub(crate) const fn has_records(&self) -> bool {

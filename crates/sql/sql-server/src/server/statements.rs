@@ -190,7 +190,7 @@ async fn run_command(
         return Ok(entities::nothing_to_do(&command.statement));
     };
     warnings.extend(change_kafka(engine, rights, kafka_change, &command.properties).await?);
-    writer.write(&key, &command).await?;
+
     let kind = match statement {
         Statement::CreateSource(_)
         | Statement::CreateAs(_)
@@ -203,11 +203,15 @@ async fn run_command(
         _ => ChangeKind::Update,
     };
     // The statement of a model may have the key of its provider.
-    rights.note_change(
-        kind,
-        &key.to_string(),
-        if matches!(statement, Statement::CreateModel(_)) { "" } else { &command.statement },
-    );
+    let detail = if matches!(statement, Statement::CreateModel(_)) { "" } else { &command.statement };
+    let audited = engine
+        .cluster()
+        .begin_change(rights.change_event(kind, &key.to_string(), detail))
+        .await
+        .map_err(ApiError::failed)?;
+    writer.write(&key, &command).await?;
+    audited.succeed().await;
+
     if !engine.until_applied(offset + 1, COMMAND_TIMEOUT).await {
         return Ok(entities::command_status(&command.statement, &key, offset, None, &warnings));
     }

@@ -171,7 +171,8 @@ impl Job {
 
     /// Checks the rights of the owner. That takes no request, but is still too slow for each record.
     pub(super) fn check_rights(&self) -> Result<(), Forbidden> {
-        self.owner.require_needs(&self.needs)
+        // A successful check is not a read for the audit log.
+        if self.owner.meets(&self.needs) { Ok(()) } else { self.owner.require_needs(&self.needs) }
     }
 
     /// Loads the files of `ML_PREDICT`. After a start, all stored statements must have run, since one may replace a file.

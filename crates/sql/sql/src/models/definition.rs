@@ -120,6 +120,11 @@ impl Definition {
         self.model.starts_with('/')
     }
 
+    /// Whether it is a local model that the servers fetch.
+    pub fn is_from_hub(&self) -> bool {
+        self.provider == Provider::Local && !self.is_folder()
+    }
+
     /// Reads the properties of a statement.
     pub fn read(name: &Name, properties: &Properties) -> Result<Self> {
         let text = |wanted: &str| {

@@ -96,6 +96,11 @@ pub(in crate::server) enum ViewCommand {
     Drop {
         name: String,
     },
+    /// The builds of the view continue for another owner.
+    Owner {
+        name: String,
+        owner: Caller,
+    },
     CreateIndex {
         view: String,
         index: Index,
@@ -301,6 +306,37 @@ impl Build {
         Some(engine.running.lock().get(&self.id)?.runners.job().0)
     }
 
+    /// Stops the build, and starts it for another owner as a restart of the server would.
+    async fn restarted_for(&self, engine: &Engine, owner: &Caller, predecessor: Weak<ViewJob>) -> Arc<Self> {
+        engine.suspend(&self.id).await;
+        if let Some(query) = engine.catalogue.lock().queries.get_mut(&self.id) {
+            query.origin.owner = owner.clone();
+        }
+
+        let build = Self::new(
+            engine,
+            &self.id,
+            (self.definition().clone(), self.job.tasks),
+            owner,
+            self.starts.clone(),
+        );
+        *build.job.turn.lock() = self.job.turn.lock().clone();
+        *build.job.predecessor.lock() = predecessor;
+        *build.job.erased.lock() = self.job.erased.lock().clone();
+        for (new, old) in [
+            (&build.job.is_outdated, &self.job.is_outdated),
+            (&build.job.is_being_erased, &self.job.is_being_erased),
+            (&build.has_lost_successor, &self.has_lost_successor),
+        ] {
+            new.store(old.load(Ordering::Relaxed), Ordering::Relaxed);
+        }
+
+        if let Err(error) = build.start(engine).await {
+            tracing::warn!(view = self.definition().name, error, "a materialized view cannot start");
+        }
+        Arc::new(build)
+    }
+
     async fn start(&self, engine: &Engine) -> Result<(), String> {
         let Definition { name, query, .. } = self.definition();
         let command = Command {
@@ -329,6 +365,9 @@ impl ViewCommand {
             Self::Relations { removed, added } => {
                 json!({ "action": "relations", "removed": removed, "added": added.iter().map(Declared::to_json).collect::<Value>() })
             }
+            Self::Owner { name, owner } => {
+                json!({ "action": "owner", "name": name, "owner": owner.to_string() })
+            }
             Self::Drop { name } => json!({ "action": "drop", "name": name }),
             Self::CreateIndex { view, index } => {
                 json!({ "action": "createIndex", "name": view, "index": index.name, "columns": index.columns })
@@ -356,6 +395,7 @@ impl ViewCommand {
                 removed: serde_json::from_value(view["removed"].clone()).ok()?,
                 added: view["added"].as_array()?.iter().map(Declared::from_json).collect::<Option<_>>()?,
             },
+            "owner" => Self::Owner { name: text("name")?, owner: text("owner")?.parse().ok()? },
             "drop" => Self::Drop { name: text("name")? },
             "createIndex" => Self::CreateIndex {
                 view: text("name")?,
@@ -374,6 +414,8 @@ impl ViewCommand {
         let ended = match self {
             Self::Build { id, definition, tasks, owner, starts } => {
                 let (name, old) = (definition.name.clone(), views.get(&definition.name));
+                // The owner may have changed while the replacement was prepared.
+                let owner = old.as_ref().map_or(owner, |old| old.current.origin.owner.clone());
                 let build = Arc::new(Build::new(engine, &id, (*definition, tasks), &owner, starts));
                 *build.job.turn.lock() = if old.is_some() { Turn::Later } else { Turn::Now };
                 *build.job.predecessor.lock() =
@@ -420,6 +462,17 @@ impl ViewCommand {
                     view.current.job.is_being_erased.store(false, Ordering::Relaxed);
                 })
             })),
+            Self::Owner { name, owner } => {
+                let Some(mut view) = views.get(&name) else { return };
+                view.current = Box::pin(view.current.restarted_for(engine, &owner, Weak::new())).await;
+                if let Some(next) = &mut view.next {
+                    *next =
+                        Box::pin(next.restarted_for(engine, &owner, Arc::downgrade(&view.current.job))).await;
+                }
+                views.all.lock().insert(name, view);
+                views.indexes_changed.notify_one();
+                Vec::new()
+            }
             Self::Drop { name } => {
                 views.all.lock().remove(&name).iter().flat_map(View::builds).cloned().collect()
             }

@@ -8,7 +8,7 @@ use ottla_sql_state::views::{Scan, Shape};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::statements::{invalid, write};
+use super::statements::{audited, invalid, write};
 use super::{EXISTS, NO_INDEX, View, ViewCommand, lookups, seen};
 use crate::rights::Rights;
 use crate::server::engine::Engine;
@@ -132,10 +132,10 @@ pub(super) async fn create(
         }
         _ => Ok(true),
     };
-    write(engine, &ViewCommand::CreateIndex { view: view.name().to_owned(), index: index.clone() }, &is_due)
-        .await?;
+    let command = ViewCommand::CreateIndex { view: view.name().to_owned(), index: index.clone() };
     let detail = format!("{} ({})", index.name, index.columns.join(", "));
-    rights.note_change(ChangeKind::Create, &format!("view/`{}`/index", view.name()), &detail);
+    let event = rights.change_event(ChangeKind::Create, &format!("view/`{}`/index", view.name()), &detail);
+    audited(engine, event, Box::pin(write(engine, &command, &is_due))).await?;
 
     let is_late = body["concurrently"] != true && !until_built(engine, rights, view.name(), &index).await;
     let warning = is_late.then_some(
@@ -201,9 +201,9 @@ pub(super) async fn remove(engine: &Engine, rights: &Rights, body: &Value) -> Re
             rights.require_owner(Some(&now.current.origin), &view)?;
             Ok(true)
         };
-        write(engine, &ViewCommand::DropIndex { view: view.clone(), index: index.to_owned() }, &is_due)
-            .await?;
-        rights.note_change(ChangeKind::Delete, &format!("view/`{view}`/index"), index);
+        let command = ViewCommand::DropIndex { view: view.clone(), index: index.to_owned() };
+        let event = rights.change_event(ChangeKind::Delete, &format!("view/`{view}`/index"), index);
+        audited(engine, event, Box::pin(write(engine, &command, &is_due))).await?;
     }
     Ok(json!({ "warnings": warnings }))
 }

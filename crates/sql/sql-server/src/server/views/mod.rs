@@ -67,7 +67,7 @@ pub(super) async fn respond(
         "list" => Ok(list(engine, rights, body["states"] == true).await),
         "describe" => describe(engine, rights, &seen(engine, rights, name)?).await,
         "create" | "drop" | "createIndex" | "dropIndex" | "declare" | "undeclare" | "rename"
-        | "changeModel" => {
+        | "changeModel" | "changeOwner" => {
             // A connection that closes must not end it half way.
             let engine = Arc::clone(engine);
             let rights = rights.clone();
@@ -118,6 +118,7 @@ async fn change(engine: &Engine, rights: &Rights, action: &str, body: &Value) ->
         "create" => Box::pin(statements::create(engine, rights, body)).await,
         "drop" => Box::pin(statements::remove(engine, rights, body)).await,
         "changeModel" => Box::pin(models::change(engine, rights, body)).await,
+        "changeOwner" => Box::pin(statements::change_owner(engine, rights, body)).await,
         "declare" => Box::pin(relations::declare(engine, rights, body)).await,
         "undeclare" => Box::pin(relations::remove(engine, rights, body)).await,
         "rename" => Box::pin(relations::rename(engine, rights, body)).await,

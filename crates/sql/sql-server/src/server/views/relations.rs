@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 
 use ottla_client::admin::NewTopic;
-use ottla_service::{Caller, ChangeKind};
+use ottla_service::{AuditEvent, Caller, ChangeKind};
 use ottla_sql::plan::Origin;
 use ottla_sql_state::views::{Relation, RelationKind};
 use serde_json::{Value, json};
 
-use super::statements::{self, check_name, invalid, write};
+use super::statements::{self, audited, check_name, invalid, write};
 use super::{DEPENDENTS, EXISTS, NO_VIEW, View, ViewCommand};
 use crate::rights::Rights;
 use crate::server::engine::Engine;
@@ -60,9 +60,9 @@ impl Declared {
         self
     }
 
-    fn audit(&self, rights: &Rights, change: ChangeKind, action: &str) {
+    fn event(&self, rights: &Rights, change: ChangeKind, action: &str) -> AuditEvent {
         let Relation { name, kind, text, .. } = &self.relation;
-        rights.note_change(change, &format!("{}/`{name}`/{action}", kind.name()), text);
+        rights.change_event(change, &format!("{}/`{name}`/{action}", kind.name()), text)
     }
 }
 
@@ -94,7 +94,12 @@ fn owned(engine: &Engine, rights: &Rights, kind: RelationKind, name: &str) -> Re
 }
 
 /// Replaces some entries by others, unless another statement has changed one of their names meanwhile.
-async fn replace(engine: &Engine, old: &[Declared], new: &[Declared]) -> Result<(), ApiError> {
+async fn replace(
+    engine: &Engine,
+    old: &[Declared],
+    new: &[Declared],
+    event: AuditEvent,
+) -> Result<(), ApiError> {
     let has = |expected: &[Declared]| {
         let mut names = old.iter().chain(new).map(|declared| &declared.relation.name);
         names.all(|name| {
@@ -108,7 +113,12 @@ async fn replace(engine: &Engine, old: &[Declared], new: &[Declared]) -> Result<
     };
 
     let removed = old.iter().map(|declared| declared.relation.name.clone()).collect();
-    write(engine, &ViewCommand::Relations { removed, added: new.to_vec() }, &is_due).await
+    audited(
+        engine,
+        event,
+        Box::pin(write(engine, &ViewCommand::Relations { removed, added: new.to_vec() }, &is_due)),
+    )
+    .await
 }
 
 /// A source may have the name of its own topic. It then decides what all queries see there, as a producer does.
@@ -172,8 +182,9 @@ pub(super) async fn declare(engine: &Engine, rights: &Rights, body: &Value) -> R
     let owner = old.as_ref().map_or_else(|| rights.caller(), |old| &old.owner).clone();
     let new = Declared { relation, owner, owns_topic };
     if old.as_ref() != Some(&new) {
-        replace(engine, old.as_slice(), std::slice::from_ref(&new)).await?;
-        new.audit(rights, if old.is_some() { ChangeKind::Update } else { ChangeKind::Create }, "create");
+        let event =
+            new.event(rights, if old.is_some() { ChangeKind::Update } else { ChangeKind::Create }, "create");
+        replace(engine, old.as_slice(), std::slice::from_ref(&new), event).await?;
     }
 
     let readers = engine
@@ -264,8 +275,13 @@ pub(super) async fn remove_all(
 ) -> Result<Vec<String>, ApiError> {
     let mut notices = Vec::new();
     for declared in all.iter().rev().filter(|declared| find(engine, &declared.relation.name).is_some()) {
-        replace(engine, std::slice::from_ref(declared), &[]).await?;
-        declared.audit(rights, ChangeKind::Delete, "drop");
+        replace(
+            engine,
+            std::slice::from_ref(declared),
+            &[],
+            declared.event(rights, ChangeKind::Delete, "drop"),
+        )
+        .await?;
         notices.push(format!(
             "drop cascades to {} {}",
             declared.relation.kind.name(),
@@ -352,9 +368,37 @@ pub(super) async fn rename(engine: &Engine, rights: &Rights, body: &Value) -> Re
 
     let new =
         Vec::from_iter(old.iter().zip([to, from]).map(|(declared, name)| declared.clone().renamed(name)));
-    replace(engine, &old, &new).await?;
-    new.iter().for_each(|declared| declared.audit(rights, ChangeKind::Update, "rename"));
-    Ok(json!({}))
+    let event = new[0].event(rights, ChangeKind::Update, "rename");
+    let detail = format!("{} {from}: {}", if new.len() > 1 { "swapped with" } else { "was" }, event.detail);
+    replace(engine, &old, &new, event.with(&detail)).await.map(|()| json!({}))
+}
+
+pub(super) async fn change_owner(
+    engine: &Engine,
+    rights: &Rights,
+    name: &str,
+    owner: Caller,
+) -> Result<Value, ApiError> {
+    let missing = || {
+        ApiError::new(
+            NO_VIEW,
+            format!("relation \"{name}\" does not exist; SHOW OBJECTS lists those that have an owner"),
+        )
+    };
+    let old = find(engine, name).filter(|declared| declared.is_visible(rights)).ok_or_else(missing)?;
+    old.require_owner(rights)?;
+    rights.check_handover(&old.owner.principal, &owner, &Default::default())?;
+    if !engine.rights(&owner).may_describe(name) {
+        return Err(invalid(format!(
+            "{} cannot own {name}, since it lacks the permission DESCRIBE on that name",
+            owner.principal
+        )));
+    }
+
+    let event = old.event(rights, ChangeKind::Update, "owner").with(owner.principal.as_str());
+    replace(engine, std::slice::from_ref(&old), &[Declared { owner, ..old.clone() }], event)
+        .await
+        .map(|()| json!({}))
 }
 
 #[cfg(test)]

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use ottla_client::admin::{
     AlterConfigsOptions, AlterOperation, ConfigChange, ConfigResource, ConfigResourceType,
     DescribeConfigsOptions, OffsetSpec, TopicSelector,
 };
 use ottla_client::{Admin, ClientError};
-use ottla_service::{Caller, ChangeKind, random_text};
+use ottla_service::{AuditEvent, Caller, ChangeKind, random_text};
 use ottla_sql::topics::{list_offsets, partitions_of};
 use ottla_sql_state::views::{
     BuildRules, Circuit, Definition, Emit, Format, QUERY_PREFIX, Shape, ViewSource,
@@ -77,6 +78,22 @@ pub(super) async fn write(
     }
 }
 
+/// Makes a change between the two steps of its audit event.
+pub(super) async fn audited<T>(
+    engine: &Engine,
+    event: AuditEvent,
+    change: BoxFuture<'_, Result<T, ApiError>>,
+) -> Result<T, ApiError> {
+    let audited = engine.cluster().begin_change(event).await.map_err(ApiError::failed)?;
+
+    let result = change.await;
+    match &result {
+        Ok(_) => audited.succeed().await,
+        Err(error) => audited.fail(error.status(), &error.message).await,
+    }
+    result
+}
+
 /// The sum of the first or the last offsets of a topic.
 pub(super) async fn offset_sum(admin: &Admin, topic: &str, spec: OffsetSpec) -> Result<i64, ApiError> {
     let failed = |error: ClientError| ApiError::of_kafka(&format!("read the offsets of {topic}"), &error);
@@ -91,17 +108,54 @@ pub(super) async fn planned(engine: &Engine, definition: Definition) -> Result<D
     Ok(compiled(engine.views.compile, definition).await.map_err(invalid)?.definition().clone())
 }
 
+fn needs_of(definition: &Definition) -> Needs {
+    Needs {
+        reads: definition.topics().into_iter().map(str::to_owned).collect(),
+        writes: vec![definition.name.clone()],
+        models: definition.models.iter().map(|model| model.name.clone()).collect(),
+    }
+}
+
+/// `ALTER … OWNER TO`. A materialized view continues with its state, and with the permissions of the new owner.
+pub(super) async fn change_owner(engine: &Engine, rights: &Rights, body: &Value) -> Result<Value, ApiError> {
+    let [name, owner] = ["name", "owner"].map(|member| body[member].as_str().unwrap_or_default());
+    let owner = rights.new_owner(owner)?;
+    let Ok(view) = seen(engine, rights, name) else {
+        return relations::change_owner(engine, rights, name, owner).await;
+    };
+
+    rights.require_owner(Some(&view.current.origin), name)?;
+    rights.check_handover(
+        &view.current.origin.owner.principal,
+        &owner,
+        &needs_of(view.current.definition()),
+    )?;
+
+    let is_due = || match seen(engine, rights, name)? {
+        now if now.current.origin.owner == owner => Ok(false),
+        now if now.current.id == view.current.id && now.current.origin == view.current.origin => {
+            rights.check_handover(
+                &now.current.origin.owner.principal,
+                &owner,
+                &needs_of(now.latest().definition()),
+            )?;
+            Ok(true)
+        }
+        _ => Err(ApiError::new(EXISTS, format!("another statement has changed {name} at the same time"))),
+    };
+    let command = ViewCommand::Owner { name: name.to_owned(), owner: owner.clone() };
+    let event =
+        rights.change_event(ChangeKind::Update, &format!("view/`{name}`/owner"), owner.principal.as_str());
+    audited(engine, event, Box::pin(write(engine, &command, &is_due))).await.map(|()| json!({}))
+}
+
 pub(super) async fn create(engine: &Engine, rights: &Rights, body: &Value) -> Result<Value, ApiError> {
     let definition = Definition::from_json(&body["definition"])
         .ok_or_else(|| ApiError::bad_request("the body has no definition"))?;
     let name = definition.name.clone();
     check_name(&name)?;
     rights.check_view(&definition.topics())?;
-    let needs = Needs {
-        reads: definition.topics().into_iter().map(str::to_owned).collect(),
-        writes: vec![name.clone()],
-        models: definition.models.iter().map(|model| model.name.clone()).collect(),
-    };
+    let needs = needs_of(&definition);
     rights.require_needs(&needs)?;
     let (old, asked) = (
         engine.views.get(&name),
@@ -152,13 +206,24 @@ pub(super) async fn create(engine: &Engine, rights: &Rights, body: &Value) -> Re
                     json!({ "created": false, "warnings": [format!("relation \"{name}\" already exists, skipping")] }),
                 );
             }
-            tasks => (tasks?, rights.caller().clone()),
+            tasks => (tasks?, rights.view_owner(&name, &needs)?),
         },
     };
     if let Some(old) = old.as_ref().filter(|_| body["discardHistory"] != true) {
         let replacement = history::replacement(engine, &old.current, &*circuit).await;
         if let Some(mut warnings) = keeps(engine, old, &*circuit, replacement.as_ref().err()).await? {
-            warnings.extend(set_retention(engine, &name, retention, false).await?);
+            let change = Box::pin(set_retention(engine, &name, retention, false));
+            let event = retention.map(|ms| {
+                rights.change_event(
+                    ChangeKind::Update,
+                    &format!("view/`{name}`/retention"),
+                    &format!("{ms} ms"),
+                )
+            });
+            warnings.extend(match event {
+                Some(event) => audited(engine, event, change).await?,
+                None => change.await?,
+            });
             return Ok(json!({ "created": true, "warnings": warnings }));
         }
         definition = if definition.emit.is_alert() {
@@ -171,8 +236,12 @@ pub(super) async fn create(engine: &Engine, rights: &Rights, body: &Value) -> Re
     let has_new_key =
         old.as_ref().is_some_and(|old| old.current.definition().shape.key != definition.shape.key);
     let adopts = old.is_none() && has_topic(engine.admin(), &name).await?;
-    let (query, mut warnings) =
-        (definition.query.clone(), submit(engine, (definition, tasks), &owner, old.as_ref(), None).await?);
+    let kind = if old.is_some() { ChangeKind::Update } else { ChangeKind::Create };
+    let event = rights.change_event(kind, &format!("view/`{name}`/create"), &definition.query);
+    let mut warnings =
+        audited(engine, event, Box::pin(submit(engine, (definition, tasks), &owner, old.as_ref(), None)))
+            .await?;
+
     let only_appended = old.as_ref().is_some_and(|old| old.current.definition().shape.key.is_none());
     warnings.extend(set_retention(engine, &name, retention, only_appended && circuit.keeps_rows()).await?);
     if let Some(old) = old.as_ref().filter(|_| !circuit.definition().emit.is_alert()) {
@@ -182,11 +251,17 @@ pub(super) async fn create(engine: &Engine, rights: &Rights, body: &Value) -> Re
             format!("{name} no longer counts the records that compaction has removed from {topic}")
         }));
     }
-    rights.note_change(
-        if old.is_some() { ChangeKind::Update } else { ChangeKind::Create },
-        &format!("view/`{name}`/create"),
-        &query,
-    );
+    if old.is_none() && owner.principal != rights.caller().principal {
+        warnings.push(format!(
+            "{name} belongs to the team {}, since it outlives the groups of your token",
+            owner.principal.name()
+        ));
+    }
+    for topic in rights.masked_topics(&needs.reads) {
+        warnings.push(format!(
+            "the mask of {topic} does not apply to {name}; if the view has hidden fields, add them to ottla.console.masks"
+        ));
+    }
     warnings
         .extend(has_new_key.then(|| format!("{name} gets another key, so a sink of it needs a new table")));
     warnings.extend(
@@ -588,8 +663,14 @@ pub(super) async fn remove(engine: &Engine, rights: &Rights, body: &Value) -> Re
                 .first()
                 .map_or(Ok(true), |reader| Err(depends(rights, reader.name())))
         };
-        write(engine, &ViewCommand::Drop { name: name.to_owned() }, &is_due).await?;
-        rights.note_change(ChangeKind::Delete, &format!("view/`{name}`/drop"), "");
+        let event = rights.change_event(ChangeKind::Delete, &format!("view/`{name}`/drop"), "");
+        audited(
+            engine,
+            event,
+            Box::pin(write(engine, &ViewCommand::Drop { name: name.to_owned() }, &is_due)),
+        )
+        .await?;
+
         // A runner that has not stopped yet would write to the topic of the next view with this name.
         let deadline = Instant::now() + STOP_TIMEOUT;
         while has_members(engine.admin(), &view.current.group).await.unwrap_or(true)
