@@ -1,5 +1,6 @@
 // Users, ACLs and quotas, and why a user may do something.
 
+import { CLUSTER, described, OPERATIONS, principal, resourceOf, RESOURCES, spoken } from "./acl.js";
 import { change, get } from "./api.js";
 import { ottla } from "./command.js";
 import { ask } from "./dialog.js";
@@ -7,20 +8,9 @@ import { button, failure, field, fill, h, heading, Part, refresh, select } from 
 import { bytes, number } from "./format.js";
 import { Table } from "./table.js";
 
-/** @typedef {{principal: string, host: string, operation: string, permission: string, resource: string, name: string, pattern: string}} Acl */
+/** @typedef {import("./acl.js").Acl} Acl */
 /** @typedef {{name: string, mechanisms: string[]}} User */
 /** @typedef {{entity: Record<string, string | null>, values: Record<string, number>}} Quota */
-
-/** Types of resources with the option of `ottla acls`. */
-const RESOURCES = /** @type {[string, string][]} */ ([
-  ["TOPIC", "topic"],
-  ["GROUP", "group"],
-  ["CLUSTER", "cluster"],
-  ["TRANSACTIONAL_ID", "transactional id"],
-]);
-
-/** The only name of the type CLUSTER. */
-const CLUSTER = "kafka-cluster";
 
 /** What people give, and the operations that it takes. */
 const RIGHTS = /** @type {[string, string][]} */ ([
@@ -30,8 +20,6 @@ const RIGHTS = /** @type {[string, string][]} */ ([
   ["DESCRIBE", "see that it exists"],
   ["ALL", "do everything"],
 ]);
-
-const OPERATIONS = ["READ", "WRITE", "DESCRIBE", "CREATE", "DELETE", "ALTER", "DESCRIBE_CONFIGS", "ALTER_CONFIGS"];
 
 const QUOTAS = /** @type {[string, string, (value: number) => string][]} */ ([
   ["producer_byte_rate", "Bytes that it may produce per second", (value) => `${bytes(value)}/s in`],
@@ -45,6 +33,12 @@ export class AccessPage extends Part {
     const notice = h("div");
     const load = async () => {
       const seen = await get(["access"], {}, this.leaving.signal);
+      if (seen.failures.filter((/** @type {string} */ text) => text.includes("CLUSTER_AUTHORIZATION_FAILED")).length === 3) {
+        // Empty tables would claim that there are no ACLs, users and quotas.
+        location.replace("#/access/review");
+        return;
+      }
+
       refresh(problems, seen.failures.map(failure));
       const { superUsers, hasAcls, allowsWithoutAcls } = seen;
       refresh(
@@ -77,6 +71,7 @@ export class AccessPage extends Part {
       notice,
       names,
       explainForm(),
+      h("p", null, h("a", { href: "#/access/review" }, "Review who can use a topic, and what a user can do")),
       h("h2", null, "ACLs"),
       acls.element,
       h("h2", null, "Users with a password (SCRAM)"),
@@ -204,41 +199,12 @@ function quotaTable(after) {
   );
 }
 
-/** @param {string} user */
-function principal(user) {
-  return user.includes(":") ? user : `User:${user}`;
-}
-
-/**
- * Kafka's spelling in commands, such as `DescribeConfigs`.
- * @param {string} name
- */
-function spoken(name) {
-  const words = name.toLowerCase().split("_");
-  return words.map((word) => word[0].toUpperCase() + word.slice(1)).join("");
-}
-
 /** @param {Acl} acl */
 function mayOf({ operation, permission }) {
   const isDenied = permission === "DENY";
   if (operation === "ALL") return isDenied ? h("span", { class: "bad" }, "do nothing") : "do everything";
   const name = operation.toLowerCase().replaceAll("_", " ");
   return isDenied ? h("span", { class: "bad" }, `not ${name}`) : name;
-}
-
-/** @param {Acl} acl */
-function resourceOf({ resource, name, pattern }) {
-  const type = RESOURCES.find(([known]) => known === resource)?.[1] ?? resource.toLowerCase();
-  if (resource === "CLUSTER") return "the cluster";
-  if (pattern === "PREFIXED") return `each ${type} that begins with ${name}`;
-  return name === "*" ? `each ${type}` : `${type} ${name}`;
-}
-
-/** @param {Acl} acl */
-function described(acl) {
-  const may = acl.permission === "DENY" ? "may not" : "may";
-  const from = acl.host === "*" ? "" : ` from ${acl.host}`;
-  return `${acl.principal} ${may} ${spoken(acl.operation)} ${resourceOf(acl)}${from}`;
 }
 
 /** @param {Quota} quota */

@@ -19,6 +19,7 @@ export const session = {
   needsSignIn: false,
   hasProvider: false,
   hasAudit: false,
+  hasTeams: false,
   /** @type {string | null} */
   bootstrap: null,
   version: "",

@@ -22,7 +22,7 @@ export class BoardsPage extends Part {
       columns.filter(({ title }) => title !== "Owner" || session.user),
       { find: ({ title }) => title, id: ({ id }) => id, label: "boards", empty: "There are no boards yet." },
     );
-    const mayChange = session.role === "administer";
+    const mayChange = session.role === "administer" || session.role === "develop";
     fill(
       this,
       heading("Boards", mayChange && button("Create a board", askToCreate, { class: "primary" })),

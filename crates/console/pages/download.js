@@ -70,7 +70,15 @@ export async function download(topic, query, format, view, report, signal) {
  * @param {import("./rows.js").Rows} rows
  */
 export function downloadRows(name, rows) {
-  save(name, "csv", [BYTE_ORDER_MARK, row(rows.columns), ...rows.last().map(row)]);
+  downloadCsv(name, [rows.columns, ...rows.last()]);
+}
+
+/**
+ * @param {string} name
+ * @param {(string | number | null)[][]} rows beginning with the titles
+ */
+export function downloadCsv(name, rows) {
+  save(name, "csv", [BYTE_ORDER_MARK, ...rows.map(row)]);
 }
 
 /**
@@ -78,7 +86,7 @@ export function downloadRows(name, rows) {
  * @param {"jsonl" | "csv"} format
  * @param {string[]} parts
  */
-function save(name, format, parts) {
+export function save(name, format, parts) {
   const file = URL.createObjectURL(new Blob(parts, { type: format === "csv" ? "text/csv" : "application/x-ndjson" }));
   const link = document.createElement("a");
   link.href = file;
@@ -91,7 +99,7 @@ function save(name, format, parts) {
  * Refuses a page after which the file would lack messages.
  * @param {import("./messages.js").End} end
  */
-function checkComplete({ isAll, next, missing: [missing] }) {
+export function checkComplete({ isAll, next, missing: [missing] }) {
   if (missing) throw new Error(`Nothing is saved, because partition ${missing.partition} cannot be read: ${missing.reason}.`);
   if (!isAll && !next) throw new Error("Nothing is saved, because the topic has too many partitions: choose one.");
 }

@@ -2,6 +2,7 @@
 
 import { AccessPage } from "./access.js";
 import { change, folder, loadSession, session } from "./api.js";
+import { AuditPage } from "./audit.js";
 import { BoardPage } from "./board.js";
 import { BoardsPage } from "./boards.js";
 import { ConnectorsPage } from "./connectors.js";
@@ -13,10 +14,12 @@ import { GroupsPage } from "./groups.js";
 import { useKeys } from "./keys.js";
 import { NodePage } from "./node.js";
 import { OverviewPage } from "./overview.js";
+import { ReviewPage } from "./review.js";
 import { SchemaPage, SchemasPage } from "./schemas.js";
 import { signIn } from "./sign-in.js";
 import { SqlPage } from "./sql.js";
 import { StartPage } from "./start.js";
+import { TeamPage, TeamsPage } from "./teams.js";
 import { TopicPage } from "./topic.js";
 import { TopicsPage } from "./topics.js";
 import { WebhookPage, WebhooksPage } from "./webhooks.js";
@@ -70,7 +73,11 @@ function page() {
     case "cost":
       return new CostPage(second);
     case "access":
-      return new AccessPage();
+      return second === "review" ? new ReviewPage(parameters) : new AccessPage();
+    case "teams":
+      return second ? new TeamPage(second) : new TeamsPage();
+    case "audit":
+      return new AuditPage(parameters);
     case "sql":
       return new SqlPage(["query", "question"].includes(second) ? "question" : "streaming", parameters);
     case "boards":
@@ -131,13 +138,15 @@ async function begin() {
   }
   fill(clusters, clusterList());
   document.getElementById("audit")?.toggleAttribute("hidden", !session.hasAudit);
+  document.getElementById("teams")?.toggleAttribute("hidden", !session.hasTeams);
   const signOut = async () => {
-    await change("DELETE", ["session"]);
-    await begin();
+    const { signOutUrl } = await change("DELETE", ["session"]);
+    if (signOutUrl) location.href = signOutUrl;
+    else await begin();
   };
   fill(
     user,
-    session.user ? [h("span", null, session.user), button("Sign out", signOut, { class: "quiet" })] : [],
+    session.user ? [h("a", { href: "#/access/review", title: "Your groups and permissions" }, session.user), button("Sign out", signOut, { class: "quiet" })] : [],
   );
   show();
 }

@@ -1,6 +1,6 @@
 // Runs queries over any topic and statements of streaming SQL, and shows the rows of queries as they arrive.
 
-import { address, change, lines, session } from "./api.js";
+import { address, change, get, lines, session } from "./api.js";
 import { commandLine, ottla, quote } from "./command.js";
 import { button, concern, failure, fill, h, heading, Part, place, plainTable, refresh, select } from "./dom.js";
 import { downloadRows } from "./download.js";
@@ -59,6 +59,7 @@ export class SqlPage extends Part {
     this.language = language;
     this.parameters = parameters;
     this.topic = parameters.get("topic");
+    this.team = select([["", "as yourself"]], "", { "aria-label": "Run as", hidden: true });
   }
 
   start() {
@@ -103,7 +104,7 @@ export class SqlPage extends Part {
         const lost = "The connection to the node was lost. Run it again to see new rows.";
         if (!running.signal.aborted) output.fail(isLost(error) ? lost : error);
       }
-      result.append(commandLine(command));
+      result.append(commandLine(this.team.value ? command.replace(/^ottla \w+/, (start) => `${start} --team ${quote(this.team.value)}`) : command));
       stop.hidden = true;
     };
     const keydown = (/** @type {KeyboardEvent} */ event) => {
@@ -121,7 +122,8 @@ export class SqlPage extends Part {
     }
     if (!isQuestion && !session.hasSql) this.append(failure("SQL is off on this node. ottla.sql.listener=HOST:PORT turns it on."));
     const hint = h("span", { class: "hint" }, "or Ctrl-Enter. Tab completes a word.");
-    const buttons = h("div", { class: "buttons start" }, button("Run", run, { class: "primary" }), stop, hint);
+    const buttons = h("div", { class: "buttons start" }, button("Run", run, { class: "primary" }), stop, this.team, hint);
+    if (session.hasTeams) this.attempt(() => this.loadTeams());
     this.append(h("div", { class: "workbench" }, h("div", null, editor.element, buttons, this.settings, status, result), catalog));
     const loaded = catalog.load();
     if (isQuestion) {
@@ -170,7 +172,7 @@ export class SqlPage extends Part {
   async run(sql, output, signal, changed) {
     const options = {
       method: "POST",
-      headers: { "content-type": "application/json" },
+      headers: { "content-type": "application/json", ...(this.team.value && { "ottla-team": this.team.value }) },
       body: JSON.stringify({ sql, session: savedSession() }),
       signal,
     };
@@ -185,6 +187,15 @@ export class SqlPage extends Part {
       else if (line.end) Object.assign(output.rows ?? {}, line.end);
       else output.row(line.cells ?? [line.text]);
     }
+  }
+
+  /** Offers the user's teams, which then own what a statement creates. */
+  async loadTeams() {
+    const { teams = [] } = await get(["teams"], {}, this.leaving.signal);
+    for (const { name, isOwn } of teams) {
+      if (isOwn) this.team.append(h("option", { value: name }, `as the team ${name}`));
+    }
+    this.team.hidden = this.team.length === 1;
   }
 
   /** Shows the settings that apply to all statements. */

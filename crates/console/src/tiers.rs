@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 use ottla_client::admin::{IsolationLevel, LogDir, OffsetSpec, Results};
 use ottla_client::{Admin, ClientError, TopicPartition};
-use ottla_controller::incidents::IncidentReport;
+use ottla_controller::incidents::{IncidentReport, SecurityReport};
 use ottla_controller::scrub::{ScrubReport, ScrubRequest};
 use ottla_tiered::report::TierReport;
 use ottla_wire::KafkaString;
@@ -42,6 +42,13 @@ impl Tiers {
             }
             if let Some(report) = found.as_ref().ok().and_then(|found| ScrubReport::within(&found.fields)) {
                 incidents.scrubs.0.insert(broker, report);
+            }
+            for problem in found
+                .iter()
+                .filter_map(|found| SecurityReport::within(&found.fields))
+                .flat_map(|report| report.problems)
+            {
+                incidents.security.entry(problem).or_default().push(broker);
             }
             log_dirs.insert(broker, found.map(|found| found.directories));
         }

@@ -78,6 +78,9 @@ pub(super) fn is_owner(context: &Context, owner: Option<&str>) -> bool {
         (Some(team), Some(cluster), Some(caller)) => {
             cluster.is_owner(caller, &ottla_service::Principal::group(team))
         }
+        (None, Some(cluster), Some(caller)) if let Some(user) = owner => {
+            cluster.is_owner(caller, &ottla_service::Principal::user(user))
+        }
         _ => owner == context.user.as_deref(),
     }
 }

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::board_topic::{self, may_change, need_owner};
 use super::{Answer, Context, reply};
 use crate::core::board::{self, Board, key_of};
+use crate::core::roles::Role;
 use crate::server::error::ApiError;
 
 pub(super) async fn list(context: &Context) -> Answer {
@@ -33,7 +34,8 @@ pub(super) async fn show(context: &Context, id: &str) -> Answer {
             .flatten()
             .for_each(|tile| tile["sql"] = "-- Only the board's owners see its statements.".into());
     }
-    shown["mayChange"] = (context.sees_all && may_change(context, board.owner.as_deref()).await?).into();
+    shown["mayChange"] =
+        (context.role >= Some(Role::Develop) && may_change(context, board.owner.as_deref()).await?).into();
     Ok(reply(&shown))
 }
 

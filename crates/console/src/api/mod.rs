@@ -30,6 +30,7 @@ pub(crate) mod places;
 mod produce;
 mod questions;
 mod reader;
+mod review;
 mod rights;
 mod scan;
 mod schemas;
@@ -59,6 +60,7 @@ pub(crate) use self::questions::ask as ask_question;
 pub(crate) use self::sql::{Server as SqlServer, next_line, row};
 use crate::Questions;
 use crate::core::masks::{Mask, Masks};
+use crate::core::roles::Role;
 use crate::server::HostNode;
 use crate::server::access::ClusterAccess;
 use crate::server::error::ApiError;
@@ -74,6 +76,8 @@ pub(crate) struct Context {
     pub(crate) services: Arc<Services>,
     /// None if there is no sign-in.
     pub(crate) user: Option<String>,
+    /// None if no role names the user.
+    pub(crate) role: Option<Role>,
     /// Whether the user sees the hidden fields of messages, and topics with secrets.
     pub(crate) sees_all: bool,
 }
@@ -87,6 +91,22 @@ impl Context {
     /// Refuses to read or write the messages of a topic with secrets.
     fn check_secrets(&self, topic: &str) -> Result<(), ApiError> {
         check_secrets(topic, self.sees_all)
+    }
+
+    /// Refuses SQL below the role `administer`, unless ACLs protect the topics with secrets, and hidden fields stay hidden.
+    fn check_sql(&self, hides_fields: bool) -> Result<(), ApiError> {
+        let has_acls = self.services.cluster.as_ref().is_some_and(ottla_service::Cluster::has_acls);
+        let cause = match () {
+            () if self.sees_all => return Ok(()),
+            () if !has_acls || self.access.ports.sql.as_ref().is_some_and(|port| !port.checks_rights) => {
+                "without the ACLs of a node, SQL could show topics with passwords"
+            }
+            () if !hides_fields && !self.services.masks.is_empty() => {
+                "this SQL could show the fields of ottla.console.masks"
+            }
+            () => return Ok(()),
+        };
+        Err(ApiError::new(403, format!("{cause}, so it needs the role administer")))
     }
 
     /// Refuses to copy messages with hidden fields, which the user could read elsewhere.
@@ -200,7 +220,10 @@ pub(crate) async fn answer(context: &Context, request: &Request) -> Answer {
         (Get, ["groups", group, "plan"]) => Box::pin(group_offsets::plan(context, group, request)),
         (Post, ["groups", group, "offsets"]) => Box::pin(group_offsets::set(context, group, request)),
         (Get, ["access"]) => Box::pin(permissions::list(context)),
-        (Get, ["access", "explanation"]) => Box::pin(permissions::explain(context, request)),
+        (Get, ["access", "explanation"]) => Box::pin(review::explain(context, request)),
+        (Get, ["access", "resource"]) => Box::pin(review::of_resource(context, request)),
+        (Get, ["access", "principal"]) => Box::pin(review::of_principal(context, request)),
+        (Get, ["teams"]) => Box::pin(review::teams(context)),
         (Post, ["access", "acls"]) => Box::pin(permissions::create_acls(context, request)),
         (Post, ["access", "acls", "delete"]) => Box::pin(permissions::delete_acls(context, request)),
         (Post, ["access", "users"]) => Box::pin(permissions::set_user(context, request)),
@@ -210,7 +233,11 @@ pub(crate) async fn answer(context: &Context, request: &Request) -> Answer {
         (_, ["connector-plugins", rest @ ..]) => Box::pin(connector_plugins::answer(context, rest, request)),
         (_, ["connectors", rest @ ..]) => Box::pin(connectors::answer(context, rest, request)),
         (Get, ["webhooks"]) => Box::pin(webhooks::list(context)),
-        (Post, ["sql"]) => Box::pin(sql::run(context, request)),
+        (Post, ["sql"]) => {
+            // Its statements can create a connector, which would pass hidden fields on.
+            context.check_sql(false)?;
+            Box::pin(sql::run(context, request))
+        }
         (Post, ["questions"]) => return questions::run(context, request),
         (Get, ["boards"]) => Box::pin(boards::list(context)),
         (Post, ["boards"]) => Box::pin(boards::create(context, request)),

@@ -1,4 +1,4 @@
-//! Users, ACLs and quotas, and why a user may do something.
+//! Users, ACLs and quotas.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use ottla_wire::{ErrorCode, KafkaString};
 use serde_json::{Map, Value, json};
 
 use super::{Answer, Context, reply, text};
-use crate::core::explanation::{Policy, Question, Reason};
+use crate::server::AclDefaults;
 use crate::server::error::ApiError;
 use crate::server::sessions::random_bytes;
 
@@ -56,7 +56,7 @@ pub(super) async fn list(context: &Context) -> Answer {
     };
     Ok(reply(&json!({
         "hasAcls": has_acls,
-        "acls": policy.acls.iter().map(acl_to_json).collect::<Vec<_>>(),
+        "acls": policy.acls.iter().map(AccessRule::to_json).collect::<Vec<_>>(),
         "superUsers": policy.defaults.as_ref().map(|defaults| &defaults.super_users),
         "allowsWithoutAcls": policy.defaults.as_ref().map(|defaults| defaults.allows_without_acls),
         "users": users,
@@ -65,8 +65,16 @@ pub(super) async fn list(context: &Context) -> Answer {
     })))
 }
 
+/// The rules of a cluster.
+#[derive(Default)]
+pub(super) struct Policy {
+    pub(super) acls: Vec<AccessRule>,
+    /// None if the console runs without a node, and so does not know them.
+    pub(super) defaults: Option<AclDefaults>,
+}
+
 /// The rules of the cluster; none if it has no authorizer.
-async fn policy(context: &Context) -> Result<Option<Policy>, ClientError> {
+pub(super) async fn policy(context: &Context) -> Result<Option<Policy>, ClientError> {
     let admin = &context.access.admin;
     let acls = match admin.describe_acls(&AccessFilter::default()).await {
         Ok(acls) => acls.into_iter().collect(),
@@ -93,20 +101,8 @@ fn quota(entity: &QuotaEntity, values: &BTreeMap<KafkaString, f64>) -> Value {
     json!({"entity": entity, "values": values})
 }
 
-pub(super) fn acl_to_json(acl: &AccessRule) -> Value {
-    json!({
-        "principal": acl.principal.as_str(),
-        "host": acl.host.as_str(),
-        "operation": acl.operation.name(),
-        "permission": acl.permission.name(),
-        "resource": acl.resource_type.name(),
-        "name": acl.resource_name.as_str(),
-        "pattern": acl.pattern_type.name(),
-    })
-}
-
 /// The value with this name, in any case.
-fn named<T: Copy>(values: &[T], name: fn(T) -> &'static str, wanted: &str) -> Result<T, ApiError> {
+pub(super) fn named<T: Copy>(values: &[T], name: fn(T) -> &'static str, wanted: &str) -> Result<T, ApiError> {
     let found = values.iter().copied().find(|value| name(*value).eq_ignore_ascii_case(wanted));
     found.ok_or_else(|| {
         let names: Vec<&str> = values.iter().map(|value| name(*value)).collect();
@@ -114,7 +110,7 @@ fn named<T: Copy>(values: &[T], name: fn(T) -> &'static str, wanted: &str) -> Re
     })
 }
 
-/// ACLs in the form of [`acl_to_json`], with one `operation` or several `operations`.
+/// ACLs in the form of [`AccessRule::to_json`], with one `operation` or several `operations`.
 fn acls_from(body: &Map<String, Value>) -> Result<BTreeSet<AccessRule>, ApiError> {
     let operations: Vec<&str> = match body.get("operations").and_then(Value::as_array) {
         Some(operations) => operations.iter().filter_map(Value::as_str).collect(),
@@ -129,7 +125,7 @@ fn acls_from(body: &Map<String, Value>) -> Result<BTreeSet<AccessRule>, ApiError
     let permission =
         named(&[Permission::Allow, Permission::Deny], Permission::name, &or("permission", "ALLOW"))?;
     let principal = text(body, "principal")?;
-    if !principal.starts_with("User:") || principal.len() == "User:".len() {
+    if !matches!(principal.split_once(':'), Some(("User" | "Group", name)) if !name.is_empty()) {
         return Err(ApiError::bad_request(format!("'{principal}' is no principal such as User:ann")));
     }
     let rule = |operation: &str| {
@@ -222,40 +218,6 @@ pub(super) async fn set_quotas(context: &Context, request: &Request) -> Answer {
     Ok(reply(&json!({})))
 }
 
-/// Whether a user may do something, and why: `?principal=User:ann&operation=READ&resource=TOPIC&name=orders`.
-pub(super) async fn explain(context: &Context, request: &Request) -> Answer {
-    let parameter = |name| request.parameter(name).unwrap_or_default();
-    let question = Question {
-        principal: parameter("principal"),
-        host: request.parameter("host").filter(|host| !host.is_empty()),
-        operation: named(AclOperation::ALL_VALUES, AclOperation::name, parameter("operation"))?,
-        resource_type: named(&ResourceType::ALL, ResourceType::name, parameter("resource"))?,
-        name: parameter("name"),
-    };
-    let Some(policy) = policy(context).await? else {
-        return Ok(reply(
-            &json!({"isAllowed": true, "reason": "The cluster has no authorizer: everyone may do everything."}),
-        ));
-    };
-    let reason = policy.explain(&question);
-    let (text, acl) = match &reason {
-        Reason::SuperUser => ("This is a super user: super.users names it.", None),
-        Reason::Allowed(acl) => ("This ACL allows it.", Some(*acl)),
-        Reason::Denied(acl) => ("This ACL denies it, and counts more than those that allow it.", Some(*acl)),
-        Reason::NoAcls { is_allowed: Some(true) } => {
-            ("There are no ACLs for it, and allow.everyone.if.no.acl.found is true.", None)
-        }
-        Reason::NoAcls { is_allowed: Some(false) } => {
-            ("There are no ACLs for it, so only super users may do it.", None)
-        }
-        Reason::NoAcls { is_allowed: None } => {
-            ("There are no ACLs for it, so allow.everyone.if.no.acl.found of the nodes decides.", None)
-        }
-        Reason::NoneFits => ("No ACL allows it for this user.", None),
-    };
-    Ok(reply(&json!({"isAllowed": reason.is_allowed(), "reason": text, "acl": acl.map(acl_to_json)})))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -263,7 +225,7 @@ mod tests {
     fn acls(text: &str) -> Result<Vec<Value>, String> {
         let body: Map<String, Value> = serde_json::from_str(text).unwrap();
         let acls = acls_from(&body).map_err(|error| error.message)?;
-        Ok(acls.iter().map(acl_to_json).collect())
+        Ok(acls.iter().map(AccessRule::to_json).collect())
     }
 
     #[test]

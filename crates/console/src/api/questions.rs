@@ -14,9 +14,10 @@ const ROWS_MAX: usize = 10_000;
 const NO_ENGINE: &str = "queries need the console of a node that has ottla.query.listener";
 
 /// `{"sql": "select * from orders limit 10"}`. The response has the [`lines_of`] the answer, or one with an error.
-///
-/// The engine knows no hidden fields and no topics with secrets, so this needs the role `administer`, as SQL does.
 pub(super) fn run(context: &Context, request: &Request) -> Answer {
+    let engine = context.services.questions.as_ref().zip(context.access.caller.as_ref());
+    context.check_sql(engine.is_some_and(|(engine, caller)| engine.hides_fields(caller)))?;
+
     let answer = ask(context, text(&request.object()?, "sql")?, ROWS_MAX)?;
     let place = context.reader()?;
     Ok(respond(move |lines| {

@@ -42,6 +42,9 @@ impl Page<'_> {
             && !has_quota(services, access)
             && may_read(access, &self.selection.topic).await
         {
+            if let Some((cluster, caller)) = services.cluster.as_ref().zip(access.caller.as_ref()) {
+                cluster.note_read(caller, &self.selection.topic, "");
+            }
             unread = Box::pin(self.search_logs(services, Arc::clone(node), unread, total, lines)).await?;
         }
         if self.is_full() || unread.is_empty() {

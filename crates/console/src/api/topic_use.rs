@@ -5,11 +5,10 @@ use std::collections::HashMap;
 use ottla_client::admin::{ConfigResource, ConfigResourceType, GroupFilter};
 use ottla_client::{Admin, TopicPartition};
 use ottla_contract::{Breach, BreachReport};
-use ottla_security::{AccessFilter, PatternFilter, ResourceType};
+use ottla_security::{AccessFilter, AccessRule, PatternFilter, ResourceType};
 use ottla_wire::KafkaString;
 use serde_json::{Value, json};
 
-use super::permissions::acl_to_json;
 use super::reader::Offsets;
 use super::storage::settings;
 use super::{Answer, Context, reply};
@@ -48,7 +47,7 @@ pub(super) async fn show(context: &Context, topic: &str) -> Answer {
         }
     }
     let acls: Vec<Value> = match acls {
-        Ok(acls) => acls.iter().map(acl_to_json).collect(),
+        Ok(acls) => acls.iter().map(AccessRule::to_json).collect(),
         // A cluster without an authorizer, or a user who may not see ACLs.
         Err(error) => {
             failures.push(format!("ACLs: {error}"));

@@ -1,8 +1,8 @@
-//! Warnings about lost records, restores that have not ended, and certificates.
+//! Warnings about lost records, restores that have not ended, certificates, the directory and the audit log.
 
 use std::collections::BTreeMap;
 
-use ottla_controller::incidents::{CertificateProblem, IncidentReport, OpenRestore};
+use ottla_controller::incidents::{CertificateProblem, IncidentReport, OpenRestore, SecurityIncident};
 use ottla_wire::KafkaString;
 
 use super::concern::{Concern, Moment, count, names};
@@ -21,6 +21,8 @@ pub(crate) struct Incidents {
     restores: BTreeMap<KafkaString, OpenRestore>,
     /// Each with its nodes.
     certificates: Vec<(CertificateProblem, Vec<i32>)>,
+    /// Each with its nodes.
+    pub(crate) security: BTreeMap<SecurityIncident, Vec<i32>>,
     pub(crate) scrubs: ScrubReports,
     pub(crate) memory: MemoryReports,
 }
@@ -46,6 +48,7 @@ impl Incidents {
         certificates
             .chain(self.restores.values().map(restore))
             .chain(self.loss(now_ms))
+            .chain(self.security.iter().map(security))
             .chain(self.scrubs.concerns())
             .chain(self.memory.concerns())
     }
@@ -100,6 +103,11 @@ fn restore(OpenRestore { name, source, topics }: &OpenRestore) -> Concern {
         names(topics)
     );
     Concern::urgent(text, format!("If the command has stopped, {remedy}"))
+}
+
+fn security((problem, nodes): (&SecurityIncident, &Vec<i32>)) -> Concern {
+    let text = format!("{}. Nodes: {}", problem.text, names(nodes));
+    Concern { is_urgent: problem.is_urgent, ..Concern::mild(text, problem.remedy.as_str()) }
 }
 
 fn certificate(problem: &CertificateProblem, nodes: &[i32]) -> Concern {

@@ -7,7 +7,6 @@ pub(crate) mod connector_health;
 pub(crate) mod content;
 pub(crate) mod dead_letter;
 pub(crate) mod demo;
-pub(crate) mod explanation;
 pub(crate) mod filter;
 pub(crate) mod flow;
 pub(crate) mod group_health;

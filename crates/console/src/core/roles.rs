@@ -3,6 +3,7 @@
 use std::str::FromStr;
 
 use ottla_registry::api::Method;
+use ottla_security::{Authorizer, Principal};
 
 /// What a user may do. Each role includes those before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -13,14 +14,17 @@ pub enum Role {
     Produce,
     /// Also reset groups, and pause and restart connectors.
     Operate,
+    /// Also run queries, create views and topics, and change boards. Hidden fields stay hidden.
+    Develop,
     /// Everything.
     Administer,
 }
 
-const NAMES: [(&str, Role); 4] = [
+const NAMES: [(&str, Role); 5] = [
     ("look", Role::Look),
     ("produce", Role::Produce),
     ("operate", Role::Operate),
+    ("develop", Role::Develop),
     ("administer", Role::Administer),
 ];
 
@@ -50,18 +54,21 @@ impl Role {
             ) => Self::Produce,
             (_, ["groups", ..]) => Self::Operate,
             (_, ["connectors", _, action, ..]) if *action != "config" => Self::Operate,
+            (Post, ["questions" | "sql" | "topics"]) | (_, ["boards", ..]) => Self::Develop,
             _ => Self::Administer,
         }
     }
 }
 
-/// The roles of users, such as `look:*;produce:ann,bob;administer:root`. Without any, everyone may do what the ACLs allow.
+/// The roles of users, such as `look:*;produce:ann,bob;administer:Group:platform`. Without any, everyone may do what the ACLs allow.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Roles(Vec<(Role, Vec<String>)>);
 
 /// A text that names no roles.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("'{0}' is no role; write roles as look:*;produce:ann,bob;operate:carl;administer:root")]
+#[error(
+    "'{0}' is no role; write roles as look:*;produce:ann,bob;operate:carl;develop:Group:analysts;administer:root"
+)]
 pub struct InvalidRoles(String);
 
 impl FromStr for Roles {
@@ -81,25 +88,44 @@ impl FromStr for Roles {
     }
 }
 
-/// The name of a user, who may be written as in ACLs: `User:bob`. None for what would match no user: quotes, a pattern, a group, or the
+/// The name of a user, who may be written as in ACLs, or `Group:NAME`. None for what would match no user: quotes, a pattern, or the
 /// next role behind a comma.
 fn user_name(text: &str) -> Option<String> {
     let name = match text.split_once(':') {
         Some((kind, name)) if kind.eq_ignore_ascii_case("user") => name.trim(),
-        Some((kind, _)) if kind == "Group" || NAMES.iter().any(|(role, _)| *role == kind) => return None,
+        Some((kind, name)) if kind.eq_ignore_ascii_case("group") => {
+            // The commas of a DN would separate users.
+            let name = name.trim();
+            return (!name.is_empty() && !name.contains(['"', '*', '='])).then(|| format!("Group:{name}"));
+        }
+        Some((kind, _)) if NAMES.iter().any(|(role, _)| *role == kind) => return None,
         _ => text,
     };
     (name == "*" || !name.is_empty() && !name.contains(['"', '*'])).then(|| name.to_owned())
 }
 
 impl Roles {
-    /// Whether no field is hidden from a user.
-    pub fn sees_all(&self, user: Option<&str>) -> bool {
-        self.of(user) == Some(Role::Administer)
+    /// The highest role of a node's caller, by all spellings of its name and by its groups.
+    pub fn of_principal(&self, principal: &Principal, authorizer: Option<&Authorizer>) -> Option<Role> {
+        let names: Vec<_> = match authorizer {
+            _ if *principal == Principal::anonymous() => Vec::new(),
+            Some(authorizer) => authorizer.names_of(principal).collect(),
+            None => principal.groups().chain([principal.as_str()]).collect(),
+        };
+
+        let role = |name: &str| match name.strip_prefix("User:") {
+            Some(user) => self.of(Some(user)),
+            None => self.named(Some(name)),
+        };
+        names.into_iter().map(role).fold(self.of(None), Ord::max)
     }
 
     /// The highest role of a user; none if no role names the user. Visitors without a login are only in roles for `*`.
     pub(crate) fn of(&self, user: Option<&str>) -> Option<Role> {
+        self.named(user.filter(|user| Principal::group_name(user).is_none()))
+    }
+
+    fn named(&self, user: Option<&str>) -> Option<Role> {
         if self.0.is_empty() {
             return Some(Role::Administer);
         }
@@ -148,10 +174,10 @@ mod tests {
             (Method::Post, "topics/orders/empty", Role::Administer),
             (Method::Delete, "topics/orders", Role::Administer),
             (Method::Post, "access/acls", Role::Administer),
-            (Method::Post, "sql", Role::Administer),
-            (Method::Post, "questions", Role::Administer),
+            (Method::Post, "sql", Role::Develop),
+            (Method::Post, "questions", Role::Develop),
             (Method::Get, "boards/shop/rows", Role::Look),
-            (Method::Post, "boards/shop/tiles", Role::Administer),
+            (Method::Post, "boards/shop/tiles", Role::Develop),
             (Method::Post, "demo", Role::Administer),
         ] {
             let parts: Vec<&str> = path.split('/').collect();
@@ -166,5 +192,21 @@ mod tests {
             (roles.of(Some("bob")), roles.of(Some("eve"))),
             (Some(Role::Administer), Some(Role::Look))
         );
+    }
+
+    #[test]
+    fn group_gives_its_role_to_its_members_only() {
+        let roles: Roles = "look:*;develop:Group:analysts;administer:root".parse().unwrap();
+        let callers = [
+            Principal::user("ann").with_groups(["analysts"]),
+            Principal::user("Group:analysts"),
+            Principal::group("root"),
+        ];
+
+        assert_eq!(
+            callers.map(|caller| roles.of_principal(&caller, None).unwrap()),
+            [Role::Develop, Role::Look, Role::Look]
+        );
+        assert!("administer:Group:cn=a,dc=b".parse::<Roles>().is_err());
     }
 }

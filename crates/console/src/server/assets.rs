@@ -38,7 +38,9 @@ const FILES: &[File] = files! {
     "/flow.css" CSS "flow.css",
     "/icon.svg" SVG "icon.svg",
     "/access.js" SCRIPT "access.js",
+    "/acl.js" SCRIPT "acl.js",
     "/api.js" SCRIPT "api.js",
+    "/audit.js" SCRIPT "audit.js",
     "/board.js" SCRIPT "board.js",
     "/boards.js" SCRIPT "boards.js",
     "/chart.js" SCRIPT "chart.js",
@@ -75,6 +77,7 @@ const FILES: &[File] = files! {
     "/produce.js" SCRIPT "produce.js",
     "/record.js" SCRIPT "record.js",
     "/reset.js" SCRIPT "reset.js",
+    "/review.js" SCRIPT "review.js",
     "/rows.js" SCRIPT "rows.js",
     "/saved.js" SCRIPT "saved.js",
     "/schemas.js" SCRIPT "schemas.js",
@@ -85,6 +88,7 @@ const FILES: &[File] = files! {
     "/start.js" SCRIPT "start.js",
     "/storage.js" SCRIPT "storage.js",
     "/table.js" SCRIPT "table.js",
+    "/teams.js" SCRIPT "teams.js",
     "/tile-form.js" SCRIPT "tile-form.js",
     "/topic-use.js" SCRIPT "topic-use.js",
     "/topic.js" SCRIPT "topic.js",
@@ -130,7 +134,7 @@ mod tests {
     use super::*;
 
     /// The limit for all files together.
-    const BYTES_MAX: usize = 360_000;
+    const BYTES_MAX: usize = 385_000;
 
     #[test]
     fn all_files_are_small() {

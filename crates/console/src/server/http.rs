@@ -127,10 +127,27 @@ impl Console {
         })
     }
 
+    /// None if no role names the visitor.
+    pub(super) fn role_of(&self, visitor: &Visitor) -> Option<Role> {
+        match self.sessions.node().zip(visitor.access.caller.as_ref()) {
+            Some((node, caller)) => {
+                self.roles.of_principal(&caller.principal, node.cluster.authorizer().as_deref())
+            }
+            None => self.roles.of(visitor.user.as_deref()),
+        }
+    }
+
     /// The context of a visitor's requests.
-    pub(super) fn context(&self, Visitor { user, access, .. }: Visitor) -> Context {
-        let sees_all = self.roles.sees_all(user.as_deref());
-        Context { access, services: Arc::clone(&self.services), user, sees_all }
+    pub(super) fn context(&self, visitor: Visitor) -> Context {
+        let role = self.role_of(&visitor);
+        let Visitor { user, access, .. } = visitor;
+        Context {
+            access,
+            services: Arc::clone(&self.services),
+            user,
+            role,
+            sees_all: role == Some(Role::Administer),
+        }
     }
 
     /// The `Set-Cookie` header for a session's token. The cookie lasts as long as a session may be idle.
@@ -268,31 +285,48 @@ async fn answer(
     let mut visitor = console.sessions.visitor(head, token).await?;
     let (login, context) = (visitor.login.take(), console.context(visitor));
     let answered = async {
-        check_role(&console.roles, context.user.as_deref(), request)?;
+        check_role(context.role, request)?;
         let change = Change::of(request, console.cluster.as_deref());
-        console.audit.noting(change, context.user.as_deref(), Box::pin(api::answer(&context, request))).await
+        console
+            .audit
+            .noting(change, context.user.as_deref(), Box::pin(audited_answer(&context, head, request)))
+            .await
     };
     let answered = answered.await;
     let Some((node, login)) = console.sessions.node().zip(login) else { return answered };
-    // Brokers and services note the changes that reach them. The console itself keeps boards.
-    let kind = match (&answered, request.method) {
-        (Err(error), _) if error.status == 403 => Some(AuditKind::Denial),
-        (Ok(_), method)
-            if method != Verb::Get && request.path.get(1).is_some_and(|part| part == "boards") =>
-        {
-            Some(AuditKind::Change(if method == Verb::Delete {
-                ChangeKind::Delete
-            } else {
-                ChangeKind::Update
-            }))
-        }
-        _ => None,
-    };
-    if let Some(kind) = kind {
-        node.cluster
-            .audit(node.cluster.event(kind, &login.caller, head.method.as_str()).on("PATH", head.uri.path()));
+    if answered.as_ref().is_err_and(|error| error.status == 403) {
+        node.cluster.audit(
+            node.cluster
+                .event(AuditKind::Denial, &login.caller, head.method.as_str())
+                .on("PATH", head.uri.path()),
+        );
     }
     answered.map(|response| node.logins.until_end(&login, response))
+}
+
+/// Brokers and services audit the changes that reach them. The console itself keeps boards.
+async fn audited_answer(context: &Context, head: &Parts, request: &Request) -> Result<Response, ApiError> {
+    let changes_board =
+        request.method != Verb::Get && request.path.get(1).is_some_and(|part| part == "boards");
+    let Some((cluster, caller)) =
+        context.services.cluster.as_ref().zip(context.access.caller.as_ref()).filter(|_| changes_board)
+    else {
+        return api::answer(context, request).await;
+    };
+
+    let kind = if request.method == Verb::Delete { ChangeKind::Delete } else { ChangeKind::Update };
+    let body = request.object().unwrap_or_default();
+    let event =
+        cluster.event(AuditKind::Change(kind), caller, head.method.as_str()).on("PATH", head.uri.path());
+    let event = event.with(body.get("title").and_then(Value::as_str).unwrap_or_default());
+    let audited = cluster.begin_change(event).await.map_err(|cause| ApiError::new(503, cause))?;
+
+    let answered = api::answer(context, request).await;
+    match &answered {
+        Ok(_) => audited.succeed().await,
+        Err(error) => audited.fail(error.status, &error.to_string()).await,
+    }
+    answered
 }
 
 /// The two steps of a sign-in at the provider. They are outside the API, which refuses a browser that comes from another site.
@@ -325,7 +359,7 @@ async fn by_provider(
             Some(_) if code.is_empty() => Err(format!("the provider answers {error:.100}")),
             Some(secret) => oidc.finish(secret, &callback, state, code).await,
         };
-        let token = console.sessions.sign_in_by_provider(head, grant);
+        let token = console.sessions.sign_in_by_provider(head, grant).await;
         token.map(|token| {
             (
                 AppendHeaders([keep(""), (header::SET_COOKIE, console.cookie(cookie, &token))]),
@@ -345,9 +379,9 @@ async fn by_provider(
 }
 
 /// Refuses what the user's role does not include.
-fn check_role(roles: &Roles, user: Option<&str>, request: &Request) -> Result<(), ApiError> {
+fn check_role(role: Option<Role>, request: &Request) -> Result<(), ApiError> {
     let path: Vec<&str> = request.path.iter().skip(1).map(String::as_str).collect();
-    Role::needed(request.method, &path).check(roles.of(user)).map_err(|problem| ApiError::new(403, problem))
+    Role::needed(request.method, &path).check(role).map_err(|problem| ApiError::new(403, problem))
 }
 
 /// Returns the signed-in user, signs in, or signs out.
@@ -359,8 +393,9 @@ async fn session(
     token: Option<&str>,
 ) -> Result<Response, ApiError> {
     let sessions = &console.sessions;
-    let with_cookie = |token: &str| {
-        (StatusCode::OK, [(header::SET_COOKIE, console.cookie(cookie, token))], "{}").into_response()
+    let with_cookie = |token: &str, body: Value| {
+        (StatusCode::OK, [(header::SET_COOKIE, console.cookie(cookie, token))], body.to_string())
+            .into_response()
     };
     match request.method {
         Verb::Get => {
@@ -374,15 +409,18 @@ async fn session(
                 .node()
                 .zip(caller)
                 .is_some_and(|(node, caller)| node.cluster.reads_audit_trail(caller));
+            let role =
+                visitor.as_ref().map_or_else(|| console.roles.of(None), |visitor| console.role_of(visitor));
             let user = visitor.and_then(|visitor| visitor.user);
             let tiles = console.map_tiles.as_ref().filter(|_| is_known);
             let state = json!({
                 "needsSignIn": !is_known,
                 "hasProvider": sessions.oidc.is_some(),
                 "hasAudit": reads_trail,
+                "hasTeams": sessions.node().is_some_and(|node| node.cluster.has_acls()),
                 "user": user,
                 "version": env!("CARGO_PKG_VERSION"),
-                "role": console.roles.of(user.as_deref()).map(Role::name),
+                "role": role.map(Role::name),
                 "cluster": console.cluster,
                 "clusters": is_known.then_some(&*console.clusters),
                 "hasNode": services.node.is_some(),
@@ -400,11 +438,12 @@ async fn session(
             let body = request.object()?;
             let text = |key: &str| body.get(key).and_then(Value::as_str).unwrap_or_default();
             let token = sessions.sign_in(head, text("user"), text("password")).await?;
-            Ok(with_cookie(&token))
+            Ok(with_cookie(&token, json!({})))
         }
         Verb::Delete => {
+            let at_provider = sessions.provider_sign_out(token.unwrap_or_default()).await;
             token.into_iter().for_each(|token| sessions.sign_out(token));
-            Ok(with_cookie(""))
+            Ok(with_cookie("", at_provider.map_or_else(|| json!({}), |url| json!({"signOutUrl": url}))))
         }
     }
 }
@@ -587,10 +626,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn questions_are_for_users_who_see_hidden_fields() {
+    async fn queries_need_the_role_develop() {
         let console = with_engine("operate:*", &mpsc::channel(1).0);
         let (status, answer) = ask(&console, "POST", "/api/questions", r#"{"sql":"select"}"#).await;
-        assert!(status == 403 && answer.contains("needs the role administer"), "{answer}");
+        assert!(status == 403 && answer.contains("needs the role develop"), "{answer}");
+
+        let console = with_engine("develop:*", &mpsc::channel(1).0);
+        assert_eq!(ask(&console, "POST", "/api/questions", r#"{"sql":"select"}"#).await.0, 200);
     }
 
     #[tokio::test]
@@ -602,10 +644,10 @@ mod tests {
 
     #[test]
     fn role_limits_requests() {
-        let roles = "look:*;produce:ann".parse().unwrap();
+        let roles: Roles = "look:*;produce:ann".parse().unwrap();
         let status = |user, method, path: &str| {
             let request = Request::new(method, path, "", Vec::new());
-            check_role(&roles, user, &request).map_err(|error| error.status)
+            check_role(roles.of(user), &request).map_err(|error| error.status)
         };
         assert_eq!(status(None, Verb::Get, "/api/topics"), Ok(()));
         assert_eq!(status(None, Verb::Post, "/api/topics/a/messages"), Err(403));

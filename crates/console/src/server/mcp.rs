@@ -88,7 +88,7 @@ async fn visit(console: &Console, head: &Parts) -> Result<Visit, ApiError> {
         ),
         _ => error,
     })?;
-    let role = console.roles.of(visitor.user.as_deref());
+    let role = console.role_of(&visitor);
     Role::Look.check(role).map_err(|problem| ApiError::new(403, problem))?;
     Ok(Visit {
         context: console.context(visitor),

@@ -13,9 +13,9 @@ use ottla_http::{Authorization, HttpClient, HttpOptions, ResourceUrl};
 use ottla_io::now_ms;
 use ottla_record::Timestamp;
 use ottla_sasl::Secret;
-use ottla_security::{BearerIdentity, BearerRules, Principal, TokenSignature};
+use ottla_security::{BearerRules, Principal, TokenSignature};
 use ottla_tls::rustls::ClientConfig;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const CLOCK_SKEW_MS: i64 = 30_000;
@@ -39,8 +39,6 @@ pub struct OidcConfig {
     pub console_url: Option<String>,
     /// Trusts the provider.
     pub tls: Option<Arc<ClientConfig>>,
-    /// The provider admits none of these, such as `User:admin`.
-    pub super_users: Vec<String>,
     /// Whether one of the keys in a provider's JSON has made a signature.
     pub is_signed_by: fn(&[u8], TokenSignature<'_>) -> bool,
 }
@@ -50,7 +48,35 @@ pub struct OidcConfig {
 pub(super) struct Grant {
     pub(super) principal: Principal,
     pub(super) expires_ms: i64,
+    /// The provider's id of the user, which a renewal must not change.
+    subject: Option<Value>,
+    /// Where the browser ends its session at the provider.
+    pub(super) sign_out_url: Option<String>,
     refresh_token: Option<Secret>,
+}
+
+/// The answer of the token endpoint.
+struct Tokens {
+    /// The provider's description of itself.
+    provider: Value,
+    answer: Value,
+    /// The claims of the ID token, and when they expire.
+    identity: Option<(Map<String, Value>, Timestamp)>,
+}
+
+fn with_query(endpoint: &str, query: &str) -> String {
+    format!("{endpoint}{}{query}", if endpoint.contains('?') { '&' } else { '?' })
+}
+
+/// Adds the claims of the UserInfo endpoint that the ID token lacks (OpenID Connect Core, 5.3.2).
+fn add_user_info(claims: &mut Map<String, Value>, info: Value) -> Result<(), String> {
+    match info {
+        Value::Object(info) if info.get("sub").is_some_and(|subject| Some(subject) == claims.get("sub")) => {
+            info.into_iter().for_each(|(name, value)| _ = claims.entry(name).or_insert(value));
+            Ok(())
+        }
+        _ => Err("the provider's UserInfo is about another user than its ID token".to_owned()),
+    }
 }
 
 /// A value that only the holder of a sign-in's secret can make.
@@ -76,7 +102,7 @@ impl OidcConfig {
             ("code_challenge", &derived(secret, "")),
             ("code_challenge_method", "S256"),
         ]);
-        Ok(format!("{endpoint}{}{query}", if endpoint.contains('?') { '&' } else { '?' }))
+        Ok(with_query(&endpoint, &query))
     }
 
     /// The user for the code that the browser has brought back.
@@ -96,45 +122,70 @@ impl OidcConfig {
             ("redirect_uri", callback),
             ("code_verifier", secret),
         ];
-        let (tokens, identity) = self.tokens(&fields).await?;
-        let identity = identity.ok_or("the provider has sent no ID token: the scope must have openid")?;
-        if identity.nonce != Some(derived(secret, "nonce")) {
+        let mut tokens = self.tokens(&fields).await?;
+        let (claims, expires) =
+            tokens.identity.take().ok_or("the provider has sent no ID token: the scope must have openid")?;
+        if claims.get("nonce").and_then(Value::as_str) != Some(&derived(secret, "nonce")) {
             return Err("the ID token is for another sign-in".to_owned());
         }
-        if self.super_users.iter().any(|user| user == identity.principal.as_str())
-            || identity.principal == Principal::anonymous()
-        {
-            return Err(format!(
-                "{} cannot sign in by the provider; give administrators their rights by ACLs",
-                identity.principal
-            ));
-        }
-        let refresh_token = tokens["refresh_token"].as_str().map(Secret::from);
-        Ok(Grant { principal: identity.principal, expires_ms: identity.expires.0, refresh_token })
+        self.grant(&tokens, claims, expires.0).await
     }
 
     /// Asks whether the user of an expired grant is still admitted, and for its groups of now.
     pub(super) async fn renew(&self, grant: &Grant) -> Result<Grant, String> {
         let refresh_token = grant.refresh_token.as_ref().ok_or("the provider has sent no refresh token")?;
-        let (tokens, identity) = self
+        let mut tokens = self
             .tokens(&[("grant_type", "refresh_token"), ("refresh_token", refresh_token.expose())])
             .await?;
-        let (principal, expires_ms) = match (identity, tokens["expires_in"].as_i64()) {
-            (Some(identity), _) if identity.principal == grant.principal => {
-                (identity.principal, identity.expires.0)
+
+        let renewed = match (tokens.identity.take(), tokens.answer["expires_in"].as_i64()) {
+            (Some((claims, expires)), _) if claims.get("sub") == grant.subject.as_ref() => {
+                self.grant(&tokens, claims, expires.0).await?
             }
             (None, Some(seconds)) if self.groups_claim.is_none() => {
-                (grant.principal.clone(), now_ms().saturating_add(seconds.saturating_mul(1000)))
+                Grant { expires_ms: now_ms().saturating_add(seconds.saturating_mul(1000)), ..grant.clone() }
             }
             _ => return Err("the provider has sent no new ID token for this user".to_owned()),
         };
         let refresh_token =
-            Some(tokens["refresh_token"].as_str().map_or_else(|| refresh_token.clone(), Secret::from));
-        Ok(Grant { principal, expires_ms, refresh_token })
+            Some(tokens.answer["refresh_token"].as_str().map_or_else(|| refresh_token.clone(), Secret::from));
+        Ok(Grant { refresh_token, ..renewed })
     }
 
-    /// The answer of the token endpoint, and the user of its ID token.
-    async fn tokens(&self, fields: &[(&str, &str)]) -> Result<(Value, Option<BearerIdentity>), String> {
+    /// Without the answer of UserInfo, the user would lack the denials of its groups, so a failure there admits no user.
+    async fn grant(
+        &self,
+        Tokens { provider, answer, .. }: &Tokens,
+        mut claims: Map<String, Value>,
+        expires_ms: i64,
+    ) -> Result<Grant, String> {
+        let rules = self.rules(provider);
+        if let Some(url) = provider["userinfo_endpoint"].as_str().filter(|_| rules.lacks_claims(&claims)) {
+            let token = answer["access_token"]
+                .as_str()
+                .ok_or("the provider has sent no access token for its UserInfo")?;
+            let login = ("Authorization".to_owned(), format!("Bearer {token}"));
+            add_user_info(&mut claims, json(&self.ask(url, Some(login), None).await?)?)?;
+        }
+
+        // An address to return to would have to be registered, and providers refuse the whole request otherwise.
+        let hint = form(&[
+            ("client_id", &self.client_id),
+            ("id_token_hint", answer["id_token"].as_str().unwrap_or_default()),
+        ]);
+        let sign_out = provider["end_session_endpoint"].as_str().filter(|url| url.starts_with("http"));
+        Ok(Grant {
+            principal: rules
+                .principal(&claims)
+                .map_err(|refused| format!("the ID token is refused: {}", refused.reason))?,
+            expires_ms,
+            subject: claims.remove("sub"),
+            sign_out_url: sign_out.map(|url| with_query(url, &hint)),
+            refresh_token: answer["refresh_token"].as_str().map(Secret::from),
+        })
+    }
+
+    async fn tokens(&self, fields: &[(&str, &str)]) -> Result<Tokens, String> {
         let provider = self.describe().await?;
         let mut fields = [fields, &[("client_id", &self.client_id)]].concat();
         let methods = provider["token_endpoint_auth_methods_supported"].as_array();
@@ -145,11 +196,21 @@ impl OidcConfig {
             Authorization::Basic { user: &encode(&self.client_id), password: &encode(secret) }.header()
         });
         fields.extend(secret.filter(|_| !is_basic).map(|secret| ("client_secret", secret)));
-        let tokens =
+        let answer =
             json(&self.ask(endpoint(&provider, "token_endpoint")?, login, Some(&form(&fields))).await?)?;
-        let Some(token) = tokens["id_token"].as_str() else { return Ok((tokens, None)) };
+        let Some(token) = answer["id_token"].as_str() else {
+            return Ok(Tokens { provider, answer, identity: None });
+        };
         let keys = self.ask(endpoint(&provider, "jwks_uri")?, None, None).await?;
-        let rules = BearerRules {
+        let identity = self.rules(&provider).check_claims(Timestamp(now_ms()), &token.into(), |signature| {
+            (self.is_signed_by)(&keys, signature)
+        });
+        let identity = identity.map_err(|refused| format!("the ID token is refused: {}", refused.reason))?;
+        Ok(Tokens { provider, answer, identity: Some(identity) })
+    }
+
+    fn rules(&self, provider: &Value) -> BearerRules {
+        BearerRules {
             principal_claim: self.user_claim.clone(),
             groups_claim: self.groups_claim.clone(),
             audiences: vec![self.client_id.clone()],
@@ -157,11 +218,7 @@ impl OidcConfig {
             clock_skew_ms: CLOCK_SKEW_MS,
             is_signed: true,
             ..BearerRules::default()
-        };
-        let identity = rules
-            .check(Timestamp(now_ms()), &token.into(), |signature| (self.is_signed_by)(&keys, signature));
-        let identity = identity.map_err(|refused| format!("the ID token is refused: {}", refused.reason))?;
-        Ok((tokens, Some(identity)))
+        }
     }
 
     /// Sign-ins are rare, so the provider is asked each time, and new keys count at once.
@@ -242,5 +299,15 @@ mod tests {
             derived("dBjftJeZ4CVP-mB92K27uhbUJU1p1r_wW1gFWFOEjXk", ""),
             "E9Melhoa2OwvFrEMTJguCHaoeK1t8URWbuGJSstw-cM"
         );
+    }
+
+    #[test]
+    fn user_info_adds_claims_only_for_the_same_subject() {
+        let mut claims = serde_json::from_str(r#"{"sub": "1", "name": "ann"}"#).unwrap();
+        let info = |subject| serde_json::json!({"sub": subject, "name": "admin", "groups": ["pay"]});
+
+        assert!(add_user_info(&mut claims, info("2")).is_err());
+        assert_eq!(add_user_info(&mut claims, info("1")), Ok(()));
+        assert_eq!(Value::Object(claims), serde_json::json!({"sub": "1", "name": "ann", "groups": ["pay"]}));
     }
 }

@@ -208,6 +208,14 @@ impl Sessions {
             }
             (Some(node), None) => (node, node.logins.of_request(&head.headers, &head.extensions).await),
         };
+
+        // The login of a request without a session has its team already.
+        let caller = caller.and_then(|login| match head.headers.get(ottla_service::TEAM_HEADER) {
+            Some(team) if !login.caller.principal.is_group() => {
+                node.logins.as_team(login, String::from_utf8_lossy(team.as_bytes()).trim())
+            }
+            _ => Ok(login),
+        });
         match caller {
             Ok(login) if !login.caller.is_anonymous() => {
                 // A team must not get the role of a user with its name.
@@ -227,15 +235,41 @@ impl Sessions {
             let renewed = self.oidc.as_ref()?.renew(&grant).await;
             *grant = renewed.inspect_err(|cause| tracing::info!(user = %grant.principal, cause, "a session of the console has ended")).ok()?;
         }
-        Some(Login::until(Caller::new(grant.principal.clone(), address), grant.expires_ms))
+
+        // The account may be disabled by now, or its name taken by a new user of the cluster.
+        let grant = self.identified(Ok(grant.clone())).await.ok()?;
+        Some(Login::until(Caller::new(grant.principal, address), grant.expires_ms))
     }
 
-    /// Begins a session for a user whom the provider has admitted, or says why it has not. Both go to the audit trail.
-    pub(super) fn sign_in_by_provider(
+    /// The grant with the canonical name of its user, if the node admits that user.
+    async fn identified(&self, grant: Result<Grant, String>) -> Result<Grant, String> {
+        let mut grant = grant?;
+        let node = self
+            .node
+            .as_ref()
+            .and_then(|node| node.cluster.node().cloned())
+            .ok_or("the console has no node")?;
+
+        let user = grant.principal.clone();
+        grant.principal = tokio::task::spawn_blocking(move || node.identify(user))
+            .await
+            .map_err(|error| error.to_string())??;
+        Ok(grant)
+    }
+
+    /// Where the browser of this session signs out at the provider, which would otherwise admit its next user without a password.
+    pub(super) async fn provider_sign_out(&self, token: &str) -> Option<String> {
+        let SessionLogin::Provider(grant) = self.get(token)?.login else { return None };
+        grant.lock().await.sign_out_url.clone()
+    }
+
+    /// Begins a session for a user whom the provider has admitted, or says why it has not. Both go to the audit log.
+    pub(super) async fn sign_in_by_provider(
         &self,
         head: &Parts,
         grant: Result<Grant, String>,
     ) -> Result<String, String> {
+        let grant = self.identified(grant).await;
         if let Some(ServiceContext { cluster, .. }) = &self.node {
             let caller = Caller::new(
                 grant.as_ref().map_or_else(|_| Principal::anonymous(), |grant| grant.principal.clone()),
@@ -290,7 +324,9 @@ impl Sessions {
         let wrong = || ApiError::new(403, "the cluster does not accept this name and password");
         if let Some(node) = &self.node {
             return match node.logins.of_password(user, password, address_of(head)).await {
-                Ok(_) => Ok(self.begin(user, SessionLogin::Password(password.into()))),
+                Ok(login) => {
+                    Ok(self.begin(login.caller.principal.name(), SessionLogin::Password(password.into())))
+                }
                 Err(LoginError::WrongPassword) => Err(wrong()),
                 Err(error) => Err(error.into()),
             };

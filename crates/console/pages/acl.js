@@ -1,0 +1,45 @@
+// ACLs in words.
+
+/** @typedef {{principal: string, host: string, operation: string, permission: string, resource: string, name: string, pattern: string}} Acl */
+
+/** Types of resources with the option of `ottla acls`. */
+export const RESOURCES = /** @type {[string, string][]} */ ([
+  ["TOPIC", "topic"],
+  ["GROUP", "group"],
+  ["CLUSTER", "cluster"],
+  ["TRANSACTIONAL_ID", "transactional id"],
+]);
+
+/** The only name of the type CLUSTER. */
+export const CLUSTER = "kafka-cluster";
+
+export const OPERATIONS = ["READ", "WRITE", "DESCRIBE", "CREATE", "DELETE", "ALTER", "DESCRIBE_CONFIGS", "ALTER_CONFIGS"];
+
+/** @param {string} user */
+export function principal(user) {
+  return user.includes(":") ? user : `User:${user}`;
+}
+
+/**
+ * Kafka's spelling in commands, such as `DescribeConfigs`.
+ * @param {string} name
+ */
+export function spoken(name) {
+  const words = name.toLowerCase().split("_");
+  return words.map((word) => word[0].toUpperCase() + word.slice(1)).join("");
+}
+
+/** @param {Pick<Acl, "resource" | "name" | "pattern">} acl */
+export function resourceOf({ resource, name, pattern }) {
+  const type = RESOURCES.find(([known]) => known === resource)?.[1] ?? resource.toLowerCase();
+  if (resource === "CLUSTER") return "the cluster";
+  if (pattern === "PREFIXED") return `each ${type} that begins with ${name}`;
+  return name === "*" ? `each ${type}` : `${type} ${name}`;
+}
+
+/** @param {Acl} acl */
+export function described(acl) {
+  const may = acl.permission === "DENY" ? "may not" : "may";
+  const from = acl.host === "*" ? "" : ` from ${acl.host}`;
+  return `${acl.principal} ${may} ${acl.operation !== "ALL" ? spoken(acl.operation) : acl.permission === "DENY" ? "use" : "do everything to"} ${resourceOf(acl)}${from}`;
+}
