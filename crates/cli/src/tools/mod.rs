@@ -38,6 +38,7 @@ pub(crate) static GROUPS: &[(&str, &[&Tool])] = &[
             &platform::mcp::TOOL,
             &platform::forget::TOOL,
             &platform::team::TOOL,
+            &platform::access::TOOL,
             &platform::secrets::TOOL,
             &node::balance::RESIDENCY,
         ],

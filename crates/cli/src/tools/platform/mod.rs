@@ -1,5 +1,6 @@
 //! The services beside Kafka, and the tools that call them.
 
+pub(crate) mod access;
 pub(crate) mod backup;
 pub(crate) mod connect;
 pub(crate) mod connector;

@@ -13,10 +13,13 @@ use ottla_client::admin::{
 };
 use ottla_config::{BYTE_LIMITS, PARTITION_LIMITS, prefix_limits};
 use ottla_security::{
-    AccessFilter, AccessRule, AclOperation, PatternFilter, PatternType, Permission, Principal, QuotaKind,
-    ResourceType,
+    AccessFilter, AccessRule, PatternFilter, Permission, Principal, QuotaKind, ReviewRequest, Team,
 };
+use ottla_service::review;
 use ottla_wire::ErrorCode;
+use serde_json::Value;
+
+use super::access::{group_line, items, text};
 
 const PREFIX: OptionSpec = OptionSpec::value(
     "prefix",
@@ -24,9 +27,12 @@ const PREFIX: OptionSpec = OptionSpec::value(
     "The team may do everything to topics, groups, transactional ids and subjects that begin with it.",
 );
 const USER: OptionSpec = OptionSpec::value("user", "NAME", "A member.").repeated();
-const GROUP: OptionSpec =
-    OptionSpec::value("group", "NAME", "A group of the directory or of tokens, whose users are members.")
-        .repeated();
+const GROUP: OptionSpec = OptionSpec::value(
+    "group",
+    "NAME",
+    "A group of the directory, by its name, DN or SID, or one of tokens. Its users are members.",
+)
+.repeated();
 const PRODUCE_RATE: OptionSpec =
     OptionSpec::value("produce-rate", "SIZE", "Bytes that all members may write to each broker in a second.");
 const CONSUME_RATE: OptionSpec =
@@ -46,7 +52,7 @@ pub(crate) const TOOL: Tool = Tool {
     name: "team",
     script: None,
     summary: "Give a team its topics, members, quotas and limits.",
-    description: "A team is the principal Group:NAME with ACLs for a prefix. Its members are the users and groups that you name, and the users of a group with the same name in the directory or in tokens. Without --prefix it is only a group, for your own ACLs. change adds members and sets limits, and none ends a limit. Partitions and bytes count for one prefix. remove takes members or a prefix out. delete leaves the team's topics. Sizes can be written as 10M or 50G.",
+    description: "A team is the principal Group:NAME with ACLs for a prefix. Its members are the users and groups that you name. A team that is created without --group also has the users of the group with its own name, in the directory or in tokens; remove NAME --group NAME ends that. Without --prefix it is only a group, for your own ACLs. change adds members and sets limits, and none ends a limit. Partitions and bytes count for one prefix. remove takes members or a prefix out. delete leaves the team's topics. Sizes can be written as 10M or 50G.",
     syntax: Syntax::Operands {
         operands: &[
             Operand {
@@ -89,47 +95,6 @@ const ALL_ACLS: AccessFilter = AccessFilter {
     permission: None,
 };
 
-/// What ACLs say about a team.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct Team {
-    prefixes: BTreeSet<String>,
-    members: BTreeSet<String>,
-}
-
-fn teams(rules: &BTreeSet<AccessRule>) -> BTreeMap<String, Team> {
-    let mut teams = BTreeMap::<String, Team>::new();
-    for rule in rules {
-        if let Some(name) = Principal::group_name(&rule.resource_name).filter(|_| rule.is_membership()) {
-            teams.entry(name.to_owned()).or_default().members.insert(rule.principal.to_string());
-        } else if let Some(name) = Principal::group_name(&rule.principal)
-            && rule.resource_type == ResourceType::Topic
-            && rights(name, &rule.resource_name).iter().all(|right| rules.contains(right))
-        {
-            teams.entry(name.to_owned()).or_default().prefixes.insert(rule.resource_name.to_string());
-        }
-    }
-    teams
-}
-
-fn rights(team: &str, prefix: &str) -> [AccessRule; 4] {
-    let subjects = format!("{}{prefix}", AccessRule::SUBJECT);
-    let resources = [
-        (ResourceType::Topic, prefix),
-        (ResourceType::Group, prefix),
-        (ResourceType::TransactionalId, prefix),
-        (ResourceType::Topic, &subjects),
-    ];
-    resources.map(|(resource_type, name)| AccessRule {
-        resource_type,
-        pattern_type: PatternType::Prefixed,
-        resource_name: name.into(),
-        principal: Principal::group(team).as_str().into(),
-        host: AccessRule::WILDCARD.into(),
-        operation: AclOperation::All,
-        permission: Permission::Allow,
-    })
-}
-
 fn check_prefix(prefix: &str, name: &str, teams: &BTreeMap<String, Team>) -> Result<(), String> {
     let overlaps = |other: &str| prefix.starts_with(other) || other.starts_with(prefix);
     if prefix.is_empty() || !prefix.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
@@ -156,7 +121,11 @@ fn check_prefix(prefix: &str, name: &str, teams: &BTreeMap<String, Team>) -> Res
 
 /// Without the team, its members would have what an ACL denies it.
 fn check_no_denial(rules: &BTreeSet<AccessRule>, team: &Principal) -> Result<(), String> {
-    match rules.iter().find(|rule| rule.principal == team.as_str() && rule.permission == Permission::Deny) {
+    match rules.iter().find(|rule| {
+        rule.principal == team.as_str()
+            && rule.permission == Permission::Deny
+            && !rule.is_namesake_exclusion()
+    }) {
         Some(AccessRule { operation, resource_name, .. }) => Err(format!(
             "An ACL denies {team} {operation} on {resource_name}, and would end with the team. Remove it first with ottla acls."
         )),
@@ -188,13 +157,14 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     let rules = match admin.describe_acls(&ALL_ACLS).await {
         Err(error) if error.code() == ErrorCode::ClusterAuthorizationFailed => {
             return Err(Stop::Message(
-                "ottla team is for administrators: it needs DESCRIBE on the cluster, and ALTER for changes."
+                "ottla team is for administrators: it needs DESCRIBE on the cluster, and ALTER for changes. ottla access teams shows your own teams."
                     .to_owned(),
             ));
         }
         rules => rules?,
     };
-    let (teams, words) = (teams(&rules), arguments.words().iter().map(String::as_str).collect::<Vec<_>>());
+    let (teams, words) =
+        (Team::all(&rules), arguments.words().iter().map(String::as_str).collect::<Vec<_>>());
     match words[..] {
         ["list"] => list(&admin, &teams, console).await,
         ["list", _] | [_] | [] => {
@@ -225,8 +195,11 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
             if let Some(prefix) = prefix.filter(|prefix| !teams[name].prefixes.contains(*prefix)) {
                 return Err(Stop::Message(format!("{prefix} is no prefix of {name}.")));
             }
-            members.extend(prefix.into_iter().flat_map(|prefix| rights(name, prefix)));
-            match members.iter().find(|member| !rules.contains(member)) {
+            members.extend(prefix.into_iter().flat_map(|prefix| Team::prefix_rules(name, prefix)));
+
+            let team = Principal::group(name);
+            let namesake = AccessRule::membership(&team, &team);
+            match members.iter().find(|member| !rules.contains(member) && **member != namesake) {
                 Some(stranger) => Err(Stop::Message(format!(
                     "{} is no member that the cluster keeps for {name}.",
                     stranger.principal
@@ -235,13 +208,40 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
                     Err(Stop::Usage("remove needs --user, --group or --prefix.".to_owned()))
                 }
                 None => {
+                    if members.contains(&namesake) {
+                        create(&admin, &[AccessRule::namesake_exclusion(&team)].into()).await?;
+                    }
                     delete(&admin, members.iter()).await?;
                     Ok(writeln!(console.out(), "The team {name} is changed.")?)
                 }
             }
         }
         [command, name, ..] => {
-            change(arguments, &admin, name, &teams).await?;
+            let is_new = rules.iter().all(|rule| Principal::group_name(&rule.principal) != Some(name));
+            change(arguments, &admin, name, &teams, is_new).await?;
+
+            if command == "create"
+                && review(&admin, &ReviewRequest::Group(name.to_owned()))
+                    .await
+                    .is_ok_and(|found| found["hasRole"] == true)
+            {
+                writeln!(
+                    console.err()?,
+                    "Warning: the role of Group:{name} in ottla.console.roles now belongs to the members of this team."
+                )?;
+            }
+            for group in arguments
+                .values(&GROUP)
+                .into_iter()
+                .map(|group| Principal::group_name(group).unwrap_or(group))
+            {
+                let found = review(&admin, &ReviewRequest::Group(group.to_owned())).await.unwrap_or_default();
+                if let Some(warning) =
+                    group_warning(group, &found).filter(|_| group == name || !teams.contains_key(group))
+                {
+                    writeln!(console.err()?, "Warning: {warning}.")?;
+                }
+            }
             Ok(writeln!(console.out(), "The team {name} is {command}d. In ACLs it is Group:{name}.")?)
         }
     }
@@ -263,17 +263,39 @@ fn members(arguments: &Arguments, team: &str) -> Result<BTreeSet<AccessRule>, St
     users.chain(groups).map(member).collect()
 }
 
+/// What is wrong with a group, by the directory's answer.
+fn group_warning(name: &str, found: &Value) -> Option<String> {
+    if let Some(failure) = found["failure"].as_str() {
+        return Some(format!("the group {name} is not checked, since {failure}"));
+    }
+
+    let effect = if found["hasTokenGroups"] == true {
+        "only tokens can put users in it"
+    } else {
+        "it adds no members"
+    };
+    match (found["group"]["dn"].as_str()?, found["group"]["problem"].as_str()?) {
+        ("", "") => Some(format!("the directory has no group {name}, so {effect}; check its spelling")),
+        (_, "") => None,
+        (_, problem) => {
+            Some(format!("the group {name} needs attention: {problem}. A DN or SID names exactly one group"))
+        }
+    }
+}
+
+/// `is_new` says that no ACL is for the team's name yet, and so none was meant for a group of that name.
 async fn change(
     arguments: &Arguments,
     admin: &Admin,
     name: &str,
     teams: &BTreeMap<String, Team>,
+    is_new: bool,
 ) -> Result<(), Stop> {
     let mut prefixes = teams.get(name).map(|team| team.prefixes.clone()).unwrap_or_default();
     let mut rules = members(arguments, name)?;
     if let Some(prefix) = arguments.value(&PREFIX)? {
         check_prefix(prefix, name, teams).map_err(Stop::Message)?;
-        rules.extend(rights(name, prefix));
+        rules.extend(Team::prefix_rules(name, prefix));
         // Limits are for one prefix.
         prefixes = [prefix.to_owned()].into();
     }
@@ -290,8 +312,20 @@ async fn change(
         .try_for_each(|option| given(option).map(drop))?;
     // The limits come first, so that the team is never without them.
     set_limits(admin, &Principal::group(name), &prefixes, &given).await?;
+
+    let team = Principal::group(name);
+    let exclusion = AccessRule::namesake_exclusion(&team);
+    if rules.contains(&AccessRule::membership(&team, &team)) {
+        delete(admin, [&exclusion].into_iter()).await?;
+    } else if is_new && !teams.contains_key(name) && arguments.has(&GROUP) {
+        rules.insert(exclusion);
+    }
+    create(admin, &rules).await
+}
+
+async fn create(admin: &Admin, rules: &BTreeSet<AccessRule>) -> Result<(), Stop> {
     if !rules.is_empty() {
-        admin.create_acls(&rules).await.into_values().collect::<Result<(), _>>()?;
+        admin.create_acls(rules).await.into_values().collect::<Result<(), _>>()?;
     }
     Ok(())
 }
@@ -397,7 +431,16 @@ async fn list(admin: &Admin, teams: &BTreeMap<String, Team>, console: &mut Conso
     };
     let columns =
         ["TEAM", "PREFIX", "PARTITIONS", "BYTES", "PRODUCE", "CONSUME", "ADDED MEMBERS"].map(Column::Left);
-    Ok(write_columns(console.out(), columns, &teams.iter().map(row).collect::<Vec<_>>())?)
+    write_columns(console.out(), columns, &teams.iter().map(row).collect::<Vec<_>>())?;
+
+    // Programs read the table, so the groups of the directory go beside it.
+    let found = review(admin, &ReviewRequest::Teams).await.unwrap_or_default();
+    for team in items(&found["teams"]) {
+        for group in items(&team["directoryGroups"]) {
+            writeln!(console.err()?, "{}: {}", text(&team["name"]), group_line(group))?;
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -406,12 +449,16 @@ mod tests {
 
     fn payments() -> BTreeMap<String, Team> {
         let member = AccessRule::membership(&Principal::user("ann"), &Principal::group("payments"));
-        teams(&rights("payments", "pay.").into_iter().chain([member]).collect())
+        Team::all(Team::prefix_rules("payments", "pay.").iter().chain([&member]))
     }
 
     #[test]
     fn team_is_read_from_its_acls() {
-        let team = Team { prefixes: ["pay.".to_owned()].into(), members: ["User:ann".to_owned()].into() };
+        let team = Team {
+            prefixes: ["pay.".to_owned()].into(),
+            members: ["User:ann".to_owned()].into(),
+            ..Team::default()
+        };
         assert_eq!(payments(), [("payments".to_owned(), team)].into());
     }
 
@@ -435,12 +482,23 @@ mod tests {
 
     #[test]
     fn deletion_lifts_no_denial() {
-        let [allowed, ..] = rights("interns", "hr.");
+        let [allowed, ..] = Team::prefix_rules("interns", "hr.");
         let (denied, team) =
             (AccessRule { permission: Permission::Deny, ..allowed.clone() }, Principal::group("interns"));
         assert_eq!(
             [allowed, denied].map(|rule| check_no_denial(&[rule].into(), &team).is_ok()),
             [true, false]
         );
+    }
+
+    #[test]
+    fn misspelt_group_gets_a_warning() {
+        let warning = |dn| group_warning("pya", &serde_json::json!({"group": {"dn": dn, "problem": ""}}));
+
+        assert_eq!(
+            warning("").unwrap(),
+            "the directory has no group pya, so it adds no members; check its spelling"
+        );
+        assert_eq!([warning("cn=pya"), group_warning("pya", &Value::Null)], [None, None]);
     }
 }

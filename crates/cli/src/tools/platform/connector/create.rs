@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::advice::{first_problem, has_failed, misspelt, unreadable_decimals};
 use super::file::read;
-use super::{WITH_SCHEMAS, Worker, failed, show};
+use super::{WITH_SCHEMAS, Worker, failed, show, team_topics};
 use crate::tools::platform::connect::{IS_BUILT_IN, WAS_BUILT_IN, similar_connector};
 
 /// Part of the worker's error if a connector has checked only some of its settings, in place of the actual errors.
@@ -221,7 +221,10 @@ async fn complete(
         }
         config.add_source_defaults();
         config.complete(KnownVariables { servers: true, decimal_format: true }, "");
-        add_dead_letters(&mut config);
+        if needs_dead_letters(&config) {
+            let topic = team_topics::within_prefix(arguments, format!("{}-dead-letters", config.name)).await;
+            add_dead_letters(&mut config, &topic);
+        }
         return Ok(config);
     }
     if !config.depends_on_worker() {
@@ -252,15 +255,15 @@ pub(super) const fn dead_letter_settings(topic: &str) -> [(&str, &str); 4] {
     ]
 }
 
-/// Has a sink go on after records that it cannot write, and keep them in a topic, unless the user has chosen otherwise.
-fn add_dead_letters(config: &mut ConnectorConfig) {
-    let settings = &mut config.settings;
+/// A sink continues after records that it cannot write, and keeps them in a topic, unless the user has chosen otherwise.
+fn needs_dead_letters(ConnectorConfig { settings, .. }: &ConnectorConfig) -> bool {
     let is_sink = settings.contains_key("topics") || settings.contains_key("topics.regex");
-    if is_sink && !settings.contains_key("errors.tolerance") && !settings.contains_key(DEAD_LETTERS) {
-        let topic = format!("{}-dead-letters", config.name);
-        for (key, value) in dead_letter_settings(&topic) {
-            settings.entry(key).or_insert_with(|| value.into());
-        }
+    is_sink && !settings.contains_key("errors.tolerance") && !settings.contains_key(DEAD_LETTERS)
+}
+
+fn add_dead_letters(config: &mut ConnectorConfig, topic: &str) {
+    for (key, value) in dead_letter_settings(topic) {
+        config.settings.entry(key).or_insert_with(|| value.into());
     }
 }
 
@@ -349,7 +352,9 @@ mod tests {
     fn sink_keeps_records_that_it_cannot_write() {
         let of = |words: &[&str]| {
             let mut config = configuration(words, false).unwrap();
-            add_dead_letters(&mut config);
+            if needs_dead_letters(&config) {
+                add_dead_letters(&mut config, "a-dead-letters");
+            }
             let setting = |key: &str| config.settings.get(key).and_then(Value::as_str).map(str::to_owned);
             (setting("errors.tolerance"), setting("errors.deadletterqueue.topic.name"))
         };

@@ -8,6 +8,7 @@ pub(crate) mod pipeline;
 mod retry;
 mod show;
 mod snapshot;
+mod team_topics;
 mod tls_option;
 mod verify;
 

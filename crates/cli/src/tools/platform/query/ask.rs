@@ -7,10 +7,11 @@ use jiff::SignedDuration;
 use jiff::civil::DateTime;
 use ottla_cli_frame::config_units::without_unit;
 use ottla_cli_frame::{Arguments, Console, Service, Stop, StopSignals, read_text, services_of};
-use ottla_client::{ClientConfig, Target};
+use ottla_client::{Admin, ClientConfig, Target};
 use ottla_config::Legacy;
 use ottla_schema::{Comments, Json};
-use ottla_service::KafkaLogin;
+use ottla_security::ReviewRequest;
+use ottla_service::{KafkaLogin, Masks, review};
 use ottla_sql_postgres::{
     Answer, AnswerColumn, Cell, Engine, Limits, QueryError, Question, Session, Source, Zone,
 };
@@ -102,7 +103,8 @@ async fn session(arguments: &Arguments) -> Result<Session, Stop> {
     let mut properties = arguments.client_properties()?;
     let config = ClientConfig::admin(&properties).context("--command-config")?;
     let node = arguments.find_node(&config).await?;
-    let legacy = legacy_of_cluster(arguments).await?;
+    let admin = arguments.admin().await?;
+    let legacy = legacy_of_cluster(&admin).await;
     let login =
         KafkaLogin::new(properties.get("bootstrap.servers").cloned().unwrap_or_default(), config.security);
     properties.extend(node.map(|node| ("bootstrap.servers".to_owned(), node.to_string())));
@@ -112,7 +114,7 @@ async fn session(arguments: &Arguments) -> Result<Session, Stop> {
         registry: Some(Service::REGISTRY.client(arguments.value(&REGISTRY)?, &properties)?),
         sql: Some(arguments.service_with(Service::SQL, &SQL_SERVER, &properties)?),
         own_login: None,
-        masks: Default::default(),
+        masks: masks_of(&admin).await,
     };
     let limits = Limits {
         memory_bytes,
@@ -130,10 +132,16 @@ async fn session(arguments: &Arguments) -> Result<Session, Stop> {
 }
 
 /// The `ottla.legacy` of a broker, so that a query has the same types here as at the node's port.
-async fn legacy_of_cluster(arguments: &Arguments) -> Result<String, Stop> {
+async fn legacy_of_cluster(admin: &Admin) -> String {
     // Kafka before 2.8 lacks the request. After any other error the query fails, too, and names the cause.
-    let services = services_of(&arguments.admin().await?, &Target::Any).await.ok().flatten();
-    Ok(services.map(|services| services.legacy.to_string()).unwrap_or_default())
+    let services = services_of(admin, &Target::Any).await.ok().flatten();
+    services.map(|services| services.legacy.to_string()).unwrap_or_default()
+}
+
+/// The fields that the node's port would hide from this user.
+async fn masks_of(admin: &Admin) -> Masks {
+    let answer = review(admin, &ReviewRequest::Masks).await.unwrap_or_default();
+    answer["masks"].as_str().and_then(|masks| masks.parse().ok()).unwrap_or_default()
 }
 
 async fn write(

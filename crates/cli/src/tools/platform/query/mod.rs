@@ -22,6 +22,7 @@ pub(crate) const TOOL: Tool = Tool {
             MEMORY,
             REGISTRY,
             SQL_SERVER,
+            ottla_cli_frame::TEAM,
             BOOTSTRAP_SERVER,
             TIMEOUT,
             COMMAND_CONFIG,

@@ -66,6 +66,12 @@ fn check<'a>(
         loggers: Arc::default(),
     });
     check.configuration().iter().for_each(|error| findings.stop(error.to_string()));
+    let keys = &config.keys.platform;
+    if let Err(error) =
+        super::platform::read_rules(keys.console_roles.as_deref(), keys.console_masks.as_deref())
+    {
+        findings.stop(format!("the console would stay closed: {error}"));
+    }
     certificates::check(&config, findings);
     file::compare(&written, &config, findings);
     releases::check(&written, &config, environment.has_proxy(), findings);

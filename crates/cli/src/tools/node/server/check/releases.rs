@@ -166,6 +166,14 @@ pub(super) fn check(written: &Written, config: &ServerConfig, has_proxy: bool, f
     for (_, change) in others.into_iter().filter(|(applies, _)| *applies) {
         findings.differ(format!("unlike in release 9ccdbc39, {change}"));
     }
+
+    if config.keys.company.separates_logins() {
+        findings.differ(
+            "unlike in release 8fb4b272, mailing lists give no permissions, tokens and Kerberos cannot log in as a user with a password in \
+             the cluster, and tokens cannot log in as a super user; ottla.identity.shared.users names the exceptions. If client certificates \
+             have short names, list them in ottla.identity.local.users, or they count as the directory's accounts of these names".to_owned(),
+        );
+    }
 }
 
 #[cfg(test)]

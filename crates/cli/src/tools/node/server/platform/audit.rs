@@ -1,4 +1,4 @@
-//! Writes the node's logins, denials and changes to the audit trail: `ottla.audit.enable`.
+//! Writes the node's logins, denials and reads to the audit log, whose topic it creates: `ottla.audit.enable`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use ottla_client::admin::{
 };
 use ottla_client::producer::{Producer, ProducerRecord};
 use ottla_config::ServerConfig;
+use ottla_record::Timestamp;
 use ottla_security::AUDIT_TOPIC;
 use ottla_service::{Cluster, random_text};
 use ottla_wire::ErrorCode;
@@ -59,7 +60,7 @@ impl AuditWriter {
             match self.write_all().await {
                 Ok(()) => {
                     if self.problem.take().is_some() {
-                        tracing::info!("the audit trail is written again");
+                        tracing::info!("the audit log is written again");
                     }
                     self.audit.changed().await;
                 }
@@ -67,7 +68,7 @@ impl AuditWriter {
                     if self.problem.as_ref() != Some(&problem) {
                         tracing::error!(
                             problem,
-                            "the audit trail cannot be written; its entries wait in memory"
+                            "the audit log cannot be written; its entries wait in memory"
                         );
                     }
                     (self.problem, self.producer) = (Some(problem), None);
@@ -82,18 +83,17 @@ impl AuditWriter {
         self.audit.end_counts();
         let _ = timeout(LAST_WRITE_MAX, self.write_all()).await;
         while let records @ [_, ..] = &self.records()[..] {
-            records.iter().for_each(|record| tracing::warn!(record, "the audit trail lacks this entry"));
+            records.iter().for_each(|(_, record)| tracing::warn!(record, "the audit log lacks this entry"));
             self.pass(records.len());
         }
     }
 
-    fn records(&self) -> Vec<String> {
+    fn records(&self) -> Vec<(Timestamp, String)> {
         let entries = (self.written..).zip(self.audit.unwritten());
         entries
             .map(|(number, entry)| {
-                entry
-                    .to_ocsf(&self.cluster_id, self.config.node_id, &format!("{}-{number}", self.run))
-                    .to_string()
+                let id = format!("{}-{number}", self.run);
+                (entry.first, entry.to_ocsf(&self.cluster_id, self.config.node_id, &id).to_string())
             })
             .collect()
     }
@@ -115,10 +115,13 @@ impl AuditWriter {
         };
         while let records @ [_, ..] = &self.records()[..] {
             let mut sent = Vec::new();
-            for record in records {
+            for (time, record) in records {
                 sent.push(
                     producer
-                        .send(&ProducerRecord::value(AUDIT_TOPIC, record.as_bytes()))
+                        .send(&ProducerRecord {
+                            timestamp: Some(*time),
+                            ..ProducerRecord::value(AUDIT_TOPIC, record.as_bytes())
+                        })
                         .await
                         .map_err(|error| error.to_string())?,
                 );
@@ -133,12 +136,23 @@ impl AuditWriter {
 
     /// The topic has its own value for each default by which an administrator could remove its records.
     async fn prepare_topic(&self) -> Result<(), String> {
-        let retention = self.config.keys.company.audit_retention_ms.to_string();
+        const WEEK_MS: u64 = 7 * 86_400_000;
+
+        let retention = self.config.keys.company.audit_retention_ms;
+        // Only whole segments expire.
+        let segment =
+            u64::try_from(retention).map_or(WEEK_MS, |ms| (ms / 10).clamp(10_000, WEEK_MS)).to_string();
+        let retention = retention.to_string();
         let configs = [
             ("cleanup.policy", "delete"),
             ("retention.ms", &retention),
             ("retention.bytes", "-1"),
+            ("segment.ms", &segment),
             ("max.message.bytes", "1048588"),
+            // The relay of changes finds its records by their times.
+            ("message.timestamp.type", "CreateTime"),
+            ("message.timestamp.before.max.ms", "9223372036854775807"),
+            ("message.timestamp.after.max.ms", "9223372036854775807"),
             ("unclean.leader.election.enable", "false"),
         ];
         let admin = self.cluster.own().admin(&[CLIENT_ID]).map_err(|error| error.to_string())?;

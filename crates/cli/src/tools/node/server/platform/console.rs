@@ -224,7 +224,6 @@ fn oidc(config: &ServerConfig) -> Result<Option<OidcConfig>, String> {
         user_claim: keys.console_oidc_user_claim,
         groups_claim: keys.groups_claim,
         console_url: keys.console_oidc_console_url,
-        super_users: acl_defaults(config).super_users,
         is_signed_by: ottla_broker::security::is_signed_by,
     }))
 }
@@ -239,7 +238,10 @@ fn others(clusters: Option<&str>) -> Vec<OtherCluster> {
 }
 
 /// What users may do, and which fields of messages only administrators see.
-fn read_rules(roles: Option<&str>, masks: Option<&str>) -> Result<(Roles, Masks), String> {
+pub(in super::super) fn read_rules(
+    roles: Option<&str>,
+    masks: Option<&str>,
+) -> Result<(Roles, Masks), String> {
     let roles = roles.unwrap_or_default().parse();
     let roles: Roles = roles.map_err(|error| format!("ottla.console.roles: {error}"))?;
     let masks = masks.unwrap_or_default().parse();

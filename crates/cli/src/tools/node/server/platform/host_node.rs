@@ -4,13 +4,16 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use ottla_broker::LocalAccess;
 use ottla_broker_server::{BoundListener, Node};
 use ottla_config::{Endpoint, SecurityProtocol, ServerConfig};
-use ottla_console::server::{Masks, Roles};
-use ottla_security::{AuditEvent, Authorizer, BearerIdentity, PasswordError};
+use ottla_console::server::{Masks, Role, Roles};
+use ottla_security::{AuditEvent, Authorizer, BearerIdentity, PasswordError, Principal};
 use ottla_service::memory::NodeMemory;
-use ottla_service::{AclOperation, Caller, Cluster, HostNode, KafkaLogin, QuotaKind, ResourceType};
+use ottla_service::{
+    AclOperation, Caller, Cluster, FinishChange, HostNode, KafkaLogin, QuotaKind, ResourceType,
+};
 
 struct RunningNode {
     id: i32,
@@ -131,8 +134,16 @@ impl HostNode for RunningNode {
         self.has_authorizer
     }
 
-    fn check_password(&self, user: &str, password: &str) -> Result<(), PasswordError> {
+    fn check_password(&self, user: &str, password: &str) -> Result<Principal, PasswordError> {
         self.access.check_password(user, password)
+    }
+
+    fn identify(&self, user: Principal) -> Result<Principal, String> {
+        self.access.identify(user)
+    }
+
+    fn is_disabled(&self, user: &Principal) -> bool {
+        self.access.is_disabled(user)
     }
 
     fn has_user(&self, user: &str) -> bool {
@@ -162,6 +173,18 @@ impl HostNode for RunningNode {
         }
     }
 
+    fn begin_change(&self, event: AuditEvent) -> BoxFuture<'_, Result<FinishChange, String>> {
+        Box::pin(async move {
+            let intent = self.access.begin_change(event).await?;
+            let finish: FinishChange = Box::new(|event| Box::pin(intent.finish(vec![event])));
+            Ok(finish)
+        })
+    }
+
+    fn audits_reads(&self, topic: &str) -> bool {
+        self.access.audit().is_some_and(|audit| audit.notes_reads_of(topic))
+    }
+
     fn topic_epochs(&self, topic: &str) -> Option<(ottla_wire::Uuid, Vec<i32>)> {
         self.access.topic_epochs(topic)
     }
@@ -171,9 +194,12 @@ impl HostNode for RunningNode {
     }
 
     fn masks(&self, caller: &Caller) -> Masks {
-        let user =
-            Some(caller.principal.name()).filter(|_| !caller.is_anonymous() && !caller.principal.is_group());
-        if self.roles.sees_all(user) { Masks::default() } else { self.masks.clone() }
+        let role = || self.roles.of_principal(&caller.principal, self.authorizer().as_deref());
+        if self.masks.is_empty() || role() == Some(Role::Administer) {
+            Masks::default()
+        } else {
+            self.masks.clone()
+        }
     }
 
     fn has_fetch_quota(&self, caller: &Caller, client_id: &str) -> bool {

@@ -40,6 +40,7 @@ use ottla_wire::service_ports::{ServicePort, ServicePorts};
 
 use self::admission::Admission;
 use self::audit::AuditWriter;
+pub(super) use self::console::read_rules;
 use self::host_node::reachable;
 use self::stores::{HTTP, MQTT, POSTGRES, Stores};
 use crate::tools::node::balance;
@@ -276,6 +277,12 @@ impl Platform {
         };
         let cluster = host_node::cluster(node, config, &site.memory);
         if let Ok(cluster) = &cluster {
+            if let Some((broker, host)) = node.monitor().broker().zip(cluster.node().cloned()) {
+                broker
+                    .service_reports
+                    .masks
+                    .get_or_init(|| Box::new(move |caller| host.masks(caller).to_string()));
+            }
             platform.audit = AuditWriter::new(node, config, cluster);
             node.check_contracts_by(Arc::new(ottla_registry::SchemaCopy::new(cluster.own().clone())));
         }
@@ -334,7 +341,7 @@ impl Platform {
         tokio::join!(services, lag, audit, Box::pin(balance::keep_balanced(node, admin))).1
     }
 
-    /// Writes the rest of the audit trail, before the node stops.
+    /// Writes the rest of the audit log, before the node stops.
     pub(super) async fn finish(&mut self) {
         if let Some(audit) = &mut self.audit {
             Box::pin(audit.finish()).await;

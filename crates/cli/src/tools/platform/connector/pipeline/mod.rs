@@ -1,6 +1,7 @@
 //! `pipeline`: a source and a sink that keep a copy of a database, as one thing.
 
 mod definition;
+mod lag;
 mod side_topics;
 mod tables;
 mod update;
@@ -17,7 +18,6 @@ use serde_json::Value;
 
 use self::definition::Definition;
 use super::{WORKER, Worker, create, delete_and_drop, show, snapshot, verify};
-use crate::tools::daily::lag::{lag, lags_of};
 
 pub(crate) const TOOL: Tool = Tool {
     name: "pipeline",
@@ -87,7 +87,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         [verb @ ("status" | "pause" | "resume" | "delete"), name] => {
             let parts = parts(&worker, name).await?;
             if verb == "status" {
-                return status(arguments, console, &parts).await;
+                return status(arguments, &worker, console, &parts).await;
             }
             for Part { name, .. } in &parts {
                 if verb == "delete" {
@@ -243,17 +243,20 @@ fn summary(parts: &[Part]) -> String {
     }
 }
 
-async fn status(arguments: &Arguments, console: &mut Console<'_>, parts: &[Part]) -> Result<(), Stop> {
-    let groups: Vec<_> = parts
-        .iter()
-        .filter(|part| part.is_sink())
-        .map(|part| format!("connect-{}", part.name).into())
-        .collect();
-    let (found, tails) = lags_of(&arguments.admin().await?, &groups).await;
+async fn status(
+    arguments: &Arguments,
+    worker: &Worker,
+    console: &mut Console<'_>,
+    parts: &[Part],
+) -> Result<(), Stop> {
+    let admin = arguments.admin().await?;
     let mut tables = BTreeMap::<String, (i64, Vec<&str>)>::new();
-    for row in found.values().flatten().flat_map(|(_, rows)| rows) {
-        tables.entry(row.partition.topic.to_string()).or_default().0 += lag(row, &tails).unwrap_or_default();
+    for sink in parts.iter().filter(|part| part.is_sink()) {
+        for (topic, lag) in lag::of_sink(&admin, worker, &sink.name).await? {
+            tables.entry(topic).or_default().0 += lag;
+        }
     }
+
     for part in parts {
         let (role, state) = (if part.is_sink() { "sink" } else { "source" }, part.state());
         let cause =
@@ -292,14 +295,6 @@ async fn status(arguments: &Arguments, console: &mut Console<'_>, parts: &[Part]
         [Column::Left("TABLE"), Column::Right("LAG"), Column::Left("STATE")],
         &rows,
     )?;
-    for (group, error) in found.iter().filter_map(|(group, rows)| Some((group, rows.as_ref().err()?))) {
-        if error.code() == ottla_wire::ErrorCode::GroupAuthorizationFailed {
-            writeln!(
-                console.out(),
-                "warning: to see all tables and their lag, you need the permission DESCRIBE on the group {group}"
-            )?;
-        }
-    }
     for part in parts {
         show::warnings(&part.status).try_for_each(|warning| writeln!(console.out(), "warning: {warning}"))?;
     }

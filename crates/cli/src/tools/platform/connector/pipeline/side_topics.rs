@@ -2,7 +2,10 @@
 
 use ottla_cli_frame::{Arguments, Stop, TEAM};
 use ottla_client::admin::{CreateTopicsOptions, NewTopic};
-use ottla_security::{AccessFilter, PatternFilter, Permission, ResourceType};
+use ottla_security::{
+    AccessFilter, AclOperation, PatternFilter, Permission, Principal, ResourceType, ReviewRequest,
+};
+use ottla_service::review;
 use ottla_wire::ErrorCode;
 
 use super::super::create::{DEAD_LETTERS, dead_letter_settings};
@@ -20,6 +23,20 @@ pub(super) async fn place(
     let admin = arguments.admin().await?;
     let team = arguments.value(&TEAM)?;
     let is_denied = async |topic: String| {
+        // A review leaves no denial in the audit log. Other brokers give none.
+        let check = ReviewRequest::Check(
+            team.map(Principal::group),
+            None,
+            AclOperation::Create,
+            ResourceType::Topic,
+            topic.clone(),
+        );
+        if let Ok(decision) = review(&admin, &check).await
+            && decision["hasAcls"] == true
+        {
+            return decision["isAllowed"] == false;
+        }
+
         // An administrator has other permissions than the team, and may list those.
         if let Some(team) = team
             && let Ok(rules) = admin.describe_acls(&grants(team, &topic)).await
