@@ -58,7 +58,7 @@ pub(crate) struct Site {
     pub(crate) voters: u16,
     pub(crate) region: &'static str,
     pub(crate) creates_topics: bool,
-    /// Also an audit trail and encrypted secrets. Earlier releases have none of these.
+    /// Also an audit log and encrypted secrets. Earlier releases have none of these.
     pub(crate) has_teams: bool,
     /// `--cross-zone`
     pub(crate) has_zones: bool,

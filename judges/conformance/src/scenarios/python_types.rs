@@ -20,9 +20,12 @@ pub(super) const SCENARIO: Scenario = Scenario {
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/python");
 
 /// A new program is added here.
-const PROGRAMS: [&str; 10] = [
+const PROGRAMS: [&str; 14] = [
+    "audit_log.py",
     "growth",
     "growth_story.py",
+    "identities.py",
+    "identity_servers.py",
     "questions/event_time.py",
     "questions/models.py",
     "questions/relations.py",
@@ -31,13 +34,14 @@ const PROGRAMS: [&str; 10] = [
     "questions/view_lifetime.py",
     "releases.py",
     "rolling_upgrade.py",
+    "secured_cluster.py",
 ];
 
 const CHECKS: [(&str, &str); 2] = [
     ("ruff", "check --isolated --no-cache --select=E4,E7,E9,F,W,UP"),
     (
         "mypy",
-        "--strict --ignore-missing-imports --follow-imports=silent --untyped-calls-exclude=machines --untyped-calls-exclude=bed --untyped-calls-exclude=views --cache-dir=/dev/null",
+        "--strict --ignore-missing-imports --follow-imports=silent --untyped-calls-exclude=machines --untyped-calls-exclude=login_servers --untyped-calls-exclude=checking --untyped-calls-exclude=bed --untyped-calls-exclude=views --cache-dir=/dev/null",
     ),
 ];
 

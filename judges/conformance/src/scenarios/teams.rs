@@ -1,11 +1,13 @@
 //! Company logins and teams, as stories in Python. Each runs in a network of its own, and starts its servers there.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use ottla_rival::install;
 
 use super::Scenario;
 use super::operating::{kafka_server, tell};
+use crate::test_bed::TestBed;
 
 pub(super) const KERBEROS: Scenario = Scenario {
     name: "kerberos",
@@ -23,7 +25,7 @@ pub(super) const KERBEROS: Scenario = Scenario {
 
 pub(super) const SCENARIO: Scenario = Scenario {
     name: "teams",
-    about: "two teams with OpenLDAP's groups at every port, sign-in at Glewlwyd, limits, the audit trail and encrypted secrets",
+    about: "two teams with OpenLDAP's groups at every port, sign-in at Glewlwyd, limits, the audit log and encrypted secrets",
     is_of_our_tools: false,
     run: |bed, report| {
         tell(bed, report, "teams", || {
@@ -34,6 +36,51 @@ pub(super) const SCENARIO: Scenario = Scenario {
         })
     },
 };
+
+pub(super) const IDENTITIES: Scenario = Scenario {
+    name: "identities",
+    about: "three nodes with Samba as Active Directory and with Keycloak: one identity by password, ticket and token, and access reviews",
+    is_of_our_tools: true,
+    run: |bed, report| {
+        tell(bed, report, "identities", || {
+            let packages = [
+                "samba-ad-dc",
+                "samba-ad-provision",
+                "winbind",
+                "ldb-tools",
+                "ldap-utils",
+                "krb5-user",
+                "chromium",
+                "chromium-driver",
+                "postgresql-client",
+            ];
+            install::packages_unless(|| are_installed(&packages), &packages)?;
+            Ok(vec![keycloak_archive(bed)?])
+        })
+    },
+};
+
+pub(super) const AUDIT: Scenario = Scenario {
+    name: "audit-log",
+    about: "under random changes and kills of three nodes, the changes and the events of the audit log match one to one",
+    is_of_our_tools: true,
+    run: |bed, report| tell(bed, report, "audit_log", || Ok(Vec::new())),
+};
+
+fn keycloak_archive(bed: &TestBed) -> anyhow::Result<PathBuf> {
+    const VERSION: &str = "26.0.7";
+
+    let archive = bed.work().join(format!("keycloak-quarkus-dist-{VERSION}.tar.gz"));
+    if !archive.exists() {
+        install::by_maven(
+            Command::new("mvn")
+                .args(["-q", "-B", "dependency:copy"])
+                .arg(format!("-Dartifact=org.keycloak:keycloak-quarkus-dist:{VERSION}:tar.gz"))
+                .arg(format!("-DoutputDirectory={}", bed.work().display())),
+        )?;
+    }
+    Ok(archive)
+}
 
 fn are_installed(packages: &[&str]) -> bool {
     packages.iter().all(|package| Path::new(&format!("/usr/share/doc/{package}")).exists())

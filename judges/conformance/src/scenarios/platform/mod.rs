@@ -96,8 +96,7 @@ fn random_sets(
             trial::run(cluster, fixture, seed, &mut tally, &mut traces)
         });
     }
-    report
-        .check("the audit trail has the denials and changes", || trail::check(cluster, &traces, !bed.quick));
+    report.check("the audit log has the denials and changes", || trail::check(cluster, &traces, !bed.quick));
     eprint!("{tally}");
     // A request that is malformed would else pass as refused, and a port without checks as long as all is allowed.
     if bed.seed.is_none() && bed.seeds.is_none() {

@@ -1,4 +1,4 @@
-//! The audit trail must have what the visits were denied, and what they have changed.
+//! The audit log must have what the visits were denied, and what they have changed.
 
 use std::collections::BTreeMap;
 

@@ -3,6 +3,7 @@
 
 mod page;
 pub(super) mod servers;
+pub(super) mod team;
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
