@@ -106,6 +106,30 @@ groups:
         annotations:
           summary: "Partitions have continued with a replica that may lack acknowledged records."
           description: "ottla top names the partitions and offsets. Produce these records again, or restore them from a backup under another name."
+      - alert: OttlaDirectoryIsUnavailable
+        expr: "ottla_directory_unavailable > 0"
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} cannot read the LDAP directory: its passwords fail, and groups stay as they were last read."
+          description: "Check the servers of ottla.ldap.urls; ottla top and the node's log report the cause."
+      - alert: OttlaGroupIsDoubtful
+        expr: "ottla_directory_doubtful_groups > 0"
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "An ACL or a team names a group that is not exactly one security group of the directory."
+          description: "ottla top names the group. Use its DN or SID, or correct the directory."
+      - alert: OttlaAuditLogIsStalled
+        expr: "ottla_audit_delay_seconds > 120"
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The audit log takes no events of {{ $labels.instance }}."
+          description: "Bring the replicas of _ottla_audit back; the node's log reports the cause."
       - alert: OttlaCertificateHasExpired
         expr: "ottla_certificate_remaining_seconds < 0"
         for: 0m
