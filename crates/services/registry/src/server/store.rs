@@ -168,9 +168,18 @@ impl Store {
         if !self.is_leader() {
             return Err(no_leader());
         }
+        if let Log::Topic { topic, .. } = &self.log {
+            Box::pin(topic.end_open_write()).await?;
+        }
+
         let (records, answer) = self.work(decide).await??;
         if !records.is_empty() {
             before_write.await?;
+
+            // That may have waited for the election of a controller.
+            if !self.is_leader() {
+                return Err(no_leader());
+            }
         }
 
         match &self.log {

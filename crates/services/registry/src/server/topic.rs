@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use ottla_client::admin::{CreatePartitionsOptions, DescribeClusterOptions, IsolationLevel, NewPartitions};
@@ -46,6 +46,10 @@ pub(super) struct SchemasTopic {
     announced: Mutex<Vec<u8>>,
     /// Whether all brokers have reported their losses since this registry became the leader.
     knows_losses: AtomicBool,
+    /// Whether a write has begun whose records may not be in the state yet: its client has left, or it has failed.
+    has_open_write: AtomicBool,
+    /// How many records the state has not taken.
+    left_out: AtomicU64,
     state: Arc<RwLock<State>>,
 }
 
@@ -74,6 +78,8 @@ impl SchemasTopic {
             producer,
             announced: Mutex::default(),
             knows_losses: AtomicBool::new(false),
+            has_open_write: AtomicBool::new(false),
+            left_out: AtomicU64::new(0),
             state,
         })
     }
@@ -100,6 +106,8 @@ impl SchemasTopic {
             }
             state.offset = record.offset().0;
             if let Err(error) = replay(state, record.key(), record.value()) {
+                self.left_out.fetch_add(1, Ordering::SeqCst);
+
                 let offset = record.offset().0;
                 tracing::warn!(offset, %error, "a record of {} is left out", self.followed.name());
             }
@@ -121,7 +129,28 @@ impl SchemasTopic {
         let texts: Vec<_> = records.iter().map(text).collect();
         let records: Vec<_> =
             texts.iter().map(|(key, value)| (key.as_bytes(), value.as_ref().map(String::as_bytes))).collect();
-        Ok(self.followed.write(&self.producer, &records).await?)
+
+        let left_out = self.left_out.load(Ordering::SeqCst);
+        self.has_open_write.store(true, Ordering::SeqCst);
+        self.followed.write(&self.producer, &records).await?;
+        self.has_open_write.store(false, Ordering::SeqCst);
+
+        // A former leader may have written the same id a moment earlier.
+        if self.left_out.load(Ordering::SeqCst) != left_out {
+            return Err(ApiError::new(50001, "the change conflicts with one of another registry; try again"));
+        }
+        Ok(())
+    }
+
+    /// Waits until the state has all records of an interrupted write, so that the next change does not assign their ids again.
+    pub(super) async fn end_open_write(&self) -> Result<(), ApiError> {
+        if self.has_open_write.load(Ordering::SeqCst) {
+            // The producer keeps the order, so this record follows them.
+            let key = Key::Noop.to_json();
+            self.followed.write(&self.producer, &[(key.as_bytes(), None)]).await?;
+            self.has_open_write.store(false, Ordering::SeqCst);
+        }
+        Ok(())
     }
 
     /// Writes the first record of a leader. Once it is read back, all records of earlier leaders are read.
