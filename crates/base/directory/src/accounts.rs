@@ -3,17 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::names::dns_domain;
-use crate::session::{Entry, Search, any_of, equals};
+use crate::session::{Entry, SID, Search, UUID, any_of, equals, has_id};
 use crate::{Entries, NAMES_AT_ONCE};
 
 const PRINCIPAL_NAME: &str = "userPrincipalName";
+
+/// Active Directory computes it, as `DOMAIN\NAME`.
+const LOGON_NAME: &str = "msDS-PrincipalName";
+
+/// The number of an entry's [`spellings`].
+const SPELLINGS: usize = 4;
 
 /// The attributes that tell whether an account may work: of Active Directory, 389 Directory Server, OpenLDAP and POSIX.
 pub(crate) const STATE_ATTRIBUTES: [&str; 5] =
     ["userAccountControl", "accountExpires", "nsAccountLock", "pwdAccountLockedTime", "shadowExpire"];
 
-/// The attributes that change with a password. Active Directory has the first one.
-pub(crate) const PASSWORD_ATTRIBUTES: [&str; 3] = ["pwdLastSet", "pwdChangedTime", "modifyTimestamp"];
+/// The attributes that change with a password, and not with a failed login. Active Directory has the first one.
+pub(crate) const PASSWORD_ATTRIBUTES: [&str; 2] = ["pwdLastSet", "pwdChangedTime"];
 
 /// How many wrong passwords Active Directory has counted, and the time of the last one.
 pub(crate) const FAILURE_ATTRIBUTES: [&str; 2] = ["badPwdCount", "badPasswordTime"];
@@ -22,12 +28,28 @@ pub(crate) const FAILURE_ATTRIBUTES: [&str; 2] = ["badPwdCount", "badPasswordTim
 pub(crate) const WINDOWS_EPOCH_MS: i64 = -11_644_473_600_000;
 
 /// A user of the directory.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Account {
     /// The name as the directory spells it.
     pub name: String,
     /// Whether it is disabled or has expired. A lockout after wrong passwords does not apply here, since anyone can cause one.
     pub is_disabled: bool,
+    /// Its SID or UUID, which stays when it is renamed. It is empty if the server shows none.
+    pub id: String,
+    /// Whether it still has this name. If not, it counts as disabled.
+    pub presence: Presence,
+}
+
+/// What has become of the name of an account.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Presence {
+    /// The account has it.
+    #[default]
+    Listed,
+    /// No account has it.
+    Gone,
+    /// Another account has it now, for which the ACLs and jobs with this name were not meant.
+    Reused,
 }
 
 impl Account {
@@ -41,12 +63,44 @@ impl Account {
             || entry.first(locked_at) == Some("000001010000Z")
             || entry.number(expiry_day).is_some_and(|day| day > 0 && day <= now_ms / 86_400_000);
 
-        Some(Self { name: entry.name(users)?.to_owned(), is_disabled })
+        Some(Self {
+            name: entry.name(users)?.to_owned(),
+            is_disabled,
+            id: entry.id().to_owned(),
+            presence: Presence::Listed,
+        })
+    }
+
+    /// Whether `other` is another account, which has got the name that this one has lost.
+    pub fn is_succeeded_by(&self, other: &Self) -> bool {
+        self.presence != Presence::Listed
+            && self.id != other.id
+            && !self.id.is_empty()
+            && !other.id.is_empty()
     }
 }
 
-/// The entry for each name that means exactly one user. A name may be in any letter case, or a user principal name.
+/// The entry for each name that means exactly one user. A name may be in any letter case, a user principal name, or `DOMAIN\NAME`.
 pub(crate) fn find(
+    search: &mut dyn Search,
+    users: &Entries,
+    names: &[&str],
+) -> Result<BTreeMap<String, Entry>, String> {
+    let mut found = find_by_spelling(search, users, names)?;
+
+    // Two domains of a forest may each have an `ann`. Their principal names differ, but both would become `User:ann`.
+    let other_name = |spelling: &str, entry: &Entry| {
+        entry.name(users).filter(|name| !name.eq_ignore_ascii_case(spelling)).map(str::to_owned)
+    };
+    let canonical =
+        BTreeSet::from_iter(found.iter().filter_map(|(spelling, entry)| other_name(spelling, entry)));
+    let unique = find_by_spelling(search, users, &Vec::from_iter(canonical.iter().map(String::as_str)))?;
+
+    found.retain(|spelling, entry| other_name(spelling, entry).is_none_or(|name| unique.contains_key(&name)));
+    Ok(found)
+}
+
+fn find_by_spelling(
     search: &mut dyn Search,
     users: &Entries,
     names: &[&str],
@@ -55,7 +109,7 @@ pub(crate) fn find(
         &STATE_ATTRIBUTES[..],
         &PASSWORD_ATTRIBUTES,
         &FAILURE_ATTRIBUTES,
-        &[PRINCIPAL_NAME, &users.name_attribute],
+        &[PRINCIPAL_NAME, LOGON_NAME, SID, UUID, &users.name_attribute],
     ]
     .concat();
     let mut found = BTreeMap::new();
@@ -67,6 +121,9 @@ pub(crate) fn find(
             if let Some((short, _)) = name.rsplit_once('@') {
                 conditions.extend([equals(PRINCIPAL_NAME, name), equals(&users.name_attribute, short)]);
             }
+            if let Some((_, short)) = name.split_once('\\') {
+                conditions.push(equals(&users.name_attribute, short));
+            }
         }
         let entries = search.search(&users.base, &any_of(&users.filter, conditions), &attributes)?;
 
@@ -77,8 +134,9 @@ pub(crate) fn find(
             }
         }
         for name in names {
-            if let Some([entry]) =
-                (0..3).find_map(|rank| by_spelling.get(&(rank, Some(name.to_lowercase())))).map(Vec::as_slice)
+            if let Some([entry]) = (0..SPELLINGS)
+                .find_map(|rank| by_spelling.get(&(rank, Some(name.to_lowercase()))))
+                .map(Vec::as_slice)
             {
                 found.insert((*name).to_owned(), (*entry).clone());
             }
@@ -87,35 +145,66 @@ pub(crate) fn find(
     Ok(found)
 }
 
-/// Adds the names that no search has `found`. A former spelling stays with its account. The others are deleted, or the filter for
-/// users hides them since they are disabled.
+/// The entries that have these ids.
+pub(crate) fn find_by_id(
+    search: &mut dyn Search,
+    users: &Entries,
+    ids: &[&str],
+) -> Result<Vec<Entry>, String> {
+    let attributes = [&STATE_ATTRIBUTES[..], &[SID, UUID, &users.name_attribute]].concat();
+
+    let mut found = Vec::new();
+    for ids in ids.chunks(NAMES_AT_ONCE) {
+        let filter = any_of(&users.filter, ids.iter().map(|id| has_id(id)));
+        found.extend(search.search(&users.base, &filter, &attributes)?);
+    }
+    Ok(found)
+}
+
+/// Adds the names that no search has `found`. A former spelling stays with its account. The others are deleted or renamed, or the
+/// filter for users hides them since they are disabled. Another account gets such a name only if it is among the `reusable` ones.
 pub(crate) fn add_missing(
     found: &mut BTreeMap<String, Account>,
     before: &BTreeMap<String, Account>,
-    disabled: &BTreeSet<String>,
+    reusable: &[String],
 ) {
-    let known = before.iter().map(|(spelling, account)| (spelling, &account.name));
+    let may_reuse = |name: &str| {
+        reusable.iter().any(|listed| listed == "*" || listed.to_lowercase() == name.to_lowercase())
+    };
 
-    for (spelling, name) in known.chain(disabled.iter().zip(disabled)) {
-        if !found.contains_key(spelling) {
-            let account = found
-                .get(name)
-                .cloned()
-                .unwrap_or_else(|| Account { name: spelling.clone(), is_disabled: true });
-            found.insert(spelling.clone(), account);
-        }
+    for (spelling, known) in before {
+        let gone = || Account {
+            name: spelling.clone(),
+            is_disabled: true,
+            id: known.id.clone(),
+            presence: Presence::Gone,
+        };
+        let account = match found.get(spelling) {
+            Some(now) if known.is_succeeded_by(now) && !may_reuse(&now.name) => {
+                Account { presence: Presence::Reused, ..gone() }
+            }
+            Some(_) => continue,
+            None => found.get(&known.name).cloned().unwrap_or_else(gone),
+        };
+        found.insert(spelling.clone(), account);
     }
 }
 
-/// The names of an entry in lower case, by their precedence. Each user of Active Directory is also `NAME@DOMAIN`.
-fn spellings(entry: &Entry, users: &Entries) -> [Option<String>; 3] {
+/// The names of an entry in lower case, by their precedence. Each user of Active Directory is also `NAME@DOMAIN` and `DOMAIN\NAME`.
+fn spellings(entry: &Entry, users: &Entries) -> [Option<String>; SPELLINGS] {
     let name = entry.name(users).map(str::to_lowercase);
-    let in_domain = name
-        .as_ref()
-        .filter(|_| entry.first(STATE_ATTRIBUTES[0]).is_some())
-        .map(|name| format!("{name}@{}", dns_domain(&entry.dn)));
+    let domain = dns_domain(&entry.dn);
+    let of_windows = name.as_ref().filter(|_| entry.first(STATE_ATTRIBUTES[0]).is_some());
 
-    [name, entry.first(PRINCIPAL_NAME).map(str::to_lowercase), in_domain]
+    // Where the server does not tell the short name of the domain, it is usually the first label.
+    let short_domain = domain.split('.').next().unwrap_or_default();
+    let logon_name = entry.first(LOGON_NAME).map(str::to_lowercase);
+    [
+        name.clone(),
+        entry.first(PRINCIPAL_NAME).map(str::to_lowercase),
+        of_windows.map(|name| format!("{name}@{domain}")),
+        logon_name.or_else(|| of_windows.map(|name| format!("{short_domain}\\{name}"))),
+    ]
 }
 
 #[cfg(test)]
@@ -170,25 +259,42 @@ mod tests {
     #[test]
     fn former_spelling_stays_and_hidden_accounts_are_disabled() {
         let row = |spelling: &str, name: &str, is_disabled| {
-            (spelling.to_owned(), Account { name: name.to_owned(), is_disabled })
+            let presence = if is_disabled { Presence::Gone } else { Presence::Listed };
+            (
+                spelling.to_owned(),
+                Account { name: name.to_owned(), is_disabled, presence, ..Account::default() },
+            )
         };
         let mut found = BTreeMap::from([row("ann", "ann", false)]);
 
-        add_missing(
-            &mut found,
-            &[row("ann@old", "ann", false), row("bob", "bob", false)].into(),
-            &["eve".to_owned()].into(),
-        );
+        add_missing(&mut found, &[row("ann@old", "ann", false), row("bob", "bob", false)].into(), &[]);
 
         assert_eq!(
             found,
-            [
-                row("ann", "ann", false),
-                row("ann@old", "ann", false),
-                row("bob", "bob", true),
-                row("eve", "eve", true)
-            ]
-            .into()
+            [row("ann", "ann", false), row("ann@old", "ann", false), row("bob", "bob", true),].into()
         );
+    }
+
+    #[test]
+    fn name_with_a_domain_means_only_a_user_of_that_domain() {
+        let mut server = FakeServer::new(&[
+            "cn=a,dc=bank uid=Ann userAccountControl=512",
+            r"cn=b,dc=bank uid=bob userAccountControl=512 msDS-PrincipalName=CORP\bob",
+        ]);
+
+        let found =
+            find(&mut server, &entries("uid"), &[r"BANK\ann", r"OTHER\ann", r"corp\bob", r"BANK\bob"]);
+
+        assert_eq!(Vec::from_iter(found.unwrap().keys()), [r"BANK\ann", r"corp\bob"]);
+    }
+
+    #[test]
+    fn namesakes_in_two_domains_do_not_become_one_user() {
+        let mut server = FakeServer::new(&[
+            "cn=a,dc=emea,dc=bank uid=ann userPrincipalName=ann@emea.bank",
+            "cn=a,dc=apac,dc=bank uid=ann userPrincipalName=ann@apac.bank",
+        ]);
+
+        assert!(find(&mut server, &entries("uid"), &["ann@emea.bank"]).unwrap().is_empty());
     }
 }

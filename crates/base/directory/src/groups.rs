@@ -7,10 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::members::{GROUP_ATTRIBUTES, MemberReader, is_mailing_list};
 use crate::names::{is_sid, normalized, parts};
-use crate::session::{Entry, SID, any_of, equals};
+use crate::session::{Entry, SID, UUID, any_of, equals, has_id};
 use crate::{Entries, NAMES_AT_ONCE};
-
-const UUID: &str = "entryUUID";
 
 /// What the directory has for the name, DN or SID of a group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -25,10 +23,6 @@ pub struct Group {
     pub doubtful: BTreeSet<String>,
     /// What an administrator should correct; empty if nothing.
     pub problem: String,
-}
-
-fn id_of(entry: &Entry) -> &str {
-    entry.first(SID).or_else(|| entry.first(UUID)).unwrap_or_default()
 }
 
 /// Reads the groups with these names. `before` is the last result.
@@ -46,6 +40,8 @@ pub(crate) fn read(
     for names in names.chunks(NAMES_AT_ONCE) {
         let filter = any_of(&kind.filter, names.iter().flat_map(|name| conditions(kind, name, known(name))));
         let entries = reader.search.search(&kind.base, &filter, &attributes)?;
+        reader.load_primary(&entries)?;
+
         for name in names {
             groups.insert((*name).to_owned(), resolve(reader, kind, name, known(name), &entries)?);
         }
@@ -59,7 +55,7 @@ fn conditions(kind: &Entries, name: &str, known: &Group) -> Vec<String> {
     conditions
         .extend(parts(name).iter().flatten().take(1).map(|(attribute, value)| equals(attribute, value)));
     if !known.id.is_empty() {
-        conditions.push(equals(if is_sid(&known.id) { SID } else { UUID }, &known.id));
+        conditions.push(has_id(&known.id));
     }
     conditions
 }
@@ -74,19 +70,19 @@ fn resolve(
     // A group whose plain name looks like the SID or DN of another one must not stand in for it.
     let is_dn = parts(name).is_some_and(|parts| parts.len() > 1);
     let has_name = |entry: &Entry| match name {
-        _ if is_sid(name) => id_of(entry) == name,
+        _ if is_sid(name) => entry.id() == name,
         _ if is_dn => normalized(&entry.dn) == normalized(name),
         _ => entry.values(&kind.name_attribute).iter().any(|own| own.to_lowercase() == name.to_lowercase()),
     };
-    let has_id = |entry: &Entry| !known.id.is_empty() && id_of(entry) == known.id;
+    let is_known = |entry: &Entry| !known.id.is_empty() && entry.id() == known.id;
 
-    let candidates: Vec<_> = entries.iter().filter(|entry| has_name(entry) || has_id(entry)).collect();
+    let candidates: Vec<_> = entries.iter().filter(|entry| has_name(entry) || is_known(entry)).collect();
     let eligible: Vec<_> =
         candidates.iter().copied().filter(|entry| has_name(entry) && !is_mailing_list(entry)).collect();
     let at_same_place = || eligible.iter().find(|entry| normalized(&entry.dn) == normalized(&known.dn));
     let chosen = match &eligible[..] {
         [only] if known.dn.is_empty() => Some(only),
-        _ => eligible.iter().find(|entry| has_id(entry)).or_else(at_same_place),
+        _ => eligible.iter().find(|entry| is_known(entry)).or_else(at_same_place),
     };
 
     let mut group = Group { dn: known.dn.clone(), id: known.id.clone(), ..Group::default() };
@@ -95,7 +91,7 @@ fn resolve(
         let [members, recipients] = reader.users_of(entry)?;
         group.doubtful.extend(recipients);
         if chosen.is_some_and(|chosen| chosen.dn == entry.dn) {
-            group = Group { dn: entry.dn.clone(), id: id_of(entry).to_owned(), members, ..group };
+            group = Group { dn: entry.dn.clone(), id: entry.id().to_owned(), members, ..group };
         } else {
             group.doubtful.extend(members);
             others.insert(entry.dn.as_str());
@@ -105,6 +101,9 @@ fn resolve(
 
     let others = Vec::from_iter(others.into_iter().take(5)).join("; ");
     group.problem = match (chosen, known.dn.as_str(), others.as_str()) {
+        (Some(_), _, "") if !group.doubtful.is_empty() => {
+            "it contains a mailing list, to whose recipients only its denials apply".to_owned()
+        }
         (Some(_), _, "") | (None, "", "") => String::new(),
         (Some(chosen), ..) => format!("it means {}, and only its denials apply to {others}", chosen.dn),
         (None, "", _) if eligible.is_empty() => {
@@ -175,5 +174,39 @@ mod tests {
                 "{bob} {} false"
             );
         }
+    }
+
+    #[test]
+    fn mailing_list_within_a_group_is_reported() {
+        let outer = format!("{FIRST} member=cn=news,dc=bank");
+
+        assert_eq!(
+            after("pay", &[&[&outer, "cn=news,dc=bank groupType=8 memberUid=bob"]]),
+            "{ann} {bob} true"
+        );
+    }
+
+    #[test]
+    fn more_groups_with_a_common_inner_one_take_no_more_requests() {
+        let requests = |count: usize| {
+            let names = Vec::from_iter((0..count).map(|number| format!("g{number}")));
+            let outer = |(id, name)| format!("cn={name},dc=bank objectSid=S-1-5-{id} member=cn=all,dc=bank");
+            let mut texts = Vec::from_iter((100..).zip(&names).map(outer));
+            texts.push("cn=all,dc=bank objectClass=group objectSid=S-1-5-7".to_owned());
+            texts.push("cn=a,dc=bank uid=ann primaryGroupID=7".to_owned());
+            let mut server = FakeServer::new(&texts);
+
+            let groups = read(
+                &mut MemberReader::new(&mut server, &entries("uid"), &mut MemberCache::default(), 0),
+                &entries("cn"),
+                &Vec::from_iter(names.iter().map(String::as_str)),
+                &BTreeMap::new(),
+            );
+
+            assert!(groups.unwrap().values().all(|group| group.members.contains("ann")));
+            server.requests
+        };
+
+        assert_eq!(requests(50), requests(1));
     }
 }

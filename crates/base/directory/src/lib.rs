@@ -9,10 +9,11 @@ mod members;
 mod names;
 mod refusals;
 mod session;
+mod snapshot;
 #[cfg(test)]
 mod testing;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,26 +22,18 @@ use ottla_sasl::Secret;
 use ottla_tls::rustls::ClientConfig;
 use parking_lot::Mutex;
 
-pub use self::accounts::Account;
+pub use self::accounts::{Account, Presence};
 pub use self::groups::Group;
 use self::members::{MemberCache, MemberReader};
 use self::refusals::Refusals;
 use self::session::{Entry, Session};
+pub use self::snapshot::Snapshot;
 
 /// For so long after a failure, logins fail at once: they would otherwise each hold a thread until their timeout.
 const FAILURE_MEMORY: Duration = Duration::from_secs(3);
 
 /// So many names are searched at once, which is below any server's limit of results.
 const NAMES_AT_ONCE: usize = 200;
-
-/// The part of a directory that a cluster needs.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Snapshot {
-    /// The groups that ACLs name, by these names.
-    pub groups: BTreeMap<String, Group>,
-    /// The accounts that ACLs, logins and jobs have named, by each spelling. A deleted one stays, as disabled.
-    pub accounts: BTreeMap<String, Account>,
-}
 
 /// Where the directory is, and where it has users and groups.
 #[derive(Debug, Clone)]
@@ -163,7 +156,7 @@ impl Directory {
         self.ask_for_login(|session| Ok(self.find(session, name, now_ms)?.map(|(_, account)| account)))
     }
 
-    /// Reads these groups and users, and the users of the snapshot before.
+    /// Reads these groups and users, and the users of the snapshot before. New accounts may take the `reusable_names` of former ones.
     ///
     /// # Errors
     ///
@@ -173,33 +166,14 @@ impl Directory {
         groups: &[&str],
         users: &BTreeSet<String>,
         before: &Snapshot,
+        reusable_names: &[String],
         now_ms: i64,
     ) -> Result<Snapshot, DirectoryError> {
         let settings = &self.settings;
         self.ask(|session| {
             let mut cache = self.members.lock();
             let mut reader = MemberReader::new(session, &settings.users, &mut cache, now_ms);
-            let groups = settings
-                .groups
-                .as_ref()
-                .map(|kind| groups::read(&mut reader, kind, groups, &before.groups))
-                .transpose()?;
-
-            let names: BTreeSet<_> = users
-                .iter()
-                .chain(before.accounts.keys())
-                .chain(before.accounts.values().map(|account| &account.name))
-                .chain(&reader.disabled)
-                .map(String::as_str)
-                .collect();
-            let found = accounts::find(reader.search, &settings.users, &Vec::from_iter(names))?;
-            let mut accounts: BTreeMap<_, _> = found
-                .into_iter()
-                .filter_map(|(name, entry)| Some((name, Account::of(&entry, &settings.users, now_ms)?)))
-                .collect();
-
-            accounts::add_missing(&mut accounts, &before.accounts, &reader.disabled);
-            Ok(Snapshot { groups: groups.unwrap_or_default(), accounts })
+            snapshot::read(&mut reader, settings.groups.as_ref(), groups, users, before, reusable_names)
         })
     }
 
@@ -228,13 +202,15 @@ impl Directory {
             return Ok(Some("the directory has refused this password before".to_owned()));
         }
 
-        if refusals::is_last_attempt(session, user, now_ms)? {
+        if !refusals.was_accepted(user, password) && refusals::is_last_attempt(session, user, now_ms)? {
             return Ok(Some("one more wrong password would lock the account; log in to the domain elsewhere first, or wait".to_owned()));
         }
 
         let refusal = session.bind(&user.dn, password)?;
-        if refusal.as_ref().is_some_and(|refusal| refusal.is_wrong_password) {
-            refusals.add(user, password, now_ms);
+        match &refusal {
+            None => refusals.accept(user, password),
+            Some(refusal) if refusal.is_wrong_password => refusals.add(user, password, now_ms),
+            Some(_) => {}
         }
         Ok(refusal.map(|refusal| refusal.text))
     }

@@ -1,6 +1,7 @@
 //! Finds the users of a group. It lists the DNs of entries, which need not have the names of their users in them.
 
 use std::collections::{BTreeSet, HashMap};
+use std::rc::Rc;
 
 use crate::accounts::{self, Account, STATE_ATTRIBUTES};
 use crate::names::{is_below, normalized, parts};
@@ -13,6 +14,9 @@ const MEMBERS: [&str; 3] = ["member", "uniqueMember", "memberUid"];
 /// The attributes of a group that lead to its users.
 pub(crate) const GROUP_ATTRIBUTES: [&str; 7] =
     [MEMBERS[0], MEMBERS[1], MEMBERS[2], "objectClass", "groupType", "gidNumber", SID];
+
+/// The attributes in which a user of Active Directory, and one of POSIX, names its primary group.
+const PRIMARY_IDS: [&str; 2] = ["primaryGroupID", "gidNumber"];
 
 /// Active Directory sends a long list in parts, as `member;range=0-1499`.
 const RANGE: &str = "member;range=";
@@ -27,15 +31,32 @@ pub(crate) struct MemberCache(HashMap<String, (i64, Option<Account>)>);
 /// Reads the members of groups during one refresh.
 pub(crate) struct MemberReader<'a> {
     pub(crate) search: &'a mut dyn Search,
-    users: &'a Entries,
+    pub(crate) users: &'a Entries,
     cache: &'a mut MemberCache,
-    now_ms: i64,
+    pub(crate) now_ms: i64,
     /// The inner groups that this refresh has read, by normalized DN.
     groups: HashMap<String, Entry>,
-    /// The users of the primary groups that this refresh has read, by DN.
-    primary: HashMap<String, Vec<Account>>,
+    /// The users whose primary group it is, by the [`primary_condition`] of a group.
+    primary: HashMap<String, Vec<Entry>>,
+    /// The groups whose lists this refresh has read, by DN.
+    lists: HashMap<String, Rc<DirectMembers>>,
     /// The members that were disabled when their entries were read.
     pub(crate) disabled: BTreeSet<String>,
+}
+
+/// The members of a group, without those of the groups within it.
+struct DirectMembers {
+    users: BTreeSet<String>,
+    /// The normalized DNs of the groups within it.
+    groups: Vec<String>,
+}
+
+/// The attribute and the value of the users whose primary group this is. A group does not list them.
+fn primary_condition(group: &Entry) -> Option<(&'static str, &str)> {
+    match group.first(SID) {
+        Some(sid) => Some((PRIMARY_IDS[0], sid.rsplit_once('-')?.1)),
+        None => Some((PRIMARY_IDS[1], group.first(PRIMARY_IDS[1])?)),
+    }
 }
 
 /// Whether it is a distribution group of Active Directory, which gives no permissions there either.
@@ -70,6 +91,7 @@ impl<'a> MemberReader<'a> {
             now_ms,
             groups: HashMap::new(),
             primary: HashMap::new(),
+            lists: HashMap::new(),
             disabled: BTreeSet::new(),
         }
     }
@@ -78,34 +100,51 @@ impl<'a> MemberReader<'a> {
     pub(crate) fn users_of(&mut self, group: &Entry) -> Result<[BTreeSet<String>; 2], String> {
         let mut found = [BTreeSet::new(), BTreeSet::new()];
         let mut seen = BTreeSet::new();
-        let mut waiting = vec![(group.clone(), false)];
+        let mut waiting = vec![(normalized(&group.dn), false)];
+        self.groups.entry(normalized(&group.dn)).or_insert_with(|| group.clone());
 
-        while let Some((group, is_in_list)) = waiting.pop() {
-            let is_in_list = is_in_list || is_mailing_list(&group);
-            if !seen.insert((normalized(&group.dn), is_in_list)) {
+        while let Some((dn, is_in_list)) = waiting.pop() {
+            let is_in_list = is_in_list || is_mailing_list(&self.groups[&dn]);
+            if !seen.insert((dn.clone(), is_in_list)) {
                 continue;
             }
 
-            let users = &mut found[usize::from(is_in_list)];
-            let listed = list(self.search, &group, users)?;
-            self.load(&listed)?;
-            self.check_named(group.values(MEMBERS[2]))?;
-
-            let mut accounts =
-                self.primary.remove(&group.dn).map_or_else(|| self.primary_members(&group), Ok)?;
-            self.primary.insert(group.dn.clone(), accounts.clone());
-            for dn in listed.iter().map(|dn| normalized(dn)) {
-                waiting.extend(self.groups.get(&dn).map(|inner| (inner.clone(), is_in_list)));
-                accounts.extend(self.cache.0.get(&dn).and_then(|(_, account)| account.clone()));
-            }
-            self.disabled.extend(
-                accounts.iter().filter(|account| account.is_disabled).map(|account| account.name.clone()),
-            );
-            users.extend(accounts.into_iter().map(|account| account.name));
+            let members = self.direct_members(dn)?;
+            found[usize::from(is_in_list)].extend(members.users.iter().cloned());
+            waiting.extend(members.groups.iter().map(|inner| (inner.clone(), is_in_list)));
         }
 
         found[1] = &found[1] - &found[0];
         Ok(found)
+    }
+
+    /// Each list is read once in a refresh, although many groups may contain its group.
+    fn direct_members(&mut self, dn: String) -> Result<Rc<DirectMembers>, String> {
+        if let Some(known) = self.lists.get(&dn) {
+            return Ok(Rc::clone(known));
+        }
+
+        let group = self.groups[&dn].clone();
+        let mut users = BTreeSet::new();
+        let listed = list(self.search, &group, &mut users)?;
+        self.load(&listed)?;
+        self.check_named(group.values(MEMBERS[2]))?;
+
+        let mut accounts = self.primary_members(&group)?;
+        let mut groups = Vec::new();
+        for dn in listed.iter().map(|dn| normalized(dn)) {
+            accounts.extend(self.cache.0.get(&dn).and_then(|(_, account)| account.clone()));
+            groups.extend(self.groups.contains_key(&dn).then_some(dn));
+        }
+        self.load_primary(&Vec::from_iter(groups.iter().map(|inner| self.groups[inner].clone())))?;
+
+        let disabled = accounts.iter().filter(|account| account.is_disabled);
+        self.disabled.extend(disabled.map(|account| account.name.clone()));
+        users.extend(accounts.into_iter().map(|account| account.name));
+
+        let members = Rc::new(DirectMembers { users, groups });
+        self.lists.insert(dn, Rc::clone(&members));
+        Ok(members)
     }
 
     /// Finds the disabled accounts among members that a group lists by their names.
@@ -121,7 +160,7 @@ impl<'a> MemberReader<'a> {
             let read = || {
                 (self.now_ms, found.get(name).and_then(|entry| Account::of(entry, self.users, self.now_ms)))
             };
-            if let (_, Some(Account { name, is_disabled: true })) =
+            if let (_, Some(Account { name, is_disabled: true, .. })) =
                 self.cache.0.entry(key(name)).or_insert_with(read)
             {
                 self.disabled.insert(name.clone());
@@ -130,33 +169,52 @@ impl<'a> MemberReader<'a> {
         Ok(())
     }
 
-    /// A group does not list the users whose primary group it is.
-    fn primary_members(&mut self, group: &Entry) -> Result<Vec<Account>, String> {
-        let domain_and_id = group.first(SID).and_then(|sid| sid.rsplit_once('-'));
-        let filter = match (domain_and_id, group.first("gidNumber")) {
-            (Some((_, id)), _) => equals("primaryGroupID", id),
-            (None, Some(number)) => format!("(&(objectClass=posixAccount){})", equals("gidNumber", number)),
-            (None, None) => return Ok(Vec::new()),
-        };
+    /// Reads the users whose primary groups these are. Most groups have none, so one search asks for many.
+    pub(crate) fn load_primary(&mut self, groups: &[Entry]) -> Result<(), String> {
+        let conditions =
+            groups.iter().filter_map(primary_condition).map(|(attribute, id)| equals(attribute, id));
+        let unknown =
+            BTreeSet::from_iter(conditions.filter(|condition| !self.primary.contains_key(condition)));
+        let attributes =
+            [&STATE_ATTRIBUTES[..], &PRIMARY_IDS, &[SID, "objectClass", &self.users.name_attribute]].concat();
 
-        let attributes = [&STATE_ATTRIBUTES[..], &[SID, &self.users.name_attribute]].concat();
-        let entries = in_ranges(0, u32::MAX, &mut |low, high| {
-            let range = if high - low == u32::MAX {
-                String::new()
-            } else {
-                format!("(uidNumber>={low})(uidNumber<={high})")
-            };
-            self.search.search(&self.users.base, &format!("(&{filter}{range})"), &attributes)
-        })?;
+        for conditions in Vec::from_iter(unknown).chunks(NAMES_AT_ONCE) {
+            let filter = any_of("", conditions.to_vec());
+            let entries = in_ranges(0, u32::MAX, &mut |low, high| {
+                let range = if high - low == u32::MAX {
+                    String::new()
+                } else {
+                    format!("(uidNumber>={low})(uidNumber<={high})")
+                };
+                self.search.search(&self.users.base, &format!("(&{filter}{range})"), &attributes)
+            })?;
+
+            let mut found =
+                HashMap::<_, Vec<_>>::from_iter(conditions.iter().map(|key| (key.clone(), Vec::new())));
+            for entry in entries {
+                // A group of POSIX has its own number in the same attribute.
+                let own_ids = &PRIMARY_IDS[..if has_class(&entry, "posixAccount") { 2 } else { 1 }];
+                for condition in own_ids.iter().filter_map(|id| Some(equals(id, entry.first(id)?))) {
+                    found.entry(condition).and_modify(|users| users.push(entry.clone()));
+                }
+            }
+            self.primary.extend(found);
+        }
+        Ok(())
+    }
+
+    fn primary_members(&mut self, group: &Entry) -> Result<Vec<Account>, String> {
+        self.load_primary(std::slice::from_ref(group))?;
+        let entries =
+            primary_condition(group).and_then(|(attribute, id)| self.primary.get(&equals(attribute, id)));
 
         // A global catalog has several domains, which use the same ids.
-        let is_of_domain = |user: &&Entry| {
-            domain_and_id
-                .zip(user.first(SID))
-                .is_none_or(|((domain, _), sid)| sid.starts_with(&format!("{domain}-")))
-        };
+        let domain = |entry: &Entry| Some(entry.first(SID)?.rsplit_once('-')?.0.to_owned());
+        let is_of_domain =
+            |user: &&Entry| domain(group).zip(domain(user)).is_none_or(|(own, other)| own == other);
         Ok(entries
-            .iter()
+            .into_iter()
+            .flatten()
             .filter(is_of_domain)
             .filter_map(|entry| Account::of(entry, self.users, self.now_ms))
             .collect())
@@ -187,6 +245,13 @@ impl<'a> MemberReader<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Reads the entries of these users again at the next refresh. A renamed one may have kept its DN.
+    pub(crate) fn forget(&mut self, names: &BTreeSet<&str>) {
+        self.cache.0.retain(|_, (_, account)| {
+            account.as_ref().is_none_or(|account| !names.contains(account.name.as_str()))
+        });
     }
 
     fn knows(&self, dn: &str) -> bool {

@@ -39,6 +39,8 @@ pub(crate) fn is_last_attempt(search: &mut dyn Search, user: &Entry, now_ms: i64
 pub(crate) struct Refusals {
     key: RandomState,
     until_ms: HashMap<u64, i64>,
+    /// The hash of the password that the directory has accepted last, by the user's DN.
+    accepted: HashMap<String, u64>,
 }
 
 impl Refusals {
@@ -50,10 +52,21 @@ impl Refusals {
         self.until_ms.retain(|_, until_ms| now_ms < *until_ms);
         if self.until_ms.len() < COUNT_MAX {
             // OpenLDAP also refuses the right password of a locked account, and shows no end of the lock.
-            let is_certain = PASSWORD_ATTRIBUTES[..2].iter().any(|attribute| user.first(attribute).is_some())
+            let is_certain = PASSWORD_ATTRIBUTES.iter().any(|attribute| user.first(attribute).is_some())
                 && user.first("pwdAccountLockedTime").is_none();
             let age_max = AGE_MAX_MS[usize::from(!is_certain)];
             self.until_ms.insert(self.hash(user, password), now_ms + age_max);
+        }
+    }
+
+    /// Whether this password is certainly right, so that it may use the last attempt.
+    pub(crate) fn was_accepted(&self, user: &Entry, password: &Secret) -> bool {
+        self.accepted.get(&user.dn) == Some(&self.hash(user, password))
+    }
+
+    pub(crate) fn accept(&mut self, user: &Entry, password: &Secret) {
+        if self.accepted.len() < COUNT_MAX || self.accepted.contains_key(&user.dn) {
+            self.accepted.insert(user.dn.clone(), self.hash(user, password));
         }
     }
 
@@ -95,5 +108,24 @@ mod tests {
         });
 
         assert_eq!(results, [false, true, false]);
+    }
+
+    #[test]
+    fn failure_that_the_server_records_does_not_end_the_refusal() {
+        let mut refusals = Refusals::default();
+        refusals.add(&entry("cn=ann modifyTimestamp=1"), &"typo".into(), 0);
+
+        assert!(refusals.contains(&entry("cn=ann modifyTimestamp=2"), &"typo".into(), 0));
+    }
+
+    #[test]
+    fn accepted_password_is_certain_until_it_changes() {
+        let mut refusals = Refusals::default();
+        refusals.accept(&entry("cn=ann pwdLastSet=1"), &"right".into());
+        let is_certain = |user, password: &str| refusals.was_accepted(&entry(user), &password.into());
+
+        assert!(is_certain("cn=ann pwdLastSet=1", "right"));
+        assert!(!is_certain("cn=ann pwdLastSet=1", "typo"));
+        assert!(!is_certain("cn=ann pwdLastSet=2", "right"));
     }
 }

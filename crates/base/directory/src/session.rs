@@ -7,7 +7,7 @@ use ldap3::controls::{Control, ControlType, PagedResults};
 use ldap3::{LdapConn, LdapConnSettings, ResultEntry, Scope, SearchEntry, SearchResult, ldap_escape};
 use ottla_sasl::Secret;
 
-use crate::names::sid_text;
+use crate::names::{is_sid, sid_text};
 use crate::{DirectorySettings, Entries};
 
 /// Result codes.
@@ -25,6 +25,9 @@ const PAGE_SIZE: i32 = 500;
 
 /// A binary attribute, which an [`Entry`] has as text.
 pub(crate) const SID: &str = "objectSid";
+
+/// The id of an entry at servers that have no SIDs.
+pub(crate) const UUID: &str = "entryUUID";
 
 /// The error of a search with too many results. Paging does not lift the limit of OpenLDAP.
 pub(crate) const TOO_MANY: &str =
@@ -95,6 +98,11 @@ impl Entry {
             .map_or(&[], |(_, values)| values)
     }
 
+    /// Its SID or UUID, or the empty text.
+    pub(crate) fn id(&self) -> &str {
+        self.first(SID).or_else(|| self.first(UUID)).unwrap_or_default()
+    }
+
     /// Of several names only the least counts, so that a person is one user.
     pub(crate) fn name(&self, kind: &Entries) -> Option<&str> {
         self.values(&kind.name_attribute).iter().min().map(String::as_str)
@@ -103,6 +111,11 @@ impl Entry {
 
 pub(crate) fn equals(attribute: &str, value: &str) -> String {
     format!("({attribute}={})", ldap_escape(value))
+}
+
+/// The condition for the entry with this [id](Entry::id).
+pub(crate) fn has_id(id: &str) -> String {
+    equals(if is_sid(id) { SID } else { UUID }, id)
 }
 
 /// The filter for the entries that match `filter` and one of the conditions.

@@ -32,14 +32,17 @@ impl FakeServer {
 }
 
 impl Search for FakeServer {
-    /// Any condition of the filter selects an entry.
+    /// Any condition of the filter selects an entry. One with the attribute `filtered` is not found by the name of its user.
     fn search(&mut self, _: &str, filter: &str, _: &[&str]) -> Result<Vec<Entry>, String> {
         self.requests += 1;
         let filter = filter.to_lowercase();
         let matches = |(name, values): &(String, Vec<String>)| {
             values.iter().any(|value| filter.contains(&equals(name, &value.to_lowercase())))
         };
-        Ok(self.entries.iter().filter(|entry| entry.attributes.iter().any(matches)).cloned().collect())
+        let is_hidden = |entry: &Entry| entry.first("filtered").is_some() && filter.contains("(uid=");
+        let found =
+            self.entries.iter().filter(|entry| entry.attributes.iter().any(matches) && !is_hidden(entry));
+        Ok(found.cloned().collect())
     }
 
     fn read(&mut self, dn: &str, _: &[&str]) -> Result<Option<Entry>, String> {

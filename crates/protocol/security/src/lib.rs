@@ -23,7 +23,7 @@ mod review_request;
 mod session;
 
 pub use access::{
-    AccessFilter, AccessRule, AccessRules, AclOperation, AddressRange, Authorizer, Decision,
+    AccessFilter, AccessRule, AccessRules, AclOperation, AddressRange, Authorizer, CompanyNames, Decision,
     MalformedAddressRange, Operations, PatternFilter, PatternType, People, Permission, Person, Reason,
     ResourceType, ServiceResource, SubjectVerdict, Team, UnknownFilter,
 };

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use ottla_config::{Endpoint, PlatformConfig, ServerConfig};
 use ottla_security::{
-    AUDIT_TOPIC, AccessRules, AclOperation, AuditEvent, AuditKind, Authorizer, Caller, MalformedPrincipal,
-    People, Principal, ResourceType, ServiceResource,
+    AUDIT_TOPIC, AccessRules, AclOperation, AuditEvent, AuditKind, Authorizer, Caller, CompanyNames,
+    MalformedPrincipal, People, Principal, ResourceType, ServiceResource,
 };
 
 use super::Audit;
@@ -53,6 +53,10 @@ impl AccessControl {
     /// Replaces the users and groups of the directory.
     pub(super) fn set_people(&self, people: Arc<People>) {
         self.authorizer.rcu(|authorizer| authorizer.with_people(Arc::clone(&people)));
+    }
+
+    pub(super) fn set_company_names(&self, names: CompanyNames) {
+        self.authorizer.rcu(|authorizer| authorizer.with_company_names(names.clone()));
     }
 
     /// The ACLs and groups of this moment.

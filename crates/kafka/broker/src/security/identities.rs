@@ -10,7 +10,7 @@ use ottla_config::ServerConfig;
 use ottla_io::Clock;
 use ottla_quorum::metadata::cache::MetadataCache;
 use ottla_sasl::{Mechanism, Secret};
-use ottla_security::{AccessRules, PasswordError, People, Principal};
+use ottla_security::{AccessRules, CompanyNames, PasswordError, People, Principal};
 
 use super::AccessControl;
 use super::directory::NodeDirectory;
@@ -59,6 +59,10 @@ impl Identities {
                 rules.groups().into_iter().map(|name| Principal::group(name).as_str().into()).collect();
             access.set_people(Arc::new(People::new(Vec::new(), unread)));
         }
+        if self.config.keys.company.separates_logins() {
+            let local = self.local.clone();
+            access.set_company_names(CompanyNames::new(move |name| !local.reserves(name)));
+        }
         access.set_rules(rules);
     }
 
@@ -104,11 +108,15 @@ impl Identities {
             return Err(taken(user.name()));
         }
 
-        let Some(directory) = self.directory.as_ref().filter(|_| !is_super) else { return Ok(user) };
+        // Nothing says that the directory's account with a reserved name is the same user, and its end must not stop the nodes.
+        let Some(directory) = self.directory.as_ref().filter(|_| !self.local.reserves(user.name())) else {
+            return Ok(user);
+        };
         match directory.account(user.name())? {
             Some(account) if account.is_disabled => {
                 Err(format!("the account {} is disabled, expired or deleted in the directory", account.name))
             }
+            Some(_) if is_super => Ok(user),
             Some(account) if !self.local.reserves(&account.name) => Ok(user.renamed(&account.name)),
             Some(account) => Err(taken(&account.name)),
             None => Ok(user),

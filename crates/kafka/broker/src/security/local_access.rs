@@ -146,6 +146,18 @@ impl LocalAccess {
         Some(self.broker.upgrade()?.access.as_ref()?.authorizer())
     }
 
+    /// The names of the topics that fulfil a condition.
+    pub fn topic_names(&self, condition: &dyn Fn(&str) -> bool) -> Vec<String> {
+        let Some(broker) = self.broker.upgrade() else { return Vec::new() };
+        let image = broker.metadata.image();
+        image
+            .topics()
+            .iter()
+            .filter(|topic| condition(&topic.name))
+            .map(|topic| topic.name.to_string())
+            .collect()
+    }
+
     /// A setting that a topic has of its own.
     pub fn topic_setting(&self, topic: &str, key: &str) -> Option<String> {
         let resource = ottla_controller::image::ConfigResource::topic(topic);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ottla_config::prefix_limits;
 use ottla_controller::incidents::{SecurityIncident, SecurityReport};
+use ottla_directory::Presence;
 use ottla_security::{
     AclOperation, Authorizer, Caller, Decision, Principal, QuotaKind, Reason, ReviewRequest, Team,
 };
@@ -56,17 +57,21 @@ pub fn answer_review(broker: &Broker, connection: &Connection, request: ReviewRe
         }
         ReviewRequest::Principal(principal) => describe_principal(broker, &authorizer, &subject(principal)),
         ReviewRequest::Check(principal, host, operation, kind, name) => {
-            let host = host.unwrap_or(if is_about_others && !is_own_team {
-                Authorizer::OTHER_HOST
-            } else {
-                address
-            });
+            let host = host.or_else(|| (!is_about_others || is_own_team).then_some(address));
             match subject(principal) {
                 user if is_disabled(broker, &user) => {
                     Decision { is_allowed: false, reason: Reason::Disabled, acl: None, through: None }
                         .to_json()
                 }
-                user => authorizer.explain(&user, host, operation, kind, &name).to_json(),
+                user => {
+                    let address = host.unwrap_or(Authorizer::OTHER_HOST);
+                    let mut decision = authorizer.explain(&user, address, operation, kind, &name).to_json();
+                    if host.is_none() {
+                        decision["exceptHosts"] =
+                            authorizer.exceptional_hosts(&user, operation, kind, &name).into();
+                    }
+                    decision
+                }
             }
         }
         ReviewRequest::Teams => {
@@ -118,9 +123,7 @@ fn canonical(broker: &Broker, principal: Principal) -> Principal {
 /// The authorizer learns of an account that has never logged in only at the next refresh. Its logins are refused already.
 fn is_disabled(broker: &Broker, principal: &Principal) -> bool {
     let identities = &broker.identities;
-    let is_of_company = !principal.is_group()
-        && !identities.local.reserves(principal.name())
-        && !super::is_super_user(&broker.config, principal);
+    let is_of_company = !principal.is_group() && !identities.local.reserves(principal.name());
     let directory = identities.directory.as_ref().filter(|_| is_of_company);
 
     directory
@@ -212,6 +215,11 @@ fn teams(broker: &Broker, authorizer: &Authorizer, client: &Principal, sees_all:
     all.iter().filter(|(name, _)| sees_all || own.contains(name.as_str())).map(describe).collect()
 }
 
+/// The first names of a list; none if it is empty.
+fn some_names(names: impl Iterator<Item = String>) -> Option<String> {
+    Some(Vec::from_iter(names.take(20)).join(", ")).filter(|text| !text.is_empty())
+}
+
 /// The problems of this broker with the directory and the audit log.
 pub fn security_report(broker: &Broker) -> SecurityReport {
     let mut problems = Vec::new();
@@ -235,6 +243,29 @@ pub fn security_report(broker: &Broker) -> SecurityReport {
         add(
             format!("Group:{name} needs attention: {}", group.problem),
             "Name a security group by its DN or SID in the team or ACL, or correct the directory.",
+            false,
+        );
+    }
+
+    let reused = state.snapshot.accounts.values().filter(|account| account.presence == Presence::Reused);
+    if let Some(names) = some_names(reused.map(|account| account.name.clone())) {
+        add(
+            format!("New accounts have the names of former ones, and cannot log in: {names}"),
+            "Remove or transfer the ACLs and jobs of the former users. Then add the names to ottla.identity.reused.names with ottla configs.",
+            false,
+        );
+    }
+
+    let rules =
+        broker.access.as_ref().and_then(|access| access.authorizer().rules().cloned()).unwrap_or_default();
+    let mut renamed = state.snapshot.renamed();
+    renamed.retain(|(former, _)| rules.of(Principal::user(former).as_str()).next().is_some());
+    if let Some(names) =
+        some_names(renamed.iter().map(|(former, present)| format!("{former} (now {present})")))
+    {
+        add(
+            format!("ACLs name accounts that were renamed, so only their denials apply: {names}"),
+            "Replace these ACLs by ones for the new names.",
             false,
         );
     }

@@ -42,6 +42,9 @@ section! {
         identity_shared_users: Vec<String> = Key::list("ottla.identity.shared.users", "").internal(),
         /// Names that belong to the cluster although they have no password there, such as those of client certificates.
         identity_local_users: Vec<String> = Key::list("ottla.identity.local.users", "").internal(),
+        /// Names of deleted or renamed accounts that new accounts of the directory may take, with their ACLs and jobs; `*` for all. It can be
+        /// set for the whole cluster by `ottla configs`.
+        identity_reused_names: Vec<String> = Key::list("ottla.identity.reused.names", "").cluster_wide().internal(),
         /// The claim of tokens that lists their user's groups, such as `groups` or `realm_access.roles`. Not set: tokens name none.
         groups_claim: Option<String> = Key::optional(Type::String, "ottla.groups.claim").internal(),
         /// The OpenID Connect provider at which users sign in to the console, by its issuer. Not set: there is none.

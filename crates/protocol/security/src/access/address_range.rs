@@ -1,6 +1,6 @@
 //! A range of client addresses in an ACL (KIP-1276).
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
 /// The addresses with a common prefix, written as `10.0.0.0/8` or `2001:db8::/32`.
@@ -30,6 +30,47 @@ impl AddressRange {
             _ => return false,
         };
         equal_bits >= self.prefix_bits
+    }
+
+    /// The first address of the range, and the one after its last, if there is one.
+    pub(super) fn bounds(self) -> [Option<IpAddr>; 2] {
+        match self.address {
+            IpAddr::V4(address) => {
+                let rest = u32::MAX.checked_shr(self.prefix_bits).unwrap_or(0);
+                let bits = [Some(address.to_bits() & !rest), (address.to_bits() | rest).checked_add(1)];
+                bits.map(|bits| bits.map(|bits| Ipv4Addr::from_bits(bits).into()))
+            }
+            IpAddr::V6(address) => {
+                let rest = u128::MAX.checked_shr(self.prefix_bits).unwrap_or(0);
+                let bits = [Some(address.to_bits() & !rest), (address.to_bits() | rest).checked_add(1)];
+                bits.map(|bits| bits.map(|bits| Ipv6Addr::from_bits(bits).into()))
+            }
+        }
+    }
+
+    /// The range that the host of an ACL names; none for `*`. A single address is a range, too.
+    pub(super) fn of_host(host: &str) -> Option<Self> {
+        let Ok(address) = host.parse::<IpAddr>().map(|address| address.to_canonical()) else {
+            return host.parse().ok();
+        };
+        Some(Self { address, prefix_bits: if address.is_ipv4() { 32 } else { 128 } })
+    }
+
+    /// An address of `range` that no narrower one of `others` has, or without a range, an address that none of them has.
+    pub(super) fn example(range: Option<Self>, others: &[Self]) -> Option<IpAddr> {
+        let is_narrower = |other: &&Self| range.is_none_or(|range| other.prefix_bits > range.prefix_bits);
+        let narrower = || others.iter().filter(is_narrower);
+
+        // A gap begins with the range, or behind a narrower one.
+        let starts = match range {
+            Some(range) => [range.bounds()[0], None],
+            None => [Some(Ipv6Addr::UNSPECIFIED.into()), Some(Ipv4Addr::UNSPECIFIED.into())],
+        };
+        let mut candidates = starts.into_iter().chain(narrower().map(|other| other.bounds()[1])).flatten();
+        candidates.find(|address| {
+            range.is_none_or(|range| range.contains(*address))
+                && !narrower().any(|other| other.contains(*address))
+        })
     }
 }
 

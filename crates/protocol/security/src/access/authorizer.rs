@@ -9,7 +9,9 @@ use hashbrown::HashSet;
 use super::grants::Verdict;
 use super::groups::Groups;
 use super::operation::{AclOperation, Operations};
-use super::{AccessRule, AccessRules, People, Permission, Person, ResourceType, ServiceResource};
+use super::{
+    AccessRule, AccessRules, CompanyNames, People, Permission, Person, ResourceType, ServiceResource,
+};
 use crate::{AUDIT_TOPIC, MalformedPrincipal, Principal};
 
 /// A name without ACLs. It is the one that Kafka uses here, so an ACL for it has the same effect.
@@ -73,6 +75,14 @@ impl Authorizer {
     #[must_use]
     pub fn with_people(&self, people: Arc<People>) -> Self {
         Self { groups: Arc::new(self.groups.with_people(people)), ..self.clone() }
+    }
+
+    /// The same authorizer for a cluster with logins of the company, whose denials apply in any letter case.
+    #[must_use]
+    pub fn with_company_names(&self, names: CompanyNames) -> Self {
+        let mut groups = Groups::clone(&self.groups);
+        groups.company_names = Some(names);
+        Self { groups: Arc::new(groups), ..self.clone() }
     }
 
     /// What the directory says about a user.
@@ -209,7 +219,7 @@ impl Authorizer {
 
     /// Whether a principal is a super user.
     pub fn is_super_user(&self, principal: &Principal) -> bool {
-        self.super_users.contains(principal.as_str())
+        self.super_users.contains(principal.as_str()) && !self.is_disabled(principal)
     }
 
     /// Whether a client may perform an operation on a resource.

@@ -3,10 +3,11 @@
 //! The cluster keeps a member as an ACL: it allows the member `Read` on the resource of type `User` with the name `Group:NAME`. That
 //! means nothing to Apache Kafka, so snapshots, backups and mirrors carry members as they are, and only administrators change them.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{AccessRule, AclOperation, PatternType, People, Permission, ResourceType};
+use super::{AccessRule, AclOperation, CompanyNames, PatternType, People, Permission, ResourceType};
 use crate::Principal;
 use crate::persistent::{Change, Counts, Map};
 
@@ -56,6 +57,8 @@ pub(super) struct Memberships {
     resolved: Map<Box<str>, Box<[Box<str>]>>,
     /// The teams that a group with the same name is not a member of.
     pub(super) exclusive: Counts<Box<str>>,
+    /// The users that denials and memberships name, by their names in lower case.
+    spellings: Map<Box<str>, Counts<Box<str>>>,
     /// Members that have changed since the last [`resolve`](Self::resolve).
     changed: Vec<Box<str>>,
 }
@@ -68,6 +71,16 @@ impl Memberships {
         self.groups.update(member.into(), |groups| groups.count(group.into(), change));
         self.members.update(group.into(), |members| members.count(member.into(), change));
         self.changed.push(member.into());
+    }
+
+    /// Notes how an ACL spells its user, if it can lead to a denial.
+    pub(super) fn note_spelling(&mut self, rule: &AccessRule, change: Change) {
+        if let Some(name) = rule.principal.strip_prefix("User:")
+            && (rule.permission == Permission::Deny || rule.is_membership())
+        {
+            self.spellings
+                .update(lower_case(name).into(), |all| all.count(rule.principal.as_str().into(), change));
+        }
     }
 
     /// Makes the changes take effect, also for the members of a group that has joined or left another.
@@ -84,6 +97,10 @@ impl Memberships {
             }
         }
     }
+}
+
+fn lower_case(name: &str) -> Cow<'_, str> {
+    if name.contains(char::is_uppercase) { name.to_lowercase().into() } else { name.into() }
 }
 
 /// The start and all names that edges lead to from there. There may be cycles.
@@ -110,7 +127,10 @@ fn reachable<'a>(
 pub(super) struct Groups {
     of_rules: Map<Box<str>, Box<[Box<str>]>>,
     exclusive: Counts<Box<str>>,
+    spellings: Map<Box<str>, Counts<Box<str>>>,
     pub(super) people: Arc<People>,
+    /// None if all logins with one name are one user, and letter case tells users apart.
+    pub(super) company_names: Option<CompanyNames>,
 }
 
 impl Groups {
@@ -118,6 +138,7 @@ impl Groups {
         Self {
             of_rules: memberships.resolved.clone(),
             exclusive: memberships.exclusive.clone(),
+            spellings: memberships.spellings.clone(),
             ..self.clone()
         }
     }
@@ -136,16 +157,22 @@ impl Groups {
         &'a self,
         principal: &'a Principal,
     ) -> impl Iterator<Item = &'a str> + Clone {
-        let person = self.people.get(principal.as_str()).into_iter();
-        let known = person.flat_map(|person| person.names.iter().chain(&person.groups)).map(|name| &**name);
+        let person = self.people.get(principal.as_str());
+        let known = person.into_iter().flat_map(|person| person.names.iter().chain(&person.groups));
+
+        // A provider may copy a mailing list into its tokens.
+        let is_certain = move |group: &&str| {
+            person.is_none_or(|person| person.doubtful_groups.iter().all(|doubtful| **doubtful != **group))
+        };
         let others = known
-            .chain(principal.groups())
+            .map(|name| &**name)
+            .chain(principal.groups().filter(is_certain))
             .filter(|name| *name != principal.as_str() && !self.exclusive.contains_key(*name));
 
         std::iter::once(principal.as_str()).chain(others)
     }
 
-    /// The groups that the principal may be in. Their denials apply to it, and their permissions do not.
+    /// The groups that the principal may be in, and the users that it may be. Their denials apply to it, and their permissions do not.
     pub(super) fn doubtful<'a>(&'a self, principal: &'a Principal) -> impl Iterator<Item = &'a str> + Clone {
         let person = self.people.get(principal.as_str());
 
@@ -153,9 +180,20 @@ impl Groups {
 
         let known =
             person.into_iter().flat_map(|person| &person.doubtful_groups).chain(unread).map(|name| &**name);
-        self.with_parents(
-            known.chain(principal.path_groups()).filter(|name| !self.exclusive.contains_key(*name)),
-        )
+        let groups = known.chain(principal.path_groups()).filter(|name| !self.exclusive.contains_key(*name));
+        let spellings = if person.is_none() { self.other_spellings(principal) } else { Vec::new() };
+        self.with_parents(groups.chain(spellings))
+    }
+
+    /// Without an account in a directory, nothing tells whether `User:Ann` in an ACL means the company's login `ann`.
+    fn other_spellings(&self, principal: &Principal) -> Vec<&str> {
+        let Some(company) = self.company_names.as_ref().filter(|_| !self.spellings.is_empty()) else {
+            return Vec::new();
+        };
+
+        let all = self.spellings.get(&*lower_case(principal.name())).into_iter().flat_map(Map::keys);
+        let others = all.map(|name| &**name).filter(|name| *name != principal.as_str());
+        others.filter(|name| company.contains(name) && company.contains(principal.as_str())).collect()
     }
 
     /// Each name, followed by the groups that the cluster's memberships put it in.
@@ -352,5 +390,39 @@ pub(super) mod tests {
         ];
 
         assert_eq!(users.map(|user| reads(&authorizer, &user, "pay.in")), [true, true, false, false]);
+    }
+
+    #[test]
+    fn token_does_not_lift_the_doubt_of_the_directory() {
+        let ann = Person { doubtful_groups: vec!["Group:pay".into()], ..person("ann", "staff") };
+        let authorizer = authorizer(&["Group:pay may pay."]).with_people(people([ann]));
+
+        assert!(!reads(&authorizer, &Principal::user("ann").with_groups(["pay"]), "pay.in"));
+    }
+
+    #[test]
+    fn denials_of_a_company_login_apply_in_any_letter_case() {
+        let kafka = authorizer(&[
+            "User:* may pay.",
+            "User:Ann not pay.",
+            "User:Ann may own.",
+            "User:Bob in temps",
+            "Group:temps not pay.",
+            "User:Billing not pay.",
+        ]);
+        let company = kafka.with_company_names(CompanyNames::new(|name| name != "billing"));
+        let users = ["ann", "BOB", "billing"].map(Principal::user);
+
+        assert_eq!(users.each_ref().map(|user| reads(&kafka, user, "pay.in")), [true; 3]);
+        assert_eq!(users.each_ref().map(|user| reads(&company, user, "pay.in")), [false, false, true]);
+        assert!(!reads(&company, &users[0], "own.a"));
+    }
+
+    #[test]
+    fn disabled_account_is_no_super_user() {
+        let authorizer =
+            authorizer(&[]).with_people(people([Person { is_disabled: true, ..person("admin", "it") }]));
+
+        assert!(!reads(&authorizer, &Principal::user("admin"), "pay.in"));
     }
 }

@@ -21,7 +21,7 @@ pub use address_range::{AddressRange, MalformedAddressRange};
 pub use authorizer::{Authorizer, SubjectVerdict};
 pub use filter::{AccessFilter, PatternFilter, UnknownFilter};
 pub use operation::{AclOperation, Operations};
-pub use people::{People, Person};
+pub use people::{CompanyNames, People, Person};
 pub use resource::{PatternType, ResourceType};
 pub use review::{Decision, Reason};
 pub use rule::{AccessRule, Permission};

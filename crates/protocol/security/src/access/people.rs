@@ -1,5 +1,6 @@
 //! What a directory says about users: their names, their groups, and whether they may still work.
 
+use std::fmt;
 use std::sync::Arc;
 
 use hashbrown::HashMap;
@@ -11,7 +12,7 @@ pub struct Person {
     pub names: Vec<Box<str>>,
     /// The groups that the user is in.
     pub groups: Vec<Box<str>>,
-    /// Groups whose names may mean a group of this user. Only their denials apply.
+    /// Groups whose names may mean a group of this user, and its former names. Only their denials apply.
     pub doubtful_groups: Vec<Box<str>>,
     /// Whether the account is disabled, expired or deleted.
     pub is_disabled: bool,
@@ -46,5 +47,26 @@ impl People {
 
     pub(super) fn unread_groups(&self) -> &[Box<str>] {
         &self.unread_groups
+    }
+}
+
+/// Tells the names that logins of the company may have from those of the cluster's own users.
+#[derive(Clone)]
+pub struct CompanyNames(Arc<dyn Fn(&str) -> bool + Send + Sync>);
+
+impl CompanyNames {
+    /// The function gets a name without `User:`.
+    pub fn new(contains: impl Fn(&str) -> bool + Send + Sync + 'static) -> Self {
+        Self(Arc::new(contains))
+    }
+
+    pub(super) fn contains(&self, principal: &str) -> bool {
+        principal.strip_prefix("User:").is_some_and(&*self.0)
+    }
+}
+
+impl fmt::Debug for CompanyNames {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("CompanyNames")
     }
 }

@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use serde_json::{Value, json};
 
 use super::grants::Grants;
-use super::{AccessRule, AclOperation, Authorizer, PatternType, Permission, ResourceType};
+use super::{AccessRule, AclOperation, AddressRange, Authorizer, PatternType, Permission, ResourceType};
 use crate::Principal;
 use crate::persistent::Change;
 
@@ -21,7 +21,7 @@ pub enum Reason {
     Disabled,
     /// An ACL decides.
     Acl,
-    /// An ACL denies it to a group that the user may be in.
+    /// An ACL denies it to a group that the user may be in, or to another name of the user.
     Doubt,
     /// The resource belongs to a service or to the audit log.
     Reserved,
@@ -52,6 +52,9 @@ impl Decision {
             (Reason::Disabled, _) => "The account is disabled, expired or deleted in the directory.",
             (Reason::Acl, true) => "This ACL allows it.",
             (Reason::Acl, false) => "This ACL denies it, and counts more than those that allow it.",
+            (Reason::Doubt, _) if self.acl.as_ref().is_some_and(|acl| acl.principal.starts_with("User:")) => {
+                "This ACL denies it to a former name of the user, or to its name in another letter case."
+            }
             (Reason::Doubt, _) => "This ACL denies it to a group that the user may be in.",
             (Reason::Reserved, _) => "The resource is reserved for the services of the nodes.",
             (Reason::NoAcls, true) => "There are no ACLs for it, and allow.everyone.if.no.acl.found is true.",
@@ -67,6 +70,8 @@ struct ResourceRules<'a> {
     resource_type: ResourceType,
     name: &'a str,
     by_principal: BTreeMap<&'a str, BTreeSet<&'a AccessRule>>,
+    /// For a topic, those about the cluster: they allow its creation and deletion, whatever its own ACLs say.
+    of_cluster: Option<Box<Self>>,
 }
 
 impl<'a> ResourceRules<'a> {
@@ -75,7 +80,24 @@ impl<'a> ResourceRules<'a> {
         for rule in rules.filter(|rule| rule.is_about(resource_type, name)) {
             by_principal.entry(rule.principal.as_str()).or_default().insert(rule);
         }
-        Self { resource_type, name, by_principal }
+        Self { resource_type, name, by_principal, of_cluster: None }
+    }
+
+    /// Those that decide an operation.
+    fn deciding(
+        authorizer: &'a Authorizer,
+        operation: AclOperation,
+        resource_type: ResourceType,
+        name: &'a str,
+    ) -> Self {
+        let has_cluster = resource_type == ResourceType::Topic
+            && (operation == AclOperation::Create
+                || operation == AclOperation::Delete && !authorizer.is_audit_trail(name));
+        let of_cluster = has_cluster.then(|| {
+            Box::new(Self::new(authorizer.all_rules(), ResourceType::Cluster, ResourceType::CLUSTER_NAME))
+        });
+
+        Self { of_cluster, ..Self::new(authorizer.all_rules(), resource_type, name) }
     }
 
     fn of<'n>(&self, names: impl Iterator<Item = &'n str>) -> impl Iterator<Item = &'a AccessRule> {
@@ -104,7 +126,30 @@ impl Authorizer {
         resource_type: ResourceType,
         name: &str,
     ) -> Decision {
-        self.decide(principal, host, operation, &ResourceRules::new(self.all_rules(), resource_type, name))
+        self.decide(
+            principal,
+            host,
+            operation,
+            &ResourceRules::deciding(self, operation, resource_type, name),
+        )
+    }
+
+    /// The hosts of ACLs for which the result differs from that for [`OTHER_HOST`](Self::OTHER_HOST).
+    pub fn exceptional_hosts(
+        &self,
+        principal: &Principal,
+        operation: AclOperation,
+        resource_type: ResourceType,
+        name: &str,
+    ) -> Vec<String> {
+        let rules = ResourceRules::deciding(self, operation, resource_type, name);
+        let is_allowed = self.decide(principal, Self::OTHER_HOST, operation, &rules).is_allowed;
+
+        let decisions = self.decisions(principal, operation, &rules).into_iter();
+        decisions
+            .filter(|(_, decision)| decision.is_allowed != is_allowed)
+            .map(|(host, _)| host.to_owned())
+            .collect()
     }
 
     /// A row for each known user and group to which the operation is allowed, or is denied in spite of an ACL or by one. `User:*`
@@ -115,7 +160,7 @@ impl Authorizer {
         resource_type: ResourceType,
         name: &str,
     ) -> Vec<Value> {
-        let rules = ResourceRules::new(self.all_rules(), resource_type, name);
+        let rules = ResourceRules::deciding(self, operation, resource_type, name);
         let everyone = Principal::user(AccessRule::WILDCARD);
         let of_everyone = self.decisions(&everyone, operation, &rules);
 
@@ -188,7 +233,9 @@ impl Authorizer {
         let person = self.person(principal);
         let groups: BTreeSet<_> = self.groups_of(principal).collect();
         let is_relevant = |group: &&str| {
-            !groups.contains(group) && self.rules().is_some_and(|rules| rules.of(group).next().is_some())
+            Principal::group_name(group).is_some()
+                && !groups.contains(group)
+                && self.rules().is_some_and(|rules| rules.of(group).next().is_some())
         };
 
         json!({
@@ -244,13 +291,18 @@ impl Authorizer {
         operation: AclOperation,
         rules: &ResourceRules<'a>,
     ) -> Vec<(&'a str, Decision)> {
-        let general = self.decide(principal, Self::OTHER_HOST, operation, rules);
-        let names = self.groups.names(principal).chain(self.groups.doubtful(principal));
-        let hosts: BTreeSet<_> = rules.of(names).map(|rule| rule.host.as_str()).collect();
+        let names = || self.groups.names(principal).chain(self.groups.doubtful(principal));
+        let all_rules = [rules].into_iter().chain(rules.of_cluster.as_deref());
+        let hosts: BTreeSet<_> =
+            all_rules.flat_map(|rules| rules.of(names())).map(|rule| rule.host.as_str()).collect();
+        let ranges = Vec::from_iter(hosts.iter().filter_map(|host| AddressRange::of_host(host)));
 
-        // The first address of a range stands for all of it.
+        // A row stands for the addresses of its range that no other row has.
+        let other_host = AddressRange::example(None, &ranges).unwrap_or(Self::OTHER_HOST);
+        let general = self.decide(principal, other_host, operation, rules);
         let for_host = |host: &'a str| {
-            Some((host, self.decide(principal, host.split('/').next()?.parse().ok()?, operation, rules)))
+            let address = AddressRange::example(Some(AddressRange::of_host(host)?), &ranges)?;
+            Some((host, self.decide(principal, address, operation, rules)))
         };
         let mut decisions: Vec<_> =
             hosts.into_iter().filter_map(for_host).filter(|(_, decision)| *decision != general).collect();
@@ -269,6 +321,12 @@ impl Authorizer {
         operation: AclOperation,
         rules: &ResourceRules<'_>,
     ) -> Decision {
+        let on_cluster =
+            rules.of_cluster.as_ref().map(|rules| self.decide(principal, host, operation, rules));
+        if let Some(decision) = on_cluster.filter(|decision| decision.is_allowed) {
+            return decision;
+        }
+
         let is_allowed = self.allows(principal, host, operation, rules.resource_type, rules.name);
         let decides =
             |rule: &AccessRule, permission| rule.permission == permission && applies(rule, host, operation);
@@ -337,6 +395,55 @@ mod tests {
         let listed: Value =
             rows.iter().map(|row| json!([row["principal"], row["host"], row["isAllowed"]])).collect();
         assert_eq!(listed, json!([["Group:pay", "10.0.0.0/8", true], ["User:admin", "*", true]]));
+        assert_eq!(
+            authorizer.exceptional_hosts(
+                &Principal::group("pay"),
+                AclOperation::Read,
+                ResourceType::Topic,
+                "pay.in"
+            ),
+            ["10.0.0.0/8"]
+        );
+    }
+
+    #[test]
+    fn denial_for_a_part_of_a_network_does_not_hide_the_rest() {
+        let listed = |allowed: &str, denied: &str| {
+            let [rule, ..] = Team::prefix_rules("pay", "pay.");
+            let denial = AccessRule { host: denied.into(), permission: Permission::Deny, ..rule.clone() };
+            let rules = AccessRules::new([AccessRule { host: allowed.into(), ..rule }, denial]);
+            let rows = authorizer(&[]).with_rules(Arc::new(rules)).review_principal(&Principal::group("pay"));
+            rows.iter().map(|row| json!([row["host"], row["isAllowed"]])).collect::<Value>()
+        };
+
+        assert_eq!(
+            listed("10.0.0.0/8", "10.0.0.0/24"),
+            json!([["10.0.0.0/24", false], ["10.0.0.0/8", true]])
+        );
+        assert_eq!(listed("*", "::/0"), json!([["*", true], ["::/0", false]]));
+    }
+
+    #[test]
+    fn permission_on_the_cluster_creates_and_deletes_any_topic() {
+        let [rule, ..] = Team::prefix_rules("ops", "pay.");
+        let denial = AccessRule { permission: Permission::Deny, ..rule.clone() };
+        let on_cluster = AccessRule {
+            resource_type: ResourceType::Cluster,
+            pattern_type: PatternType::Literal,
+            resource_name: ResourceType::CLUSTER_NAME.into(),
+            ..rule
+        };
+        let authorizer = authorizer(&[]).with_rules(Arc::new(AccessRules::new([denial, on_cluster])));
+
+        let is_listed = |operation| {
+            let rows = authorizer.review_resource(operation, ResourceType::Topic, "pay.in");
+            rows.iter().any(|row| row["principal"] == "Group:ops" && row["isAllowed"] == true)
+        };
+
+        assert_eq!(
+            [AclOperation::Create, AclOperation::Delete, AclOperation::Read].map(is_listed),
+            [true, true, false]
+        );
     }
 
     #[test]

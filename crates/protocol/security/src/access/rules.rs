@@ -88,6 +88,7 @@ impl AccessRules {
             self.subjects.apply(&rule, subject, change);
         }
 
+        self.memberships.note_spelling(&rule, change);
         if rule.is_membership() {
             self.memberships.apply(&rule, change);
         }
@@ -142,7 +143,7 @@ impl AccessRules {
     }
 
     /// The distinct ACLs of a principal, in no particular order.
-    pub(super) fn of(&self, principal: &str) -> impl Iterator<Item = &AccessRule> {
+    pub fn of(&self, principal: &str) -> impl Iterator<Item = &AccessRule> {
         self.by_principal.get(principal).into_iter().flat_map(Counts::keys)
     }
 

@@ -1,6 +1,6 @@
 //! The thread that reads the directory again and again, gives the result to the authorizer, and stores it in the cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::sync::{Arc, Weak};
@@ -8,10 +8,11 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use ottla_controller::image::MetadataImage;
-use ottla_directory::Snapshot;
+use ottla_directory::{Account, Presence, Snapshot};
 use ottla_quorum::ControllerHandle;
 use ottla_quorum::metadata::cache::MetadataCache;
-use ottla_security::{AccessRule, AccessRules};
+use ottla_quorum::metadata::config::DynamicConfig;
+use ottla_security::{AccessRule, AccessRules, Permission, Principal};
 use tracing::{error, info, warn};
 
 use super::{DirectoryState, NodeDirectory, people, stored};
@@ -27,9 +28,12 @@ const DIFFERENCES_MAX: u32 = 3;
 struct Follower {
     access: Option<Arc<AccessControl>>,
     metadata: Arc<MetadataCache>,
+    config: Arc<DynamicConfig>,
     controller: ControllerHandle,
     runtime: tokio::runtime::Runtime,
     differences: u32,
+    /// Whether the log says that the last snapshot could not be stored.
+    has_warned: bool,
     /// The groups that this node has read, as long as the cluster stores them.
     own_groups: BTreeSet<String>,
 }
@@ -40,9 +44,11 @@ impl NodeDirectory {
         let follower = Follower {
             access: broker.access.clone(),
             metadata: Arc::clone(&broker.metadata),
+            config: Arc::clone(&broker.dynamic_config),
             controller: broker.controller.clone(),
             runtime: tokio::runtime::Builder::new_current_thread().enable_all().build()?,
             differences: 0,
+            has_warned: false,
             own_groups: BTreeSet::new(),
         };
         follower.apply(self, follower.last_known(self), true);
@@ -141,15 +147,28 @@ impl Follower {
             before.groups.entry(name.clone()).or_insert_with(|| group.clone());
         }
         let seen = directory.seen.lock().accounts.clone();
-        before.accounts.extend(known.accounts.clone().into_iter().chain(seen));
+        add_own_accounts(&mut before.accounts, known.accounts.iter().chain(&seen));
+        before.strangers.extend(known.strangers.iter().cloned());
 
         // A deleted account stays disabled, until the cluster takes its name.
         before.accounts.retain(|name, _| !directory.local.reserves(name));
 
-        directory
-            .directory
-            .read(&group_names(directory, &rules), &users, &before, now_ms)
-            .map_err(|error| error.to_string())
+        let config = self.config.current();
+        let keys = &config.keys.company;
+        let read = directory.directory.read(
+            &group_names(directory, &rules),
+            &users,
+            &before,
+            &keys.identity_reused_names,
+            now_ms,
+        );
+        let mut snapshot = read.map_err(|error| error.to_string())?;
+
+        // Only the provider knows the groups of its tokens.
+        if keys.groups_claim.is_none() {
+            report_idle_denials(&mut snapshot, &rules);
+        }
+        Ok(snapshot)
     }
 
     /// With `is_stale`, the members of groups that the snapshot lacks cannot be found out.
@@ -183,7 +202,7 @@ impl Follower {
         groups.extend(state.snapshot.groups.clone());
 
         let changes =
-            stored::changes(&image, &Snapshot { groups, accounts: state.snapshot.accounts.clone() }, read_ms);
+            stored::changes(&image, &Snapshot { groups, ..Snapshot::clone(&state.snapshot) }, read_ms);
         self.differences = if changes.is_empty() { 0 } else { self.differences + 1 };
         let is_first = image.cluster().unfenced().all(|broker| broker.id >= config.node_id);
         if !is_first && self.differences < DIFFERENCES_MAX {
@@ -192,8 +211,46 @@ impl Follower {
 
         // The next refresh finds what is still missing.
         self.differences = 0;
-        let _ = tables::parts(&changes)
+        let stored = tables::parts(&changes)
             .try_for_each(|part| self.runtime.block_on(tables::update(&self.controller, part)));
+        if let Err(error) = &stored
+            && !self.has_warned
+        {
+            warn!(
+                "the groups of the directory are not stored, so a restart without it would lack them: {error}"
+            );
+        }
+        self.has_warned = stored.is_err();
+    }
+}
+
+/// Adds what this node knows to the stored accounts. Those go first, unless this node has seen that one of them is gone.
+fn add_own_accounts<'a>(
+    stored: &mut BTreeMap<String, Account>,
+    own: impl Iterator<Item = (&'a String, &'a Account)>,
+) {
+    for (spelling, account) in own {
+        let known = stored.entry(spelling.clone()).or_insert_with(|| account.clone());
+        if known.id == account.id && account.presence != Presence::Listed {
+            known.clone_from(account);
+        }
+    }
+}
+
+/// A denial for a misspelt group protects nothing. Nor does one on a second cluster whose group has been renamed on the first.
+fn report_idle_denials(snapshot: &mut Snapshot, rules: &AccessRules) {
+    let is_denial = |rule: &&AccessRule| rule.permission == Permission::Deny && !rule.is_namesake_exclusion();
+    let denied = BTreeSet::from_iter(rules.iter().filter(is_denial).map(|rule| rule.principal.as_str()));
+    let with_members = BTreeSet::from_iter(
+        rules.iter().filter(|rule| rule.is_membership()).map(|rule| rule.resource_name.as_str()),
+    );
+
+    for name in denied.difference(&with_members).filter_map(|principal| Principal::group_name(principal)) {
+        if let Some(group) =
+            snapshot.groups.get_mut(name).filter(|group| group.dn.is_empty() && group.problem.is_empty())
+        {
+            "the directory has no such group, so its denials apply to nobody".clone_into(&mut group.problem);
+        }
     }
 }
 
@@ -225,5 +282,40 @@ fn log_news(before: &DirectoryState, snapshot: &Snapshot) {
         if before.snapshot.groups.get(name).is_none_or(|known| known.problem != group.problem) {
             warn!("Group:{name} needs attention: {}", group.problem);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_directory::Group;
+    use ottla_security::Team;
+
+    use super::*;
+
+    #[test]
+    fn login_of_a_new_account_does_not_hide_that_the_former_one_is_gone() {
+        let account = |id: &str, presence| Account { id: id.to_owned(), presence, ..Account::default() };
+        let name = "ann".to_owned();
+        let mut stored = BTreeMap::from([(name.clone(), account("1", Presence::Listed))]);
+        let own = [account("1", Presence::Gone), account("2", Presence::Listed)];
+
+        add_own_accounts(&mut stored, own.iter().map(|account| (&name, account)));
+
+        assert_eq!(stored[&name], own[0]);
+    }
+
+    #[test]
+    fn denial_for_a_group_without_any_source_of_members_is_reported() {
+        let denial = |team| {
+            let [rule, ..] = Team::prefix_rules(team, "pay.");
+            AccessRule { permission: Permission::Deny, ..rule }
+        };
+        let member = AccessRule::membership(&Principal::user("ann"), &Principal::group("temps"));
+        let groups = ["temps", "typo"].map(|name| (name.to_owned(), Group::default())).into();
+        let mut snapshot = Snapshot { groups, ..Snapshot::default() };
+
+        report_idle_denials(&mut snapshot, &AccessRules::new([denial("temps"), denial("typo"), member]));
+
+        assert_eq!(["temps", "typo"].map(|name| snapshot.groups[name].problem.is_empty()), [true, false]);
     }
 }

@@ -60,7 +60,12 @@ struct SeenUsers {
 /// The groups that the console's roles name.
 pub(super) fn role_groups(config: &ServerConfig) -> impl Iterator<Item = &str> {
     let roles = config.keys.platform.console_roles.as_deref().unwrap_or_default();
-    roles.split([';', ',']).filter_map(|member| Some(member.split_once("Group:")?.1.trim()))
+
+    // The first member of a role follows its name and a colon.
+    let members =
+        roles.split(';').filter_map(|role| role.split_once(':')).flat_map(|(_, members)| members.split(','));
+    let typed = members.filter_map(|member| member.split_once(':'));
+    typed.filter(|(kind, _)| kind.trim().eq_ignore_ascii_case(Principal::GROUP)).map(|(_, name)| name.trim())
 }
 
 impl NodeDirectory {
@@ -136,6 +141,19 @@ impl NodeDirectory {
         if self.is_disabled(&Principal::user(&account.name)) {
             self.wake();
         }
+        if self
+            .state
+            .load()
+            .snapshot
+            .accounts
+            .get(&account.name)
+            .is_some_and(|former| former.is_succeeded_by(&account))
+        {
+            let cause =
+                format!("{} was the name of another account: see ottla.identity.reused.names", account.name);
+            return Err(PasswordError::Wrong(cause));
+        }
+
         self.keep(&account.name, &account);
         Ok(account.name)
     }
@@ -154,7 +172,7 @@ impl NodeDirectory {
         }
 
         let found = match &state.failure {
-            _ if self.seen.lock().names.contains(name) => Ok(None),
+            _ if state.snapshot.strangers.contains(name) || self.seen.lock().names.contains(name) => Ok(None),
             Some(failure) => Err(failure.clone()),
             None => self.directory.account(name, self.clock.now_ms()).map_err(|error| error.to_string()),
         };
@@ -167,7 +185,7 @@ impl NodeDirectory {
         // The known groups have all their members by their plain names, but nothing tells whose principal name this is.
         if let Err(failure) = found
             && person.is_none()
-            && name.contains('@')
+            && Snapshot::has_domain(name)
         {
             return Err(format!("the account of {name} is not known yet, and {failure}"));
         }
@@ -177,6 +195,7 @@ impl NodeDirectory {
             Some(Account {
                 name: person.names[0].strip_prefix("User:")?.to_owned(),
                 is_disabled: person.is_disabled,
+                ..Account::default()
             })
         }))
     }
@@ -216,11 +235,30 @@ impl NodeDirectory {
     pub(super) fn group(&self, name: &str) -> Result<Option<Group>, DirectoryError> {
         let known = self.state().snapshot.groups.get(name).map(|group| (name.to_owned(), group.clone()));
         let before = Snapshot { groups: known.into_iter().collect(), ..Snapshot::default() };
-        Ok(self.directory.read(&[name], &BTreeSet::new(), &before, self.clock.now_ms())?.groups.remove(name))
+        Ok(self
+            .directory
+            .read(&[name], &BTreeSet::new(), &before, &[], self.clock.now_ms())?
+            .groups
+            .remove(name))
     }
 
     /// Starts the next refresh now.
     pub(super) fn wake(&self) {
         let _ = self.wake.try_send(());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::Rig;
+
+    #[test]
+    fn roles_name_groups_in_any_letter_case() {
+        let rig = Rig::with_config(
+            "ottla.console.roles=look:*;develop:ann, Group:analysts;administer:group:platform,User:root\n",
+        );
+
+        assert_eq!(Vec::from_iter(role_groups(&rig.broker.config)), ["analysts", "platform"]);
     }
 }

@@ -6,7 +6,8 @@ use ottla_directory::Snapshot;
 use ottla_security::{People, Person, Principal};
 
 /// `names` are the users of ACLs, quotas and passwords. Those that the cluster `reserves` are never spellings of another user, and
-/// are not disabled with a namesake. They do have the groups that list them, since a directory may hold only the groups.
+/// are not disabled with a namesake. They do have the groups that list them, since a directory may hold only the groups; those of a
+/// disabled namesake only deny.
 pub(super) fn join(
     snapshot: &Snapshot,
     names: &BTreeSet<String>,
@@ -23,6 +24,7 @@ pub(super) fn join(
         person.names.push(spelling.as_str().into());
         person.is_disabled |= account.is_disabled;
     }
+    snapshot.disabled_members.iter().for_each(|user| person_named(&mut by_key, user).is_disabled = true);
     for (name, found) in &snapshot.groups {
         found.members.iter().for_each(|user| person_named(&mut by_key, user).groups.push(group(name)));
         found
@@ -36,14 +38,24 @@ pub(super) fn join(
     for name in names {
         let person = by_key.get_mut(&key(name));
         if reserves(name) {
-            let listed = person
+            let mut listed = person
                 .filter(|person| person.names[..2].iter().any(|own| **own == **name))
                 .cloned()
                 .unwrap_or_default();
+            if listed.is_disabled {
+                listed.doubtful_groups.append(&mut listed.groups);
+            }
             people.push(Person { names: vec![user(name)], is_disabled: false, ..listed });
         } else if let Some(person) = person {
             person.names.push(name.as_str().into());
         }
+    }
+
+    // A new name must not lift a denial.
+    for (former, present) in snapshot.renamed() {
+        let Person { names, groups, doubtful_groups, .. } = person_named(&mut by_key, former).clone();
+        let names = names.iter().filter(|name| !reserves(name)).map(|name| user(name));
+        person_named(&mut by_key, present).doubtful_groups.extend(names.chain(groups).chain(doubtful_groups));
     }
 
     for person in by_key.into_values() {
@@ -69,18 +81,19 @@ fn person_named<'a>(by_key: &'a mut BTreeMap<String, Person>, name: &str) -> &'a
 
 #[cfg(test)]
 mod tests {
-    use ottla_directory::{Account, Group};
+    use ottla_directory::{Account, Group, Presence};
 
     use super::*;
 
     fn people() -> People {
         let account = |spelling: &str, name: &str, is_disabled| {
-            (spelling.to_owned(), Account { name: name.to_owned(), is_disabled })
+            (spelling.to_owned(), Account { name: name.to_owned(), is_disabled, ..Account::default() })
         };
         let snapshot = Snapshot {
             groups: [("pay".to_owned(), Group { members: ["Ann".to_owned()].into(), ..Group::default() })]
                 .into(),
             accounts: [account("a@bank", "Ann", false), account("Billing", "Billing", true)].into(),
+            ..Snapshot::default()
         };
         join(
             &snapshot,
@@ -109,5 +122,39 @@ mod tests {
             ["User:Billing", "User:billing"].map(|name| people.get(name).unwrap().is_disabled),
             [true, false]
         );
+    }
+
+    #[test]
+    fn groups_of_a_disabled_namesake_give_a_user_of_the_cluster_no_permissions() {
+        let names = BTreeSet::from(["billing".to_owned()]);
+        let snapshot = Snapshot {
+            groups: [("pay".to_owned(), Group { members: names.clone(), ..Group::default() })].into(),
+            disabled_members: names.clone(),
+            ..Snapshot::default()
+        };
+
+        let people = join(&snapshot, &names, |_| true, &[]);
+
+        let billing = people.get("User:billing").unwrap();
+        assert!(!billing.is_disabled && billing.groups.is_empty());
+        assert_eq!(billing.doubtful_groups.join(" "), "Group:pay");
+    }
+
+    #[test]
+    fn denials_for_a_former_name_stay_with_the_account() {
+        let account = |name: &str, presence| {
+            (
+                name.to_owned(),
+                Account { name: name.to_owned(), id: "7".to_owned(), presence, ..Account::default() },
+            )
+        };
+        let accounts = [account("ann", Presence::Gone), account("anne", Presence::Listed)].into();
+
+        let people =
+            join(&Snapshot { accounts, ..Snapshot::default() }, &["ANN".to_owned()].into(), |_| false, &[]);
+
+        let anne = people.get("User:anne").unwrap();
+        assert_eq!(anne.names.join(" "), "User:anne");
+        assert!(anne.doubtful_groups.contains(&"User:ANN".into()), "{anne:?}");
     }
 }

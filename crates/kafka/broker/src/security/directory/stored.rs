@@ -2,9 +2,11 @@
 //!
 //! | key | value |
 //! | --- | --- |
-//! | `["account", SPELLING]` | the name, and whether it is disabled |
+//! | `["account", SPELLING]` | the name, whether it is disabled, its id, and the place of its presence in [`PRESENCES`] |
+//! | `["disabled", USER]` | `true`, for a member that the filter for users hides |
 //! | `["member", GROUP, USER]` | whether the membership is certain |
 //! | `["name", GROUP]` | DN, id and problem |
+//! | `["stranger", NAME]` | `true`, for a name with a domain that means no account |
 //! | `["time"]` | when the directory was read |
 //!
 //! Rows are written in this order, so a new group has all its members before it takes effect.
@@ -13,11 +15,12 @@ use std::collections::BTreeMap;
 
 use ottla_controller::image::MetadataImage;
 use ottla_controller::security_tables::{RowChange, SecurityTable};
-use ottla_directory::{Account, Group, Snapshot};
+use ottla_directory::{Account, Group, Presence, Snapshot};
 use serde_json::{Value, from_str, json};
 
 const TABLE: SecurityTable = SecurityTable::Directory;
 const TIME_KEY: &str = r#"["time"]"#;
+const PRESENCES: [Presence; 3] = [Presence::Listed, Presence::Gone, Presence::Reused];
 
 /// When the stored state was read from the directory.
 pub(super) fn time_ms(image: &MetadataImage) -> Option<i64> {
@@ -31,9 +34,10 @@ pub(super) fn read(image: &MetadataImage) -> Snapshot {
         match &key[..] {
             [kind, spelling]
                 if kind == "account"
-                    && let Ok((name, is_disabled)) = from_str(value) =>
+                    && let Ok((name, is_disabled, id, place)) = from_str::<(_, _, _, usize)>(value)
+                    && let Some(&presence) = PRESENCES.get(place) =>
             {
-                snapshot.accounts.insert(spelling.clone(), Account { name, is_disabled });
+                snapshot.accounts.insert(spelling.clone(), Account { name, is_disabled, id, presence });
             }
             [kind, name]
                 if kind == "name"
@@ -48,6 +52,8 @@ pub(super) fn read(image: &MetadataImage) -> Snapshot {
                 let users = if *value == "true" { &mut group.members } else { &mut group.doubtful };
                 users.insert(user.clone());
             }
+            [kind, user] if kind == "disabled" => _ = snapshot.disabled_members.insert(user.clone()),
+            [kind, name] if kind == "stranger" => _ = snapshot.strangers.insert(name.clone()),
             _ => {}
         }
     }
@@ -62,8 +68,11 @@ pub(super) fn changes(image: &MetadataImage, snapshot: &Snapshot, time_ms: i64) 
 
     let mut set = |key: Value, value: Value| _ = rows.insert(key.to_string(), Some(value.to_string()));
     for (spelling, account) in &snapshot.accounts {
-        set(json!(["account", spelling]), json!([account.name, account.is_disabled]));
+        let place = PRESENCES.iter().position(|presence| *presence == account.presence);
+        set(json!(["account", spelling]), json!([account.name, account.is_disabled, account.id, place]));
     }
+    snapshot.disabled_members.iter().for_each(|user| set(json!(["disabled", user]), true.into()));
+    snapshot.strangers.iter().for_each(|name| set(json!(["stranger", name]), true.into()));
     for (name, group) in &snapshot.groups {
         group.members.iter().for_each(|user| set(json!(["member", name, user]), true.into()));
         group.doubtful.iter().for_each(|user| set(json!(["member", name, user]), false.into()));
@@ -91,15 +100,22 @@ mod tests {
                 doubtful: ["eve".to_owned()].into(),
                 ..Group::default()
             };
-            let account = Account { name: "Ann".to_owned(), is_disabled: true };
+            let account = Account {
+                name: "Ann".to_owned(),
+                is_disabled: true,
+                id: "7".to_owned(),
+                presence: Presence::Reused,
+            };
             Snapshot {
                 groups: [("p\"ay".to_owned(), group)].into(),
                 accounts: [("ann".to_owned(), account)].into(),
+                disabled_members: ["job".to_owned()].into(),
+                strangers: ["eve@partner.example".to_owned()].into(),
             }
         };
         let mut image = MetadataImage::default();
 
-        for (time, members, count) in [(1, &["Ann", "bob"][..], 6), (2, &["Ann"], 2), (3, &["Ann"], 0)] {
+        for (time, members, count) in [(1, &["Ann", "bob"][..], 8), (2, &["Ann"], 2), (3, &["Ann"], 0)] {
             let changes = changes(&image, &snapshot(members), time);
             assert_eq!(changes.len(), count);
 
