@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use ottla_config::{ServerConfig, Written};
 use ottla_controller::topic_name_fault;
-use ottla_quorum::ControllerHandle;
 use ottla_quorum::metadata::cache::MetadataCache;
 use ottla_quorum::metadata::config::DynamicConfig;
+use ottla_quorum::{AuditOrigin, ControllerHandle};
 use ottla_wire::api::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
 use ottla_wire::{ErrorCode, KafkaString};
 
@@ -32,15 +32,28 @@ impl TopicCreator {
     /// Creates the missing topics among these, if their names are valid, and waits until they exist. Failures only go
     /// to the log, and the caller does not find those topics afterwards. Returns those that this call has created.
     pub async fn create_missing(&self, names: &[KafkaString]) -> Vec<KafkaString> {
-        self.ask_controller(names, false).await
+        self.ask_controller(names, CreateTopicsRequest::default()).await
+    }
+
+    /// The same for a client, in whose name the caller audits the new topics.
+    pub async fn create_for_client(&self, names: &[KafkaString]) -> Vec<KafkaString> {
+        let mut request = CreateTopicsRequest::default();
+        if self.config.peek().keys.company.audit_enable {
+            AuditOrigin::mark_audited(&mut request);
+        }
+        self.ask_controller(names, request).await
     }
 
     /// Those of these topics that are missing, and that the controller would create.
     pub async fn creatable(&self, names: &[KafkaString]) -> Vec<KafkaString> {
-        self.ask_controller(names, true).await
+        self.ask_controller(
+            names,
+            CreateTopicsRequest { validate_only: true, ..CreateTopicsRequest::default() },
+        )
+        .await
     }
 
-    async fn ask_controller(&self, names: &[KafkaString], validate_only: bool) -> Vec<KafkaString> {
+    async fn ask_controller(&self, names: &[KafkaString], request: CreateTopicsRequest) -> Vec<KafkaString> {
         let missing: Vec<CreatableTopic> = {
             let image = self.metadata.peek();
             let config = self.config.peek();
@@ -54,8 +67,8 @@ impl TopicCreator {
         if missing.is_empty() {
             return created;
         }
-        let request =
-            CreateTopicsRequest { topics: missing, validate_only, ..CreateTopicsRequest::default() };
+        let validate_only = request.validate_only;
+        let request = CreateTopicsRequest { topics: missing, ..request };
         let Ok(response) = self.controller.create_topics(request).await else { return created };
         for topic in response.topics {
             match ErrorCode::from_number(topic.error_code) {

@@ -273,6 +273,11 @@ impl RequestContext {
         origin
     }
 
+    /// Whether the node's console sends it for a user.
+    pub fn is_of_console(&self) -> bool {
+        self.connection.acts_for_user && self.client_id.as_deref() == Some("ottla-console")
+    }
+
     /// How a request reaches the controller: through a broker or directly.
     pub fn via(&self) -> Via {
         match self.connection.listener {
@@ -284,11 +289,7 @@ impl RequestContext {
     /// The client's permissions; `None` if it may do everything.
     pub fn access(&self, broker: &Broker) -> Option<Access> {
         let access = self.connection.access(broker)?;
-        Some(
-            access.for_console(
-                self.connection.acts_for_user && self.client_id.as_deref() == Some("ottla-console"),
-            ),
-        )
+        Some(access.for_console(self.is_of_console()))
     }
 
     /// The client's address as Kafka writes it in the data of group members: after a slash.

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::{Buf, Bytes, BytesMut};
 use ottla_security::{Principal, StoredEvent};
+use ottla_wire::api::create_topics::CreateTopicsRequest;
 use ottla_wire::api::envelope::{EnvelopeRequest, EnvelopeResponse};
 use ottla_wire::api::{ApiKey, Listener, Property, RequestBody, ResponseBody, encode_request};
 use ottla_wire::codec::UnknownTaggedFields;
@@ -45,6 +46,16 @@ impl AuditOrigin {
     /// The origin that a broker has put into an envelope.
     pub fn within(fields: &UnknownTaggedFields) -> Option<Arc<Self>> {
         StoredEvent::from_text(str::from_utf8(fields.get(AUDIT_TAG)?).ok()?).map(Self::new)
+    }
+
+    /// Marks a broker's own request whose events that broker stores.
+    pub fn mark_audited(request: &mut CreateTopicsRequest) {
+        request.unknown_tagged_fields.insert(AUDIT_TAG, Bytes::new());
+    }
+
+    /// Whether a request has [that mark](Self::mark_audited). Any client can set it.
+    pub fn is_marked_audited(request: &RequestBody) -> bool {
+        matches!(request, RequestBody::CreateTopics(request) if request.unknown_tagged_fields.get(AUDIT_TAG).is_some())
     }
 
     /// Whether a controller has answered that stores events. Those of Apache Kafka and of earlier releases do not.

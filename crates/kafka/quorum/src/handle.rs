@@ -5,8 +5,10 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use ottla_controller::Via;
+use ottla_controller::audit::is_real;
 use ottla_raft::{LeaderAndEpoch, Response, SendFailure, SendId, SnapshotId, VoterSet};
 use ottla_record::{LeaderEpoch, Timestamp};
+use ottla_security::{AuditEvent, AuditKind, ChangeKind, StoredEvent};
 use ottla_wire::api::allocate_producer_ids::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};
 use ottla_wire::api::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
 #[cfg(any(test, feature = "testing"))]
@@ -18,7 +20,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use super::ended::{QuorumEnded, quorum_ended};
-use super::envelope::{self, ClientOrigin};
+use super::envelope::{self, AuditOrigin, ClientOrigin};
 use super::messages::is_not_controller;
 use super::network::Network;
 #[cfg(any(test, feature = "testing"))]
@@ -123,6 +125,8 @@ pub struct ControllerHandle {
     pub(super) broker_epoch: Arc<AtomicI64>,
     pub(super) waits_for_room: Arc<AtomicBool>,
     pub(super) failure: watch::Receiver<Option<Arc<str>>>,
+    /// Whether the changes that this node asks for by itself get audit events.
+    pub(super) is_audited: bool,
 }
 
 type ControllerResult<R> = Result<R, ControllerUnavailable>;
@@ -142,6 +146,7 @@ impl ControllerHandle {
             broker_epoch: Arc::default(),
             waits_for_room: Arc::default(),
             failure: watch::channel(None).1,
+            is_audited: false,
         }
     }
 
@@ -238,8 +243,9 @@ impl ControllerHandle {
             let known = leader.borrow_and_update().clone();
             let answer = match known.leader_id {
                 Some(id) if id == self.node_id => {
-                    let (client, listener) = (client.cloned().unwrap_or_default(), KafkaString::default());
-                    let answer = self.ask_here(request.clone(), version, Via::Broker, client, listener);
+                    let client = client.cloned().unwrap_or_else(|| self.own_origin(&request));
+                    let answer =
+                        self.ask_here(request.clone(), version, Via::Broker, client, KafkaString::default());
                     let is_heartbeat = matches!(request, RequestBody::BrokerHeartbeat(_));
                     let elected = async {
                         if leader.wait_for(|leader| leader.epoch != known.epoch).await.is_err() {
@@ -270,6 +276,31 @@ impl ControllerHandle {
             }
             let _ = tokio::time::timeout_at(deadline.min(now + RETRY), leader.changed()).await;
         }
+    }
+
+    /// A controller on another node audits this node's requests at its listener, which those to its own controller do not pass.
+    fn own_origin(&self, request: &RequestBody) -> ClientOrigin {
+        let origin = ClientOrigin::default();
+        let is_change =
+            matches!(request, RequestBody::CreateTopics(_) | RequestBody::IncrementalAlterConfigs(_));
+        if !self.is_audited || !is_change || !is_real(request) || AuditOrigin::is_marked_audited(request) {
+            return origin;
+        }
+
+        let user = format!("Node:{}", self.node_id);
+        let operation = request.api_key().to_string();
+        let event = AuditEvent::new(
+            AuditKind::Change(ChangeKind::Update),
+            &user,
+            origin.address,
+            &self.listener,
+            &operation,
+        );
+
+        // The controller sets the time.
+        let template =
+            StoredEvent { event, time: Timestamp(0), node: self.node_id, broker_epoch: self.broker_epoch() };
+        ClientOrigin { audit: Some(AuditOrigin::new(template)), ..origin }
     }
 
     /// Sends a request to the controller of this node. `None` if it is not active.
@@ -405,5 +436,23 @@ async fn next_epoch(leader: &mut watch::Receiver<LeaderAndEpoch>, epoch: LeaderE
 impl std::fmt::Debug for ControllerHandle {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("ControllerHandle").field("broker_epoch", &self.broker_epoch()).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn own_changes_are_audited_unless_the_broker_does_so() {
+        let handle = ControllerHandle { is_audited: true, node_id: 3, ..ControllerHandle::detached() };
+        let user = |request: CreateTopicsRequest| {
+            handle.own_origin(&request.into()).audit.map(|audit| audit.template.event.user.clone())
+        };
+        let mut marked = CreateTopicsRequest::default();
+        AuditOrigin::mark_audited(&mut marked);
+
+        assert_eq!(user(CreateTopicsRequest::default()).as_deref(), Some("Node:3"));
+        assert_eq!(user(marked), None);
     }
 }

@@ -186,6 +186,7 @@ impl Metadata {
             broker_epoch: Arc::clone(&broker_epoch),
             waits_for_room: Arc::clone(&waits_for_room),
             failure: failure.subscribe(),
+            is_audited: config.keys.company.audit_enable,
         };
         let started_at = Timestamp(now.0.saturating_sub(monotonic));
         let quorum = QuorumThread {

@@ -9,10 +9,10 @@ use ottla_broker::request::RequestContext;
 use ottla_broker::security::{Audit, ChangeIntent};
 use ottla_controller::audit::{Change, changes, is_real};
 use ottla_quorum::AuditOrigin;
-use ottla_security::{AclOperation, AuditEvent, AuditKind, ChangeKind};
+use ottla_security::{AclOperation, AuditEvent, AuditKind, ChangeKind, ResourceType};
 use ottla_wire::ErrorCode;
 use ottla_wire::api::offset_commit::OffsetCommitRequest;
-use ottla_wire::api::{ApiKey, RequestBody};
+use ottla_wire::api::{ApiKey, Listener, RequestBody};
 
 use super::{Reply, Started};
 
@@ -93,6 +93,7 @@ impl AskedChanges {
             RequestBody::OffsetCommit(commit) => is_reset(broker, context, commit),
             // A job purges its internal topics all the time.
             RequestBody::DeleteRecords(_) => !connection.is_of_job(),
+            other if AuditOrigin::is_marked_audited(other) && is_of_node(broker, context) => false,
             other => is_real(other),
         };
         let template = is_audited
@@ -124,8 +125,7 @@ impl AskedChanges {
     }
 
     async fn around(mut self: Box<Self>, reply: impl Future<Output = Reply>) -> Reply {
-        let wait_max =
-            if self.context.api_key == ApiKey::OffsetCommit { CLIENT_WAIT_MAX } else { Duration::MAX };
+        let wait_max = if self.works_without_controller() { CLIENT_WAIT_MAX } else { Duration::MAX };
         let intent = match self.summary() {
             Some(summary) => {
                 tokio::time::timeout(wait_max, ChangeIntent::begin(&self.broker, summary)).await.ok()
@@ -148,6 +148,33 @@ impl AskedChanges {
         reply
     }
 
+    /// Consumers must keep committing. Log levels and deleted records are the means to bring a controller back.
+    fn works_without_controller(&self) -> bool {
+        match self.context.api_key {
+            ApiKey::OffsetCommit | ApiKey::IncrementalAlterConfigs => true,
+            ApiKey::DeleteRecords => self.broker.has_full_disk(),
+            _ => false,
+        }
+    }
+
+    /// A request that is refused in parts still runs, and those parts must not cost writes of the metadata.
+    fn is_refused(&self, change: &Change) -> bool {
+        let resource_type = match self.context.api_key {
+            ApiKey::DeleteRecords => ResourceType::Topic,
+            ApiKey::DeleteGroups => ResourceType::Group,
+            _ => return false,
+        };
+        let access = self.context.access(&self.broker);
+        access.is_some_and(|access| !access.hides_nothing(AclOperation::Delete, resource_type, change.name()))
+    }
+
+    /// Whether a service sends the request by itself, and not the console after a user's click.
+    fn is_of_service(&self) -> bool {
+        let connection = &self.context.connection;
+        connection.acts_for_user && !self.context.is_of_console()
+            || self.broker.identities.is_node(&connection.principal())
+    }
+
     fn is_outside_metadata(&self, change: &Change) -> bool {
         self.target == Target::Elsewhere || change.is_log_level
     }
@@ -157,7 +184,7 @@ impl AskedChanges {
         let asked = changes(&self.broker.metadata.image(), &self.request, None);
         let mut events = asked
             .iter()
-            .filter(|change| self.is_outside_metadata(change))
+            .filter(|change| self.is_outside_metadata(change) && !self.is_refused(change))
             .map(|change| change.event(&self.template));
         let first = events.next()?;
 
@@ -187,7 +214,7 @@ impl AskedChanges {
                 // The services make sure of their topics again and again.
                 AuditKind::FailedChange(_)
                     if event.detail.ends_with(ErrorCode::TopicAlreadyExists.name())
-                        && self.broker.identities.is_node(&self.context.connection.principal()) => {}
+                        && self.is_of_service() => {}
                 _ => events.push(event),
             }
         }
@@ -201,6 +228,12 @@ impl Drop for AskedChanges {
             self.take_events(&Reply::Nothing).into_iter().for_each(|event| self.broker.audit.note(event));
         }
     }
+}
+
+/// Whether a request comes from a broker to a controller.
+fn is_of_node(broker: &Broker, context: &RequestContext) -> bool {
+    context.connection.listener == Listener::Controller
+        && context.access(broker).is_none_or(|access| access.has_on_cluster(AclOperation::ClusterAction))
 }
 
 /// Whether markers come from a coordinator of transactions, and not from an administrator who aborts one.
@@ -219,12 +252,14 @@ fn is_of_coordinator(broker: &Broker, context: &RequestContext) -> bool {
 /// Whether a commit may be an administrator's reset. The steady commits of a consumer without a membership are only counted.
 fn is_reset(broker: &Broker, context: &RequestContext, commit: &OffsetCommitRequest) -> bool {
     let connection = &context.connection;
-    let is_of_node = || !connection.acts_for_user && broker.identities.is_node(&connection.principal());
+    let has_login_of_node =
+        || !connection.acts_for_user && broker.identities.is_node(&connection.principal());
     if commit.generation_id_or_member_epoch >= 0 || connection.is_of_job() {
         return false;
     }
 
-    let is_change = !is_of_node() && connection.commit_streaks.is_change(commit, broker.clock.monotonic());
+    let is_change =
+        !has_login_of_node() && connection.commit_streaks.is_change(commit, broker.clock.monotonic());
     if !is_change {
         broker.audit.note(connection.event(AuditKind::Commit, "OffsetCommit").on("GROUP", &commit.group_id));
     }

@@ -66,7 +66,7 @@ async fn create_missing(broker: &Broker, context: &RequestContext, names: &[Kafk
 
     // Without a controller, the topic could not be created either.
     if let Ok(Ok(intent)) = timeout(CLIENT_WAIT_MAX, ChangeIntent::begin(broker, event(first))).await {
-        let created = creator.create_missing(names).await;
+        let created = creator.create_for_client(names).await;
         let _ = timeout(CLIENT_WAIT_MAX, intent.finish(created.iter().map(event).collect())).await;
     }
 }

@@ -1,5 +1,7 @@
 //! Describes the requests that change topics, settings and permissions, with their outcomes, for the audit log.
 
+mod mirror;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_forget::messages::{ErasureRequest, ErasureResponse};
@@ -31,6 +33,11 @@ pub struct Change {
 }
 
 impl Change {
+    /// The name of its object.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
     /// The event for the user, address and request of `origin`.
     pub fn event(&self, origin: &AuditEvent) -> AuditEvent {
         let event = AuditEvent { kind: AuditKind::Change(self.kind), ..origin.clone() }
@@ -66,6 +73,16 @@ pub fn event_records(
             }
         }
         changes.retain(|change| created.remove(&(change.name.clone(), change.detail.clone())));
+    }
+
+    if let RequestBody::IncrementalAlterConfigs(carrier) = request
+        && let Some(Ok(request)) = MirrorRequest::within(carrier)
+    {
+        let copied = mirror::changes(image, &request.name, &outcome.records);
+        if Action::from_id(request.action).is_some_and(mirror::is_copying) && !copied.is_empty() {
+            changes.clear();
+        }
+        changes.extend(copied);
     }
 
     // A request names a delegation token only by its secret.
@@ -116,10 +133,45 @@ pub fn is_real(request: &RequestBody) -> bool {
 
 /// What a request changes. Without a response, no change has an error.
 pub fn changes(image: &MetadataImage, request: &RequestBody, response: Option<&ResponseBody>) -> Vec<Change> {
+    let entries = changes_of_entries(image, request, response);
+    let may_repeat_names = matches!(
+        request,
+        RequestBody::DeleteRecords(_)
+            | RequestBody::DeleteGroups(_)
+            | RequestBody::ElectLeaders(_)
+            | RequestBody::AlterPartitionReassignments(_)
+            | RequestBody::AlterReplicaLogDirs(_)
+    );
+    if may_repeat_names { merged_by_name(entries) } else { entries }
+}
+
+/// One change for each name, with the details of all its entries.
+fn merged_by_name(entries: Vec<Change>) -> Vec<Change> {
+    let mut by_name = BTreeMap::<_, (Change, BTreeSet<_>)>::new();
+    for entry in entries {
+        let detail = entry.detail.clone();
+        by_name.entry(entry.name.clone()).or_insert_with(|| (entry, BTreeSet::new())).1.insert(detail);
+    }
+
+    by_name
+        .into_values()
+        .map(|(change, details)| Change { detail: list(details.into_iter()), ..change })
+        .collect()
+}
+
+fn changes_of_entries(
+    image: &MetadataImage,
+    request: &RequestBody,
+    response: Option<&ResponseBody>,
+) -> Vec<Change> {
     let overall_error = response.map_or(0, overall_error);
     let errors = response.map(errors_by_name).unwrap_or_default();
+    // These responses leave out a topic for which no partition was named.
+    let is_by_partition =
+        matches!(response, Some(ResponseBody::DeleteRecords(_) | ResponseBody::AlterReplicaLogDirs(_)));
+    let unnamed_error = if is_by_partition { ErrorCode::InvalidRequest.number() } else { overall_error };
     let change = |kind, resource_type, name: &str, detail: String| {
-        let error_code = errors.get(name).copied().unwrap_or(overall_error);
+        let error_code = errors.get(name).copied().unwrap_or(unnamed_error);
         Change { kind, resource_type, name: name.to_owned(), detail, error_code, is_log_level: false }
     };
     let config_errors = response.map(errors_by_resource).unwrap_or_default();
@@ -221,7 +273,10 @@ pub fn changes(image: &MetadataImage, request: &RequestBody, response: Option<&R
         (RequestBody::IncrementalAlterConfigs(request), _)
             if let Some(Ok(erasure)) = ErasureRequest::within(request) =>
         {
-            vec![change(Delete, "ERASURE", &erasure.order.id.to_string(), String::new())]
+            let topics =
+                erasure.order.partitions.iter().filter_map(|part| image.topics().topic(part.topic_id));
+            let topics = BTreeSet::from_iter(topics.map(|topic| topic.name.to_string()));
+            vec![change(Delete, "ERASURE", &erasure.order.id.to_string(), list(topics.into_iter()))]
         }
         (RequestBody::IncrementalAlterConfigs(request), _) => each(&request.resources, |resource| {
             let detail = list(resource.configs.iter().map(|config| {
@@ -432,17 +487,15 @@ fn list(items: impl Iterator<Item = String>) -> String {
 fn errors_by_name(response: &ResponseBody) -> BTreeMap<&str, i16> {
     macro_rules! of {
         ($items:expr, $name:ident) => {
-            $items.iter().map(|item| (item.$name.as_str(), item.error_code)).collect()
+            first_success($items.iter().map(|item| (item.$name.as_str(), item.error_code)))
         };
-        // If one partition has changed, the topic has.
         ($topics:expr, $name:ident, $partitions:ident) => {
-            $topics
-                .iter()
-                .map(|topic| {
-                    let codes = topic.$partitions.iter().map(|partition| partition.error_code);
-                    (topic.$name.as_str(), codes.min_by_key(|code| *code != 0).unwrap_or(0))
-                })
-                .collect()
+            first_success($topics.iter().map(|topic| {
+                let codes = topic.$partitions.iter().map(|partition| partition.error_code);
+                // No permission is needed to name a topic without partitions.
+                let code = codes.min_by_key(|code| *code != 0).unwrap_or(ErrorCode::InvalidRequest.number());
+                (topic.$name.as_str(), code)
+            }))
         };
     }
     match response {
@@ -460,7 +513,19 @@ fn errors_by_name(response: &ResponseBody) -> BTreeMap<&str, i16> {
     }
 }
 
-/// The same for settings, where a topic and a group may have one name.
+/// If one entry or partition of an object has changed, the object has.
+fn first_success<'a>(codes: impl Iterator<Item = (&'a str, i16)>) -> BTreeMap<&'a str, i16> {
+    let mut by_name = BTreeMap::new();
+    for (name, code) in codes {
+        let known = by_name.entry(name).or_insert(code);
+        if code == 0 {
+            *known = 0;
+        }
+    }
+    by_name
+}
+
+/// The errors of settings, where a topic and a group may have one name.
 fn errors_by_resource(response: &ResponseBody) -> BTreeMap<(i8, &str), i16> {
     macro_rules! of {
         ($items:expr) => {
@@ -527,6 +592,10 @@ mod tests {
     use ottla_record::Timestamp;
     use ottla_security::{AccessRule, Principal};
     use ottla_wire::api::create_acls::{AclCreation, CreateAclsRequest};
+    use ottla_wire::api::delete_records::{
+        DeleteRecordsPartitionResult, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
+        DeleteRecordsTopicResult,
+    };
     use ottla_wire::api::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse};
     use ottla_wire::api::incremental_alter_configs::{
         AlterConfigsResource, AlterConfigsResourceResponse, AlterableConfig, IncrementalAlterConfigsResponse,
@@ -646,5 +715,36 @@ mod tests {
             Vec::from_iter(found.iter().map(|change| (&*change.detail, change.error_code))),
             [("k-=v", 0), ("k-=v", 40)]
         );
+    }
+
+    /// The events for these entries of a request, each a topic with the error codes of its partitions.
+    fn deletions(entries: &[(&'static str, &[i16])]) -> Vec<(String, i16)> {
+        let mut request = DeleteRecordsRequest::default();
+        let mut response = DeleteRecordsResponse::default();
+        for &(name, codes) in entries {
+            let result = |&error_code| DeleteRecordsPartitionResult { error_code, ..Default::default() };
+            let partitions = codes.iter().map(result).collect();
+            response.topics.push(DeleteRecordsTopicResult {
+                name: name.into(),
+                partitions,
+                ..Default::default()
+            });
+
+            let partitions = vec![Default::default(); codes.len()];
+            request.topics.push(DeleteRecordsTopic { name: name.into(), partitions, ..Default::default() });
+        }
+
+        let found = changes(&MetadataImage::default(), &request.into(), Some(&response.into()));
+        found.into_iter().map(|change| (change.name, change.error_code)).collect()
+    }
+
+    #[test]
+    fn topic_without_partitions_is_not_changed() {
+        assert_eq!(deletions(&[("cards", &[])]), [("cards".to_owned(), ErrorCode::InvalidRequest.number())]);
+    }
+
+    #[test]
+    fn repeated_topic_has_one_event_that_no_failure_hides() {
+        assert_eq!(deletions(&[("cards", &[0]), ("cards", &[3])]), [("cards".to_owned(), 0)]);
     }
 }
