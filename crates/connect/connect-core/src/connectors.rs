@@ -118,6 +118,10 @@ impl Connectors {
         match settings {
             Some(settings) => {
                 let connector = entry.connector.get_or_insert_default();
+                // Running tasks have the clients of the former owner.
+                if connector.owner != owner {
+                    connector.applied = None;
+                }
                 (connector.settings, connector.owner) = (settings, owner);
                 Change::Settings(name)
             }

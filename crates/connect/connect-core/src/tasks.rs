@@ -164,6 +164,17 @@ mod tests {
     }
 
     #[test]
+    fn new_owner_gets_new_tasks() {
+        let mut connectors = connectors("FileStreamSink", [("file", "x")]);
+        settle(&mut connectors);
+        let same = connectors.get("a").unwrap().settings.clone();
+
+        replay(&mut connectors, Connectors::put_owned("a", same, Some("team".to_owned()), None));
+
+        assert_eq!(settle(&mut connectors), Some(1));
+    }
+
+    #[test]
     fn stopped_connector_has_no_tasks() {
         let mut connectors = connectors("FileStreamSource", [("file", "x")]);
         assert_eq!(settle(&mut connectors), Some(1));

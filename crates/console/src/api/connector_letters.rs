@@ -65,7 +65,7 @@ pub(super) async fn count(context: &Context, connectors: &Value) -> BTreeMap<Str
 
 /// Why the last message became a dead letter, if its headers say so and the user may read them.
 pub(super) async fn cause(context: &Context, letters: &DeadLetters) -> Option<String> {
-    context.check_secrets(&letters.topic).ok()?;
+    context.check_copy(&letters.topic).ok()?;
     let (partition, offset) = letters.last;
     let place = (TopicPartition::new(letters.topic.as_str(), partition), offset);
     if let Some(known) = context.access.causes.lock().get(&place) {

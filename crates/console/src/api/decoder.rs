@@ -97,7 +97,9 @@ impl Decoder {
     }
 
     pub(super) async fn read<'a>(&mut self, record: impl Into<RawRecord<'a>>) -> DecodedRecord<'a> {
-        let record = record.into();
+        let mut record: RawRecord<'a> = record.into();
+        record.headers.iter_mut().for_each(|(name, value)| *value = self.mask.header_value(name, *value));
+
         let header = |wanted: &[u8]| {
             record.headers.iter().find(|(name, _)| *name == wanted).and_then(|(_, value)| *value)
         };

@@ -50,6 +50,7 @@ use futures_util::future::BoxFuture;
 use ottla_connect::connector_config::BuiltInCheck;
 use ottla_gateway::shared::secret_topics::is_secret_topic;
 use ottla_registry::api::{Method, Request};
+use ottla_security::{AclOperation, ResourceType};
 use serde_json::{Map, Value};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
@@ -104,9 +105,32 @@ impl Context {
             () if !hides_fields && !self.services.masks.is_empty() => {
                 "this SQL could show the fields of ottla.console.masks"
             }
+            () if let Some(topic) = self.open_secret_topic() => {
+                &format!("no ACL keeps your SQL from {topic}, which may have passwords")
+            }
             () => return Ok(()),
         };
         Err(ApiError::new(403, format!("{cause}, so it needs the role administer")))
+    }
+
+    /// The same for the engine of queries, which also runs the tiles of boards.
+    fn check_query(&self) -> Result<(), ApiError> {
+        let engine = self.services.questions.as_ref().zip(self.access.caller.as_ref());
+        self.check_sql(engine.is_some_and(|(engine, caller)| engine.hides_fields(caller)))
+    }
+
+    /// A topic with secrets that the ACLs let the user read or write. A query can compute a name, so its text proves nothing.
+    fn open_secret_topic(&self) -> Option<String> {
+        let node = self.services.cluster.as_ref()?.node()?;
+        let is_open = |topic: &String| {
+            [AclOperation::Read, AclOperation::Write].into_iter().any(|operation| {
+                self.access
+                    .caller
+                    .as_ref()
+                    .is_none_or(|caller| node.allows(caller, operation, ResourceType::Topic, topic))
+            })
+        };
+        node.topic_names(&is_secret_topic).into_iter().find(is_open)
     }
 
     /// Refuses to copy messages with hidden fields, which the user could read elsewhere.
@@ -182,6 +206,10 @@ impl Context {
 pub(crate) async fn answer(context: &Context, request: &Request) -> Answer {
     use Method::{Delete, Get, Post};
     let path: Vec<&str> = request.path.iter().skip(1).map(String::as_str).collect();
+    if matches!((request.method, &path[..]), (Post, ["boards"] | ["boards", _, "tiles", ..])) {
+        context.check_query()?;
+    }
+
     // Boxed, since otherwise every request would need the memory of the largest future.
     let answered: BoxFuture<'_, Answer> = match (request.method, &path[..]) {
         (Get, ["overview"]) => Box::pin(overview::show(context)),

@@ -15,8 +15,7 @@ const NO_ENGINE: &str = "queries need the console of a node that has ottla.query
 
 /// `{"sql": "select * from orders limit 10"}`. The response has the [`lines_of`] the answer, or one with an error.
 pub(super) fn run(context: &Context, request: &Request) -> Answer {
-    let engine = context.services.questions.as_ref().zip(context.access.caller.as_ref());
-    context.check_sql(engine.is_some_and(|(engine, caller)| engine.hides_fields(caller)))?;
+    context.check_query()?;
 
     let answer = ask(context, text(&request.object()?, "sql")?, ROWS_MAX)?;
     let place = context.reader()?;

@@ -591,9 +591,12 @@ mod tests {
     }
 
     fn with_engine(roles: &str, running: &mpsc::Sender<()>) -> Arc<Console> {
-        let cluster = FakeNode::with_acls(&[]).cluster();
+        with_node(FakeNode::with_acls(&[]), roles, running)
+    }
+
+    fn with_node(node: FakeNode, roles: &str, running: &mpsc::Sender<()>) -> Arc<Console> {
         let config = ServerConfig {
-            context: Some(ServiceContext::new("console", cluster, LoginRules::default())),
+            context: Some(ServiceContext::new("console", node.cluster(), LoginRules::default())),
             questions: Some(Arc::new(FakeEngine(running.downgrade()))),
             roles: roles.parse().unwrap(),
             ..ServerConfig::for_test(SignIn::None)
@@ -633,6 +636,18 @@ mod tests {
 
         let console = with_engine("develop:*", &mpsc::channel(1).0);
         assert_eq!(ask(&console, "POST", "/api/questions", r#"{"sql":"select"}"#).await.0, 200);
+    }
+
+    #[tokio::test]
+    async fn developer_who_may_read_a_topic_with_passwords_writes_no_sql() {
+        let mut node = FakeNode::with_acls(&["ANONYMOUS READ TOPIC *"]);
+        node.topics = vec!["orders", "docker-connect-configs"];
+        let console = with_node(node, "develop:*", &mpsc::channel(1).0);
+
+        for path in ["/api/questions", "/api/sql", "/api/boards", "/api/boards/shop/tiles"] {
+            let (status, answer) = ask(&console, "POST", path, r#"{"sql":"select"}"#).await;
+            assert!(status == 403 && answer.contains("docker-connect-configs"), "{path}: {answer}");
+        }
     }
 
     #[tokio::test]

@@ -33,7 +33,7 @@ struct Inner {
 
 /// A caller lacks a right. The text names the ACL that would give it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{principal} lacks the right {operation} on {}", resource(*.kind, .name))]
+#[error("{principal} lacks the right {operation} on {}{}", resource(*.kind, .name), if *.is_disabled { DISABLED } else { "" })]
 pub struct Denied {
     /// The caller.
     pub principal: Principal,
@@ -43,7 +43,11 @@ pub struct Denied {
     pub kind: ResourceType,
     /// The name of the resource.
     pub name: String,
+    /// Whether the cause is the caller's account, so that no ACL helps.
+    pub is_disabled: bool,
 }
+
+const DISABLED: &str = ", since its account is disabled, renamed or deleted in the directory; an administrator can give its jobs to a team";
 
 fn resource(kind: ResourceType, name: &str) -> String {
     match kind {
@@ -151,6 +155,19 @@ impl Cluster {
             || owner.is_group() && self.check_acting(&caller.principal, owner).is_ok()
     }
 
+    /// Whether the caller is a member of a team with its own name.
+    pub fn has_namesake_team(&self, caller: &Caller) -> bool {
+        let team = Principal::group(caller.principal.name());
+
+        // A token may have a private group of its user, which no ACL names.
+        self.authorizer().is_some_and(|authorizer| {
+            authorizer.groups_of(&caller.principal).any(|group| group == team.as_str())
+                && authorizer
+                    .rules()
+                    .is_some_and(|rules| rules.principals().any(|known| known == team.as_str()))
+        })
+    }
+
     /// The ACLs and groups of this moment; none without a node or an authorizer.
     pub fn authorizer(&self) -> Option<Arc<ottla_security::Authorizer>> {
         self.node()?.authorizer()
@@ -228,6 +245,12 @@ impl Cluster {
         self.node().is_none_or(|node| node.allows(caller, operation, kind, name))
     }
 
+    /// Describes a permission that the caller lacks.
+    pub fn denial(&self, caller: &Caller, operation: AclOperation, kind: ResourceType, name: &str) -> Denied {
+        let is_disabled = self.node().is_some_and(|node| node.is_disabled(&caller.principal));
+        Denied { principal: caller.principal.clone(), operation, kind, name: name.to_owned(), is_disabled }
+    }
+
     /// Checks that the caller may do this.
     ///
     /// # Errors
@@ -248,7 +271,7 @@ impl Cluster {
             return Ok(());
         }
         self.audit(self.event(AuditKind::Denial, caller, operation.name()).on(kind.name(), name));
-        Err(Denied { principal: caller.principal.clone(), operation, kind, name: name.to_owned() })
+        Err(self.denial(caller, operation, kind, name))
     }
 
     /// Whether the caller may alter the cluster, and so could give itself any right.
@@ -275,12 +298,8 @@ impl Cluster {
             return Ok(());
         }
 
-        let denied = Denied {
-            principal: caller.principal.clone(),
-            operation: AclOperation::Alter,
-            kind: ResourceType::Cluster,
-            name: ResourceType::CLUSTER_NAME.to_owned(),
-        };
+        let denied =
+            self.denial(caller, AclOperation::Alter, ResourceType::Cluster, ResourceType::CLUSTER_NAME);
         self.audit(
             self.event(AuditKind::Denial, caller, denied.operation.name())
                 .on(denied.kind.name(), &denied.name)

@@ -65,6 +65,9 @@ pub trait HostNode: Send + Sync + 'static {
     /// Whether the reads of this topic are audited.
     fn audits_reads(&self, topic: &str) -> bool;
 
+    /// The names of the cluster's topics that fulfil a condition.
+    fn topic_names(&self, condition: &dyn Fn(&str) -> bool) -> Vec<String>;
+
     /// A setting that a topic has of its own.
     fn topic_setting(&self, topic: &str, key: &str) -> Option<String>;
 

@@ -8,6 +8,13 @@ use ottla_json::{Dialect, Tokenizer};
 /// The name that also hides keys that are no JSON.
 const KEY: &str = "key";
 
+/// The default names of the topics for dead letters end with this. They may have records of any topic.
+const DEAD_LETTERS: &str = "dead-letters";
+
+/// The headers of a dead letter that may quote its record.
+const CAUSE_HEADERS: [&[u8]; 2] =
+    [b"__connect.errors.exception.message", b"__connect.errors.exception.stacktrace"];
+
 /// The hidden fields of topics, such as `customers:email,card;pay-*:iban`. A `*` at the end stands for any text.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Masks(Vec<(String, Vec<String>)>);
@@ -69,13 +76,13 @@ impl Masks {
         self.0.is_empty()
     }
 
-    /// The hidden fields of a topic, by all rules for it.
+    /// The hidden fields of a topic, by all rules for it. All rules apply to dead letters.
     pub fn of(&self, topic: &str) -> Mask {
         let is_for = |rule: &str| match rule.strip_suffix('*') {
             Some(beginning) => topic.starts_with(beginning),
             None => rule == topic,
         };
-        let rules = self.0.iter().filter(|(rule, _)| is_for(rule));
+        let rules = self.0.iter().filter(|(rule, _)| is_for(rule) || topic.ends_with(DEAD_LETTERS));
         Mask(rules.flat_map(|(_, fields)| fields.iter().cloned()).collect())
     }
 }
@@ -96,6 +103,11 @@ impl Mask {
     /// Whether it hides a key that has no fields.
     pub fn hides_key(&self) -> bool {
         self.0.iter().any(|field| field == KEY)
+    }
+
+    /// The value to show for a header.
+    pub fn header_value<'a>(&self, name: &[u8], value: Option<&'a [u8]>) -> Option<&'a [u8]> {
+        if !self.is_empty() && CAUSE_HEADERS.contains(&name) { Some(b"[hidden]") } else { value }
     }
 
     /// Whether it hides a field with this name.
@@ -134,5 +146,20 @@ impl Mask {
         }
         shown.push_str(&json[copied..]);
         shown
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dead_letters_hide_the_fields_of_all_topics_and_their_cause() {
+        let masks: Masks = "customers:email".parse().unwrap();
+        let cause = |topic| masks.of(topic).header_value(CAUSE_HEADERS[0], Some(b"row (ann@example.com)"));
+
+        assert!(masks.of("shop.sink-dead-letters").hides("email"));
+        assert_eq!(cause("shop.sink-dead-letters"), Some(&b"[hidden]"[..]));
+        assert_eq!(cause("orders"), Some(&b"row (ann@example.com)"[..]));
     }
 }

@@ -18,6 +18,8 @@ pub struct FakeNode {
     authorizer: Authorizer,
     /// Topics with a key and its value.
     pub settings: Vec<(&'static str, &'static str, &'static str)>,
+    /// The topics that it lists.
+    pub topics: Vec<&'static str>,
     /// Hidden from all users.
     pub masks: crate::Masks,
     /// What it has audited. That includes the reads of the topic `audited`.
@@ -63,6 +65,7 @@ impl FakeNode {
         Self {
             authorizer: authorizer.with_rules(Arc::new(AccessRules::new(acls.iter().map(rule)))),
             settings: Vec::new(),
+            topics: Vec::new(),
             masks: crate::Masks::default(),
             events: Arc::default(),
         }
@@ -141,6 +144,10 @@ impl HostNode for FakeNode {
 
     fn topic_epochs(&self, _: &str) -> Option<(ottla_wire::Uuid, Vec<i32>)> {
         None
+    }
+
+    fn topic_names(&self, condition: &dyn Fn(&str) -> bool) -> Vec<String> {
+        self.topics.iter().filter(|name| condition(name)).map(|&name| name.to_owned()).collect()
     }
 
     fn topic_setting(&self, topic: &str, key: &str) -> Option<String> {

@@ -66,6 +66,8 @@ pub enum TypeRules {
 pub(crate) struct Settings {
     /// The user of the login.
     pub(crate) user: String,
+    /// Whether the user is a member of a team with its own name, which `SET ROLE` then means.
+    pub(crate) has_namesake_team: bool,
     /// Any name is accepted, since there is only one database.
     pub(crate) database: String,
     pub(crate) zone: Zone,
@@ -77,7 +79,14 @@ pub(crate) struct Settings {
 impl Settings {
     pub(crate) fn new(user: &str) -> Self {
         let (user, database) = (user.to_owned(), "ottla".to_owned());
-        Self { user, database, zone: Zone::default(), timeout: None, values: BTreeMap::new() }
+        Self {
+            user,
+            has_namesake_team: false,
+            database,
+            zone: Zone::default(),
+            timeout: None,
+            values: BTreeMap::new(),
+        }
     }
 
     pub(crate) fn get(&self, name: &str) -> Result<&str> {
@@ -100,10 +109,9 @@ impl Settings {
 
     /// The team of `SET ROLE`. The connection checks that the user may act as it.
     pub(crate) fn team(&self) -> Option<&str> {
-        self.values
-            .get(ROLE)
-            .map(String::as_str)
-            .filter(|role| !role.eq_ignore_ascii_case("none") && *role != self.user)
+        self.values.get(ROLE).map(String::as_str).filter(|role| {
+            !role.eq_ignore_ascii_case("none") && (*role != self.user || self.has_namesake_team)
+        })
     }
 
     pub(crate) fn current_user(&self) -> &str {

@@ -130,6 +130,13 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         _ => writeln!(console.out(), "{}: {}", result(&answer), why(&answer))?,
     }
 
+    if !items(&answer["exceptHosts"]).is_empty() {
+        writeln!(
+            console.err()?,
+            "The result is the opposite from {}; --host names an address.",
+            joined(&answer["exceptHosts"])
+        )?;
+    }
     if answer["hasTokenGroups"] == true
         && !matches!(request, ReviewRequest::Principal(None) | ReviewRequest::Check(None, ..))
     {
@@ -174,7 +181,9 @@ fn write_principal(answer: &Value, console: &mut Console<'_>) -> Result<(), Stop
                 ["RESOURCE", "OPERATIONS", "RESULT", "WHY"].map(Column::Left),
                 &Vec::from_iter(rows),
             )?;
-            if answer["allowsWithoutAcls"] == true {
+            if answer["source"] == "group" {
+                "Its members also have the permissions of the groups that contain it in the directory: review one of them."
+            } else if answer["allowsWithoutAcls"] == true {
                 "Resources without ACLs are open to all users."
             } else {
                 "Everything else is denied."

@@ -11,6 +11,8 @@ use crate::plugins::is_name_of;
 use crate::validation::{definition, keys_of};
 use crate::{ConnectorEntry, ConnectorKind, Runtime};
 
+const HIDDEN_CAUSE: &str = "There is a problem whose text may show hidden fields, so it needs the role administer: see ottla.console.masks";
+
 /// An answer.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Answer {
@@ -207,7 +209,25 @@ impl<'a> View<'a> {
         if !warnings.is_empty() {
             answer["warnings"] = json!(warnings);
         }
+
+        // Databases quote the rows that they refuse.
+        if (answer.get("trace").is_some() || !warnings.is_empty()) && self.has_hidden_fields(name) {
+            if let Some(trace) = answer.get_mut("trace") {
+                *trace = HIDDEN_CAUSE.into();
+            }
+            if let Some(warnings) = answer.get_mut("warnings") {
+                *warnings = json!([HIDDEN_CAUSE]);
+            }
+        }
         answer
+    }
+
+    fn has_hidden_fields(&self, name: &str) -> bool {
+        let named = self.connectors.get(name).and_then(|entry| entry.settings.get("topics"));
+        let named = named.into_iter().flat_map(|topics| topics.split(',')).map(str::trim);
+        let used = self.statuses.topics(name).chain(self.java.statuses.topics(name));
+
+        self.requester.has_hidden_fields(&Vec::from_iter(named.chain(used)))
     }
 
     pub(super) fn plugin_list(&self, query: &str) -> Value {

@@ -42,6 +42,16 @@ pub trait Requester: std::fmt::Debug {
     /// The owner of the connectors that it creates.
     fn as_owner(&self) -> Option<String>;
 
+    /// The owner of a connector that it gives to this team.
+    ///
+    /// # Errors
+    ///
+    /// It may not do so.
+    fn team_as_owner(&self, team: &str) -> std::result::Result<String, Answer>;
+
+    /// Whether one of these topics has fields that it must not see.
+    fn has_hidden_fields(&self, topics: &[&str]) -> bool;
+
     /// Why it may neither see nor change a connector with this owner; none if it may.
     fn refusal(&self, owner: Option<&str>) -> Option<String>;
 }
@@ -249,6 +259,7 @@ fn respond(route: Route, request: &Request<'_>, view: View<'_>) -> Result {
             view.existing(&name)?;
             Ok(Outcome::ClearWarnings(name, Answer::empty(204)))
         }
+        Route::Transfer(name) => transfer(&name, request.body, view),
         Route::RetryLetters(name) => Ok(Outcome::RetryLetters(name)),
         Route::DismissLetters(name) => Ok(Outcome::DismissLetters(name)),
         Route::Verify(name) => {
@@ -343,6 +354,23 @@ fn put(name: String, mut settings: Settings, state: Option<TargetState>, view: V
         Some(refusal) => Err(Answer::error(400, &refusal)),
         None => Ok(Outcome::Write(records, answer)),
     }
+}
+
+/// Gives a connector to a team. It continues at its offsets.
+fn transfer(name: &str, body: &[u8], view: View<'_>) -> Result {
+    let settings = view.existing(name)?.settings.clone();
+    if let Runtime::Java { reason } = view.plugins.runtime(&settings) {
+        return Err(Answer::error(
+            400,
+            &format!("{reason} needs Java, so the connector stays with its administrator"),
+        ));
+    }
+
+    let body = parsed(body)?;
+    let team =
+        body["team"].as_str().ok_or_else(|| Answer::error(400, r#"the body must be {"team": "NAME"}"#))?;
+    let owner = view.requester.team_as_owner(team)?;
+    Ok(Outcome::Write(Connectors::put_owned(name, settings, Some(owner), None), Answer::empty(204)))
 }
 
 fn restart(name: String, query: &str, view: View<'_>) -> Result {

@@ -29,6 +29,7 @@ pub(super) enum Route {
     Validate(String),
     RetainedLogs,
     ClearWarnings(String),
+    Transfer(String),
     RetryLetters(String),
     DismissLetters(String),
     DropResources(String),
@@ -64,6 +65,7 @@ impl Route {
             | Self::AlterOffsets(name)
             | Self::ResetOffsets(name)
             | Self::ClearWarnings(name)
+            | Self::Transfer(name)
             | Self::RetryLetters(name)
             | Self::DismissLetters(name)
             | Self::Verify(name)
@@ -114,6 +116,7 @@ pub(super) fn find(method: &str, path: &str) -> Option<Route> {
         ("PATCH", ["connectors", _, "offsets"]) => Route::AlterOffsets(name()),
         ("DELETE", ["connectors", _, "offsets"]) => Route::ResetOffsets(name()),
         ("DELETE", ["connectors", _, "warnings"]) => Route::ClearWarnings(name()),
+        ("PUT", ["connectors", _, "owner"]) => Route::Transfer(name()),
         ("DELETE", ["connectors", _, "resources"]) => Route::DropResources(name()),
         ("POST", ["connectors", _, "dead-letters", "retry"]) => Route::RetryLetters(name()),
         ("POST", ["connectors", _, "dead-letters", "dismiss"]) => Route::DismissLetters(name()),

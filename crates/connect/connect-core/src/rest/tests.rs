@@ -17,6 +17,14 @@ impl Requester for User {
         self.0.map(|name| format!("User:{name}@::1"))
     }
 
+    fn team_as_owner(&self, team: &str) -> std::result::Result<String, Answer> {
+        (team == "pay").then(|| format!("Group:{team}@::1")).ok_or_else(|| Answer::error(403, "no member"))
+    }
+
+    fn has_hidden_fields(&self, topics: &[&str]) -> bool {
+        self.0 != Some("admin") && topics.contains(&"cards")
+    }
+
     fn refusal(&self, owner: Option<&str>) -> Option<String> {
         (self.0 != Some("admin") && owner != self.as_owner().as_deref()).then(|| "no right".to_owned())
     }
@@ -350,4 +358,30 @@ fn owner_outlasts_changes_and_deletion() {
     assert!(worker.answer("GET /connectors/a%20b/status", "").1.ends_with(r#""owner":"User:ann"}"#));
     worker.answer("DELETE /connectors/a%20b", "");
     assert_eq!(worker.connectors.owner("a b"), Some("User:ann@::1"));
+}
+
+#[test]
+fn owner_gives_a_connector_to_its_team() {
+    let mut worker = Worker::with_connector();
+    worker.user = User(Some("ann"));
+    worker.answer("PUT /connectors/own/config", &SETTINGS.replace("a b", "own"));
+    let mut transfer = |name: &str, team: &str| {
+        worker.answer(&format!("PUT /connectors/{name}/owner"), &format!(r#"{{"team":"{team}"}}"#)).0
+    };
+
+    assert_eq!([transfer("a%20b", "pay"), transfer("own", "hr"), transfer("own", "pay")], [403, 403, 204]);
+    assert_eq!(worker.connectors.owner("own"), Some("Group:pay@::1"));
+}
+
+#[test]
+fn cause_of_a_failure_on_a_topic_with_hidden_fields_is_for_administrators() {
+    let mut worker = Worker::with_connector();
+    let masked = settings([("connector.class", "FileStreamSink"), ("topics", "orders, cards")]);
+    Connectors::put("a b", masked, None).into_iter().for_each(|record| _ = worker.connectors.replay(record));
+    let mut shows_cause = |user| {
+        worker.user = User(user);
+        worker.answer("GET /connectors/a%20b/status", "").1.contains(r#""trace":"why""#)
+    };
+
+    assert_eq!([shows_cause(None), shows_cause(Some("admin"))], [false, true]);
 }

@@ -5,7 +5,7 @@ use ottla_connect_core::rest::Outcome;
 use ottla_connect_data::topics::ConfigRecord;
 use ottla_service::{AuditEvent, AuditKind, AuditedChange, ChangeKind};
 
-use super::rights::User;
+use super::rights::{Owner, User};
 
 /// The settings that say what a connector moves, and to where. Others may have passwords.
 const NAMED_SETTINGS: [&str; 16] = [
@@ -52,15 +52,19 @@ impl<'a> RequestAudit<'a> {
 
         if let Some(Outcome::Write(records, _) | Outcome::CheckInJava { records, .. }) = outcome {
             for record in records {
-                if let ConfigRecord::Connector { connector, settings: Some(settings), .. } = record {
+                if let ConfigRecord::Connector { connector, settings: Some(settings), owner } = record {
                     // The path of a creation has no name, and after a kill the intent is the only event.
                     if event.kind == AuditKind::Change(ChangeKind::Create) {
                         event = event.on("CONNECTOR", &format!("/connectors/{connector}"));
                     }
 
                     let shown = settings.iter().filter_map(|(key, value)| shown_setting(key, value));
+                    let owner = owner
+                        .as_deref()
+                        .map(|owner| format!("owner={}", Owner::read(Some(owner)).caller.principal));
                     event = event.with(
-                        &Vec::from_iter([format!("name={connector}")].into_iter().chain(shown)).join(", "),
+                        &Vec::from_iter([format!("name={connector}")].into_iter().chain(shown).chain(owner))
+                            .join(", "),
                     );
                 }
             }

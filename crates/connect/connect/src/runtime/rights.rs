@@ -6,7 +6,7 @@
 use ottla_connect_core::rest::{Answer, Outcome, Requester};
 use ottla_connect_core::{ConnectorKind, Runtime};
 use ottla_connect_data::topics::{ConfigRecord, Settings};
-use ottla_service::{AclOperation, Caller, Cluster, Denied, ResourceType, ServiceResource};
+use ottla_service::{AclOperation, Caller, Cluster, Principal, ResourceType, ServiceResource};
 
 use super::config::WorkerConfig;
 use super::node_resources;
@@ -90,6 +90,29 @@ impl Owner {
 impl Requester for User<'_> {
     fn as_owner(&self) -> Option<String> {
         (self.cluster().has_acls() || !self.caller.is_anonymous()).then(|| self.caller.to_string())
+    }
+
+    fn team_as_owner(&self, team: &str) -> Result<String, Answer> {
+        let team = Principal::group(team);
+        let rules = self.cluster().authorizer().and_then(|authorizer| authorizer.rules().cloned());
+        if !rules.is_some_and(|rules| rules.principals().any(|known| known == team.as_str())) {
+            return Err(Answer::error(
+                400,
+                &format!("there is no team {}: see ottla access teams", team.name()),
+            ));
+        }
+
+        if self.caller.principal != team && !self.cluster().is_administrator(self.caller) {
+            self.cluster()
+                .check_acting(&self.caller.principal, &team)
+                .map_err(|refusal| Answer::error(403, &refusal))?;
+        }
+        Ok(Caller::new(team, self.caller.address).to_string())
+    }
+
+    fn has_hidden_fields(&self, topics: &[&str]) -> bool {
+        let masks = self.cluster().masks(self.caller);
+        topics.iter().any(|topic| !masks.of(topic).is_empty())
     }
 
     fn refusal(&self, owner: Option<&str>) -> Option<String> {
@@ -198,7 +221,7 @@ fn check(
     if cluster.allows(caller, operation, kind, name) {
         return Ok(());
     }
-    Err(Denied { principal: caller.principal.clone(), operation, kind, name: name.to_owned() }.to_string())
+    Err(cluster.denial(caller, operation, kind, name).to_string())
 }
 
 fn check_administrator(cluster: &Cluster, caller: &Caller) -> Result<(), String> {

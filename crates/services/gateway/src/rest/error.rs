@@ -153,7 +153,13 @@ mod tests {
         assert_eq!(wrong, RestError::new(40_101, "User or password is wrong"));
         assert_eq!(RestError::from(&LoginError::Busy).code(), 503);
         let (principal, name) = (Principal::user("ann"), "Shop".to_owned());
-        let denied = Denied { principal, operation: AclOperation::Read, kind: ResourceType::Group, name };
+        let denied = Denied {
+            principal,
+            operation: AclOperation::Read,
+            kind: ResourceType::Group,
+            name,
+            is_disabled: false,
+        };
         assert_eq!(RestError::from(denied), RestError::new(40_301, "Not authorized to read group Shop"));
     }
 

@@ -8,7 +8,7 @@ use pgwire::messages::response::TransactionStatus;
 use super::connection::{Connection, Portal};
 use crate::answer::Answer;
 use crate::dialect::Parameter;
-use crate::error::Result;
+use crate::error::{QueryError, Result, code};
 use crate::settings::{READ_ONLY, ROLE};
 use crate::statement::Statement;
 
@@ -29,9 +29,17 @@ impl Connection<'_> {
                 "SET"
             }
             Statement::Local(set) => {
-                if let (Statement::Set(name, value), Some(_)) = (*set, &self.later_settings) {
-                    self.check_role(&name, value.as_deref())?;
-                    self.session.settings.change(&name, value.as_deref(), &self.first_settings)?;
+                if let Statement::Set(name, value) = *set {
+                    if self.later_settings.is_some() {
+                        self.check_role(&name, value.as_deref())?;
+                        self.session.settings.change(&name, value.as_deref(), &self.first_settings)?;
+                    } else if self.team_after(&name, value.as_deref())?.as_deref()
+                        != self.session.settings.team()
+                    {
+                        // PostgreSQL would keep the role for the rest of the message, so ignoring it gives a view the wrong owner.
+                        let message = "SET LOCAL ROLE needs a transaction: send BEGIN first, or use SET ROLE";
+                        return Err(QueryError::new(code::UNSUPPORTED, message));
+                    }
                 }
                 "SET"
             }

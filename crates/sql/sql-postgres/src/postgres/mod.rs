@@ -141,6 +141,7 @@ impl QueryService {
         let place = Place::Child(Arc::clone(process), logins.into());
 
         let mut settings = Settings::new(caller.principal.name());
+        settings.has_namesake_team = context.cluster.has_namesake_team(caller);
         if self.0.type_rules == TypeRules::Legacy {
             settings.set(LEGACY.0, LEGACY.1)?;
         }

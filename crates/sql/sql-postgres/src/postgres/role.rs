@@ -56,6 +56,15 @@ impl Role {
 }
 
 impl Connection<'_> {
+    /// The team as which the session would act after a `SET` or a `RESET`.
+    pub(super) fn team_after(&self, name: &str, value: Option<&str>) -> Result<Option<String>> {
+        let mut settings = self.session.settings.clone();
+        if name.eq_ignore_ascii_case(ROLE) {
+            settings.change(ROLE, value, &self.first_settings)?;
+        }
+        Ok(settings.team().map(str::to_owned))
+    }
+
     /// Checks a `SET` or a `RESET` before it changes any setting.
     pub(super) fn check_role(&self, name: &str, value: Option<&str>) -> Result<()> {
         if !name.eq_ignore_ascii_case(ROLE) {
@@ -114,5 +123,15 @@ mod tests {
             ["pay", "NONE", "ann", "admin"].map(acting),
             ["Group:pay", "User:ann", "User:ann", code::DENIED]
         );
+    }
+
+    #[test]
+    fn own_name_means_the_team_of_a_member_with_that_name() {
+        let mut settings = Settings::new("pay");
+        settings.has_namesake_team = true;
+
+        settings.set(ROLE, "pay").unwrap();
+
+        assert_eq!(settings.team(), Some("pay"));
     }
 }

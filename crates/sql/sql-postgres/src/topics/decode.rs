@@ -249,7 +249,7 @@ impl Decoder {
                     continue;
                 }
                 Origin::Headers => {
-                    values.push_text(&headers(record));
+                    values.push_text(&headers(record, &self.mask));
                     continue;
                 }
                 number => {
@@ -541,9 +541,11 @@ pub(super) fn member_of_any_case<'a>(json: &'a str, wanted: &str) -> Option<&'a 
 }
 
 /// A JSON object. A name that is repeated stays so.
-fn headers(record: &ConsumerRecord<'_>) -> String {
+fn headers(record: &ConsumerRecord<'_>, mask: &Mask) -> String {
     let json = |bytes: Option<&[u8]>| Value::from(bytes.map(text));
-    let members: Vec<String> =
-        record.headers().map(|(name, value)| format!("{}:{}", json(Some(name)), json(value))).collect();
+    let members: Vec<String> = record
+        .headers()
+        .map(|(name, value)| format!("{}:{}", json(Some(name)), json(mask.header_value(name, value))))
+        .collect();
     format!("{{{}}}", members.join(","))
 }

@@ -34,7 +34,7 @@ pub(crate) const TOOL: Tool = Tool {
     summary: "Create and control connectors.",
     description: "USAGE: ottla connector create NAME CONNECTOR|CLASS|FILE [KEY=VALUE…] | validate (as create) | list | \
                   status|restart|pause|resume|stop|delete|offsets|reset-offsets|clear-warnings|dismiss NAME | \
-                  retry NAME [KEY=VALUE…] | snapshot NAME TABLE… | verify SINK [TABLE…]",
+                  retry NAME [KEY=VALUE…] | snapshot NAME TABLE… | verify SINK [TABLE…] | transfer NAME TEAM",
     syntax: Syntax::Options(&[
         WORKER,
         WITH_SCHEMAS,
@@ -102,6 +102,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         }
         ["verify", name, ref tables @ ..] => verify::verify(&worker, arguments, console, name, tables).await,
         ["retry", name, ref settings @ ..] => retry::retry(&worker, console, name, settings).await,
+        ["transfer", name, team] => transfer(&worker, console, name, team).await,
         ["offsets", name] => show::offsets(&worker, console, name).await,
         ["delete", name] if arguments.has(&DROP) => delete_and_drop(&worker, console, name).await,
         [verb, name] => {
@@ -125,6 +126,12 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         }
         _ => Err(Stop::Usage(TOOL.description.to_owned())),
     }
+}
+
+async fn transfer(worker: &Worker, console: &mut Console<'_>, name: &str, team: &str) -> Result<(), Stop> {
+    let body = serde_json::json!({"team": team});
+    worker.ask("PUT", &format!("/connectors/{}/owner", escape(name)), Some(&body)).await?;
+    Ok(writeln!(console.out(), "{name}: belongs to the team {team}")?)
 }
 
 /// Deletes the connector last: until then the command can be repeated, since the worker has the connector's settings.

@@ -1,4 +1,4 @@
-//! Names for the topics that a connector gets by default, if it belongs to a team.
+//! Names for the topics that a connector gets by default, if its owner is a team or a member of one.
 
 use ottla_cli_frame::{Arguments, TEAM};
 use ottla_security::{AclOperation, Principal, ResourceType, ReviewRequest};
@@ -13,11 +13,11 @@ pub(super) async fn within_prefix(arguments: &Arguments, usual: String) -> Strin
 }
 
 async fn needed_prefix(arguments: &Arguments, topic: &str) -> Option<String> {
-    let team = arguments.value(&TEAM).ok()??;
+    let team = arguments.value(&TEAM).ok()?;
     let admin = arguments.admin().await.ok()?;
 
     let check = ReviewRequest::Check(
-        Some(Principal::group(team)),
+        team.map(Principal::group),
         None,
         AclOperation::Write,
         ResourceType::Topic,
@@ -28,8 +28,15 @@ async fn needed_prefix(arguments: &Arguments, topic: &str) -> Option<String> {
     prefix_of(&review(&admin, &ReviewRequest::Teams).await.ok()?, team).map(str::to_owned)
 }
 
-fn prefix_of<'a>(review: &'a Value, team: &str) -> Option<&'a str> {
-    items(&review["teams"]).iter().find(|found| found["name"] == team)?["prefixes"][0]["prefix"].as_str()
+/// The prefix of this team, or of the user's only one that has a prefix.
+fn prefix_of<'a>(review: &'a Value, team: Option<&str>) -> Option<&'a str> {
+    let is_meant = |found: &&Value| team.map_or(found["isOwn"] == true, |team| found["name"] == team);
+    let teams = items(&review["teams"]).iter().filter(is_meant);
+
+    let [prefix] = Vec::from_iter(teams.filter_map(|team| team["prefixes"][0]["prefix"].as_str()))[..] else {
+        return None;
+    };
+    Some(prefix)
 }
 
 #[cfg(test)]
@@ -43,8 +50,17 @@ mod tests {
         let review = json!({"teams": [{"name": "pay", "prefixes": [{"prefix": "pay."}]}, {"name": "staff", "prefixes": []}]});
 
         assert_eq!(
-            ["pay", "staff", "other"].map(|team| prefix_of(&review, team)),
+            ["pay", "staff", "other"].map(|team| prefix_of(&review, Some(team))),
             [Some("pay."), None, None]
         );
+    }
+
+    #[test]
+    fn prefix_of_a_member_is_that_of_its_only_team() {
+        let team = |prefix, is_own| json!({"isOwn": is_own, "prefixes": [{"prefix": prefix}]});
+        let review = |is_in_both| json!({"teams": [team("pay.", true), team("hr.", is_in_both)]});
+
+        assert_eq!(prefix_of(&review(false), None), Some("pay."));
+        assert_eq!(prefix_of(&review(true), None), None);
     }
 }

@@ -11,11 +11,12 @@ use ottla_client::{Admin, ClientConfig, Target};
 use ottla_config::Legacy;
 use ottla_schema::{Comments, Json};
 use ottla_security::ReviewRequest;
-use ottla_service::{KafkaLogin, Masks, review};
+use ottla_service::{KafkaLogin, Masks, ReviewError, review};
 use ottla_sql_postgres::{
     Answer, AnswerColumn, Cell, Engine, Limits, QueryError, Question, Session, Source, Zone,
 };
 use ottla_table_files::{Cell as TableCell, Column, ColumnType};
+use ottla_wire::ErrorCode;
 
 use super::{FILE, MEMORY, REGISTRY, SQL_SERVER, TIME_ZONE};
 use crate::tools::daily::table_output::TableOutput;
@@ -114,7 +115,7 @@ async fn session(arguments: &Arguments) -> Result<Session, Stop> {
         registry: Some(Service::REGISTRY.client(arguments.value(&REGISTRY)?, &properties)?),
         sql: Some(arguments.service_with(Service::SQL, &SQL_SERVER, &properties)?),
         own_login: None,
-        masks: masks_of(&admin).await,
+        masks: masks_of(&admin).await?,
     };
     let limits = Limits {
         memory_bytes,
@@ -139,9 +140,15 @@ async fn legacy_of_cluster(admin: &Admin) -> String {
 }
 
 /// The fields that the node's port would hide from this user.
-async fn masks_of(admin: &Admin) -> Masks {
-    let answer = review(admin, &ReviewRequest::Masks).await.unwrap_or_default();
-    answer["masks"].as_str().and_then(|masks| masks.parse().ok()).unwrap_or_default()
+async fn masks_of(admin: &Admin) -> anyhow::Result<Masks> {
+    match review(admin, &ReviewRequest::Masks).await {
+        Ok(answer) => Ok(answer["masks"].as_str().unwrap_or_default().parse()?),
+        Err(ReviewError::Unsupported) => Ok(Masks::default()),
+        Err(ReviewError::Client(error)) if error.code() == ErrorCode::UnsupportedVersion => {
+            Ok(Masks::default())
+        }
+        Err(error) => Err(error).context("cannot ask which fields are hidden"),
+    }
 }
 
 async fn write(

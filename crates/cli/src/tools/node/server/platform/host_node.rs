@@ -189,6 +189,10 @@ impl HostNode for RunningNode {
         self.access.topic_epochs(topic)
     }
 
+    fn topic_names(&self, condition: &dyn Fn(&str) -> bool) -> Vec<String> {
+        self.access.topic_names(condition)
+    }
+
     fn topic_setting(&self, topic: &str, key: &str) -> Option<String> {
         self.access.topic_setting(topic, key)
     }

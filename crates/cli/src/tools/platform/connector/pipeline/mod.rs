@@ -17,7 +17,7 @@ use ottla_connect_core::{MORE_TABLES, PIPELINE};
 use serde_json::Value;
 
 use self::definition::Definition;
-use super::{WORKER, Worker, create, delete_and_drop, show, snapshot, verify};
+use super::{WORKER, Worker, create, delete_and_drop, show, snapshot, transfer, verify};
 
 pub(crate) const TOOL: Tool = Tool {
     name: "pipeline",
@@ -25,7 +25,7 @@ pub(crate) const TOOL: Tool = Tool {
     summary: "Keep a copy of a database in a warehouse, a lake or another database.",
     description: "USAGE: ottla pipeline create|check NAME --from ADDRESS --to ADDRESS [source.KEY=VALUE…] [sink.KEY=VALUE…] | \
         update NAME (with the options and settings to change) | list | \
-                  status|pause|resume|delete NAME | verify NAME [TABLE…]",
+                  status|pause|resume|delete NAME | verify NAME [TABLE…] | transfer NAME TEAM",
     syntax: Syntax::Options(&[
         FROM,
         TO,
@@ -81,6 +81,12 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         ["verify", name, ref tables @ ..] => {
             for sink in parts(&worker, name).await?.iter().filter(|part| part.is_sink()) {
                 verify::verify(&worker, arguments, console, &sink.name, tables).await?;
+            }
+            Ok(())
+        }
+        ["transfer", name, team] => {
+            for part in parts(&worker, name).await? {
+                transfer(&worker, console, &part.name, team).await?;
             }
             Ok(())
         }
