@@ -6,6 +6,7 @@ import json
 import os
 import random
 import re
+import ssl
 import sys
 import threading
 import time
@@ -17,9 +18,10 @@ from pathlib import Path
 from typing import Any
 
 from checking import until
+from confluent_kafka import Producer
 from confluent_kafka.admin import AclBinding, AclBindingFilter, AdminClient, NewTopic, ScramCredentialInfo, ScramMechanism, UserScramCredentialUpsertion
 from machines import run, tell
-from secured_cluster import NODES, Cluster, client_settings, https
+from secured_cluster import CA, NODES, Cluster, broker_port, client_settings, https
 
 KILLS = 8 if sys.argv[3] == "full" else 2
 SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
@@ -135,6 +137,59 @@ def differences(kind: Kind, events: list[dict[str, Any]]) -> list[str]:
     return [f"{kind.resource_type}: {problem}" for problem in problems]
 
 
+def single_changes(cluster: Cluster) -> Iterator[str]:
+    def wait_for_events(expected: list[str]) -> None:
+        # The relay keeps the order, so a second event of an earlier change would be there before the last one.
+        def found() -> list[str]:
+            changes = [event for event in cluster.events() if event["message"] == "changed"]
+            return sorted(name for event in changes if "single" in (name := event["resources"][0]["name"]))
+
+        until(lambda: set(found()) >= set(expected), f"the events of {expected}", 60)
+        assert found() == sorted(expected), found()
+
+    yield "a topic that a client's request creates has one event, whichever node it asks"
+    names = [f"single.{node}" for node in NODES]
+    for node, name in zip(NODES, names):
+        settings = client_settings("SCRAM-SHA-512", "admin", cluster.password) | {"bootstrap.servers": f"localhost:{broker_port(node)}"}
+        Producer(settings).list_topics(name, timeout=30)
+    wait_for_events(names)
+
+    yield "settings, quotas, offsets and deleted records have one event each"
+    until(lambda: all(name in cluster.tool("topics --list") for name in names), "the topics")
+    cluster.tool("configs --alter --topic single.1 --add-config retention.ms=86400000")
+    cluster.tool("configs --alter --user single --add-config producer_byte_rate=1000000")
+    cluster.tool("consumer-groups --reset-offsets --group single.group --topic single.2 --to-earliest --execute")
+    Path("ends.json").write_text(json.dumps({"version": 1, "partitions": [{"topic": "single.3", "partition": 0, "offset": 0}]}))
+    cluster.tool("delete-records --offset-json-file ends.json")
+    wait_for_events([*names, "single.1", "user=single", "single.group", "single.3"])
+
+
+def interrupted_registrations(cluster: Cluster) -> Iterator[str]:
+    yield "a schema keeps its id although the client before it has left in the middle of its registration"
+
+    def schema(name: str) -> dict[str, str]:
+        return {"schema": json.dumps({"type": "fixed", "name": name, "size": 1})}
+
+    def register(name: str) -> http.client.HTTPSConnection:
+        connection = http.client.HTTPSConnection("localhost", 8081, context=ssl.create_default_context(cafile=CA))
+        headers = {"Authorization": cluster.admin, "Content-Type": "application/json"}
+        connection.request("POST", f"/subjects/{name}/versions", json.dumps(schema(name)), headers)
+        return connection
+
+    start = time.monotonic()
+    register("first").getresponse()
+    duration = time.monotonic() - start
+
+    for number in range(60):
+        leaving = register(f"left{number}")
+        staying = register(f"kept{number}")
+        time.sleep(random.uniform(0, min(duration, 0.1)))
+        leaving.close()
+
+        answer = json.load(staying.getresponse())
+        assert f"kept{number}" in (text := https(cluster.admin, 8081, f"/schemas/ids/{answer['id']}")[1]), text
+
+
 def story(work: Path) -> Iterator[str]:
     run("ip", "link", "set", "lo", "up")
     os.chdir(work)
@@ -142,6 +197,9 @@ def story(work: Path) -> Iterator[str]:
     cluster = Cluster(sys.argv[2], {"ottla.audit.enable": "true"})
     cluster.tool("topics --create --topic source")
     kinds = kinds_of(cluster, AdminClient(client_settings("SCRAM-SHA-512", "admin", cluster.password)))
+
+    yield from single_changes(cluster)
+    yield from interrupted_registrations(cluster)
 
     yield f"objects of six kinds change during {KILLS} kills of one, two or all nodes (SEED={SEED})"
     choices = random.Random(SEED)

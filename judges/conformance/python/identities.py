@@ -4,9 +4,11 @@ import json
 import os
 import random
 import sys
+import threading
 import time
 from collections import Counter
 from collections.abc import Iterator
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +22,7 @@ from secured_cluster import MODULES, NODES, Cluster, basic, client_settings, htt
 
 SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
 ROUNDS = 12 if sys.argv[3] == "full" else 2
+REFRESH_SECONDS = 3
 KERBEROS = "com.sun.security.auth.module.Krb5LoginModule required"
 PLAIN = f"{MODULES}.plain.PlainLoginModule required"
 RECORD = '{"card": "4111", "amount": 5}\n'
@@ -45,7 +48,7 @@ def settings(domain: Domain) -> dict[str, str]:
         "ottla.ldap.user.base": Domain.BASE,
         "ottla.ldap.group.base": Domain.BASE,
         "ottla.ldap.user.attribute": "sAMAccountName",
-        "ottla.ldap.refresh.ms": "3000",
+        "ottla.ldap.refresh.ms": str(REFRESH_SECONDS * 1000),
         "ottla.console.oidc.issuer": Keycloak.ISSUER,
         "ottla.console.oidc.client.id": "ottla",
         "ottla.console.oidc.client.secret": PASSWORD,
@@ -55,6 +58,24 @@ def settings(domain: Domain) -> dict[str, str]:
         "ottla.audit.enable": "true",
         "ottla.audit.reads": "payments.cards",
     }
+
+
+class Receiver:
+    """The target of an HTTP sink."""
+
+    def __init__(self) -> None:
+        bodies: list[bytes] = []
+
+        class Handler(BaseHTTPRequestHandler):
+            def do_POST(self) -> None:
+                bodies.append(self.rfile.read(int(self.headers["Content-Length"])))
+                self.send_response(204)
+                self.end_headers()
+
+        server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.bodies = bodies
+        self.url = f"http://127.0.0.1:{server.server_port}/"
 
 
 def reading_nodes(login: str, topic: str = "payments.cards") -> int:
@@ -109,6 +130,28 @@ def logins(cluster: Cluster, domain: Domain, keycloak: Keycloak) -> Iterator[str
     assert [reading_nodes(basic(user, PASSWORD)) for user in ("ann", "subscriber", "contractor")] == [3, 0, 0]
 
 
+def changed_names(cluster: Cluster, domain: Domain) -> Iterator[str]:
+    yield "a renamed account keeps the denials of its former name"
+    domain.add_users("before")
+    cluster.tool("acls --add --operation Read --topic payments.cards --deny-principal User:before")
+    cluster.tool("team change payments --user after")
+    until(lambda: "Source: directory" in cluster.tool("access show --user before"), "the account")
+    time.sleep(REFRESH_SECONDS * 2)
+    domain.replace("before", "sAMAccountName", "after")
+    until(lambda: "before (now after)" in cluster.tool("top", status=None), "the report", 60)
+    until(lambda: (reading_nodes(basic("after", PASSWORD), "payments.orders"), reading_nodes(basic("after", PASSWORD))) == (3, 0), "the denial")
+
+    yield "a new account gets a former name and its ACLs only when an administrator allows it"
+    domain.replace("before", "sAMAccountName", "last")
+    until(lambda: "disabled" in cluster.tool("access show --user after"), "the end of the name")
+    time.sleep(REFRESH_SECONDS * 2)
+    domain.add_users("after")
+    until(lambda: "cannot log in: after" in cluster.tool("top", status=None), "the report", 60)
+    assert reading_nodes(basic("after", PASSWORD), "payments.orders") == 0
+    cluster.tool("configs --alter --broker-defaults --add-config ottla.identity.reused.names=after")
+    until(lambda: reading_nodes(basic("after", PASSWORD)) == 3, "the permissions of the name", 60)
+
+
 def jobs(cluster: Cluster, domain: Domain, keycloak: Keycloak) -> Iterator[str]:
     def view(name: str) -> str:
         return f"CREATE MATERIALIZED VIEW payments.{name} AS SELECT sum(amount) FROM payments.orders"
@@ -122,6 +165,15 @@ def jobs(cluster: Cluster, domain: Domain, keycloak: Keycloak) -> Iterator[str]:
     assert "belongs to the team payments" in (text := psql("partner", keycloak.token("partner"), view("by_token"))), text
     assert (text := psql("ann", PASSWORD, "SET ROLE payments", "SET SESSION AUTHORIZATION DEFAULT", "SELECT current_role")).endswith("ann\n"), text
     assert "ERROR" in (text := psql("subscriber", PASSWORD, "SET ROLE payments")), text
+
+    assert "needs a transaction" in (text := psql("ann", PASSWORD, f"SET LOCAL ROLE payments; {view('lost')}")), text
+
+    cluster.add_login("leaver", "PLAIN", f'{PLAIN} username="leaver" password="{PASSWORD}"')
+    cluster.add_login("ann", "PLAIN", f'{PLAIN} username="ann" password="{PASSWORD}"')
+    receiver = Receiver()
+    sink = [f"http.url={receiver.url}", "http.authorization.type=none", "topics=payments.orders", "errors.tolerance=none"]
+    cluster.tool("connector create feed HttpSink", *sink, user="leaver")
+    until(lambda: len(receiver.bodies) == 1, "the record at the sink's target", 90)
 
     yield "a disabled account loses its connections, tokens and jobs, and those of its team continue"
     token = f"Bearer {keycloak.token('leaver')}"
@@ -137,7 +189,12 @@ def jobs(cluster: Cluster, domain: Domain, keycloak: Keycloak) -> Iterator[str]:
     until(lambda: all(total(name) == "10\n" for name in ("handed", "shared", "by_token")), "the results of the team's views", 90)
     assert "10" not in cluster.tool("consume payments.own")
 
-    yield "an administrator gives the stopped view to the team, and it catches up"
+    yield "an administrator gives the stopped view and connector to the team, and they catch up"
+    assert len(receiver.bodies) == 1, receiver.bodies
+    cluster.tool("connector transfer feed payments", user="ann", status=1)
+    cluster.tool("connector transfer feed payments")
+    until(lambda: len(receiver.bodies) >= 2, "the next record at the sink's target", 90)
+    cluster.tool("connector delete feed", user="ann")
     cluster.tool("query", "ALTER MATERIALIZED VIEW payments.own OWNER TO payments")
     until(lambda: total("own") == "10\n", "the result", 90)
     assert "ERROR" not in (text := psql("ann", PASSWORD, "DROP MATERIALIZED VIEW payments.own, payments.handed, payments.shared, payments.by_token")), text
@@ -307,6 +364,7 @@ def story(work: Path) -> Iterator[str]:
     assert cluster.tool("access who payments.cards").count("User:clerk") == len(crowd)
     domain.replace("APP-Payments", "member", *map(domain.dn, ["ann", "contractor", "Mixed.Case", "leaver"]))
 
+    yield from changed_names(cluster, domain)
     yield from jobs(cluster, domain, keycloak)
     yield from limits(cluster)
     yield from console(cluster, work)
