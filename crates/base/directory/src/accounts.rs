@@ -163,11 +163,14 @@ pub(crate) fn find_by_id(
 
 /// Adds the names that no search has `found`. A former spelling stays with its account. The others are deleted or renamed, or the
 /// filter for users hides them since they are disabled. Another account gets such a name only if it is among the `reusable` ones.
+/// The `moved` accounts still exist, so a new id under one of their names is not the work of a rebuilt directory.
 pub(crate) fn add_missing(
     found: &mut BTreeMap<String, Account>,
     before: &BTreeMap<String, Account>,
+    moved: &[Account],
     reusable: &[String],
 ) {
+    let moved_ids = BTreeSet::from_iter(moved.iter().map(|account| &account.id));
     let may_reuse = |name: &str| {
         reusable.iter().any(|listed| listed == "*" || listed.to_lowercase() == name.to_lowercase())
     };
@@ -179,12 +182,15 @@ pub(crate) fn add_missing(
             id: known.id.clone(),
             presence: Presence::Gone,
         };
+        let is_other =
+            |now: &Account| known.is_succeeded_by(now) || now.id != known.id && moved_ids.contains(&known.id);
+
         let account = match found.get(spelling) {
-            Some(now) if known.is_succeeded_by(now) && !may_reuse(&now.name) => {
+            Some(now) if is_other(now) && !may_reuse(&now.name) && !may_reuse(spelling) => {
                 Account { presence: Presence::Reused, ..gone() }
             }
             Some(_) => continue,
-            None => found.get(&known.name).cloned().unwrap_or_else(gone),
+            None => found.get(&known.name).filter(|now| !is_other(now)).cloned().unwrap_or_else(gone),
         };
         found.insert(spelling.clone(), account);
     }
@@ -267,7 +273,7 @@ mod tests {
         };
         let mut found = BTreeMap::from([row("ann", "ann", false)]);
 
-        add_missing(&mut found, &[row("ann@old", "ann", false), row("bob", "bob", false)].into(), &[]);
+        add_missing(&mut found, &[row("ann@old", "ann", false), row("bob", "bob", false)].into(), &[], &[]);
 
         assert_eq!(
             found,

@@ -178,16 +178,30 @@ impl<'a> MemberReader<'a> {
         let attributes =
             [&STATE_ATTRIBUTES[..], &PRIMARY_IDS, &[SID, "objectClass", &self.users.name_attribute]].concat();
 
-        for conditions in Vec::from_iter(unknown).chunks(NAMES_AT_ONCE) {
+        let unknown = Vec::from_iter(unknown);
+        let mut waiting = Vec::from_iter(unknown.chunks(NAMES_AT_ONCE));
+        while let Some(conditions) = waiting.pop() {
             let filter = any_of("", conditions.to_vec());
-            let entries = in_ranges(0, u32::MAX, &mut |low, high| {
+            let mut search = |low: u32, high: u32| {
                 let range = if high - low == u32::MAX {
                     String::new()
                 } else {
                     format!("(uidNumber>={low})(uidNumber<={high})")
                 };
                 self.search.search(&self.users.base, &format!("(&{filter}{range})"), &attributes)
-            })?;
+            };
+
+            // Not all servers can order user ids, so ranges are only for a group that exceeds the limit by itself.
+            let entries = match conditions.len() {
+                1 => in_ranges(0, u32::MAX, &mut search)?,
+                count => match search(0, u32::MAX) {
+                    Err(error) if error == TOO_MANY => {
+                        waiting.extend(conditions.chunks(count.div_ceil(2)));
+                        continue;
+                    }
+                    entries => entries?,
+                },
+            };
 
             let mut found =
                 HashMap::<_, Vec<_>>::from_iter(conditions.iter().map(|key| (key.clone(), Vec::new())));

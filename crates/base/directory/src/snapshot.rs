@@ -63,8 +63,12 @@ pub(crate) fn read(
         .into_iter()
         .filter_map(|(name, entry)| Some((name, Account::of(&entry, reader.users, reader.now_ms)?)))
         .collect();
-    accounts::add_missing(&mut accounts, &before.accounts, reusable_names);
-    add_renamed(reader, &mut accounts)?;
+
+    let moved = find_moved(reader, &accounts, &before.accounts)?;
+    accounts::add_missing(&mut accounts, &before.accounts, &moved, reusable_names);
+    for account in moved {
+        accounts.entry(account.name.clone()).or_insert(account);
+    }
 
     let is_missing = |name: &&String| !accounts.contains_key(*name);
     let disabled_members = reader.disabled.iter().filter(is_missing).cloned().collect();
@@ -74,28 +78,27 @@ pub(crate) fn read(
     Ok(Snapshot { groups: groups.unwrap_or_default(), accounts, disabled_members, strangers })
 }
 
-/// Adds the new names of the accounts that have lost theirs.
-fn add_renamed(
+/// The accounts that were not `found` under one of their names, but still exist.
+fn find_moved(
     reader: &mut MemberReader<'_>,
-    accounts: &mut BTreeMap<String, Account>,
-) -> Result<(), String> {
-    let former =
-        accounts.values().filter(|account| account.presence != Presence::Listed && !account.id.is_empty());
-    let former = Vec::from_iter(former.cloned());
-    let ids = BTreeSet::from_iter(former.iter().map(|account| account.id.as_str()));
+    found: &BTreeMap<String, Account>,
+    before: &BTreeMap<String, Account>,
+) -> Result<Vec<Account>, String> {
+    let is_lost = |(spelling, known): &(&String, &Account)| {
+        !known.id.is_empty() && found.get(*spelling).is_none_or(|now| now.id != known.id)
+    };
+    let lost = || before.iter().filter(is_lost);
+    let ids = BTreeSet::from_iter(lost().map(|(_, known)| known.id.as_str()));
 
     let entries = accounts::find_by_id(reader.search, reader.users, &Vec::from_iter(ids))?;
-    let found =
+    let moved =
         Vec::from_iter(entries.iter().filter_map(|entry| Account::of(entry, reader.users, reader.now_ms)));
 
-    let found_ids = BTreeSet::from_iter(found.iter().map(|account| &account.id));
-    let renamed = former.iter().filter(|account| found_ids.contains(&account.id));
-    reader.forget(&renamed.map(|account| account.name.as_str()).collect());
-
-    for account in found {
-        accounts.entry(account.name.clone()).or_insert(account);
-    }
-    Ok(())
+    let moved_ids = BTreeSet::from_iter(moved.iter().map(|account| &account.id));
+    let former_names =
+        lost().filter(|(_, known)| moved_ids.contains(&known.id)).map(|(name, _)| name.as_str());
+    reader.forget(&former_names.collect());
+    Ok(moved)
 }
 
 #[cfg(test)]
@@ -166,5 +169,15 @@ mod tests {
         assert_eq!(after("rehired", &[Some("1"), None, Some("2")]), (Presence::Listed, false));
         assert_eq!(after("ann", &[Some("1"), None, Some("1")]), (Presence::Listed, false), "restored");
         assert_eq!(after("ann", &[Some("1"), Some("2")]), (Presence::Listed, false), "a rebuilt directory");
+    }
+
+    #[test]
+    fn name_that_moves_between_two_refreshes_is_reused() {
+        let first = next(&Snapshot::default(), &["cn=a,dc=bank uid=ann entryUUID=1"], &["ann"]);
+        let second =
+            next(&first, &["cn=a,dc=bank uid=anne entryUUID=1", "cn=b,dc=bank uid=ann entryUUID=2"], &[]);
+
+        assert_eq!(second.accounts["ann"].presence, Presence::Reused);
+        assert_eq!(second.renamed(), [("ann", "anne")]);
     }
 }

@@ -196,13 +196,19 @@ impl Follower {
         };
 
         // The console's roles on another node may name further groups.
-        let mut groups = stored::read(&image).groups;
+        let Snapshot { mut groups, mut disabled_members, .. } = stored::read(&image);
         self.own_groups.retain(|name| groups.remove(name).is_some());
         self.own_groups.extend(state.snapshot.groups.keys().cloned());
-        groups.extend(state.snapshot.groups.clone());
+        groups.retain(|name, _| !state.snapshot.groups.contains_key(name));
+        disabled_members.retain(|user| {
+            groups.values().any(|group| group.members.contains(user) || group.doubtful.contains(user))
+        });
 
-        let changes =
-            stored::changes(&image, &Snapshot { groups, ..Snapshot::clone(&state.snapshot) }, read_ms);
+        groups.extend(state.snapshot.groups.clone());
+        disabled_members.extend(state.snapshot.disabled_members.iter().cloned());
+        let snapshot = Snapshot { groups, disabled_members, ..Snapshot::clone(&state.snapshot) };
+
+        let changes = stored::changes(&image, &snapshot, read_ms);
         self.differences = if changes.is_empty() { 0 } else { self.differences + 1 };
         let is_first = image.cluster().unfenced().all(|broker| broker.id >= config.node_id);
         if !is_first && self.differences < DIFFERENCES_MAX {

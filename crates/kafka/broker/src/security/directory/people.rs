@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_directory::Snapshot;
+use ottla_directory::{Presence, Snapshot};
 use ottla_security::{People, Person, Principal};
 
 /// `names` are the users of ACLs, quotas and passwords. Those that the cluster `reserves` are never spellings of another user, and
@@ -55,7 +55,11 @@ pub(super) fn join(
     for (former, present) in snapshot.renamed() {
         let Person { names, groups, doubtful_groups, .. } = person_named(&mut by_key, former).clone();
         let names = names.iter().filter(|name| !reserves(name)).map(|name| user(name));
-        person_named(&mut by_key, present).doubtful_groups.extend(names.chain(groups).chain(doubtful_groups));
+
+        // Groups may still list the former name for a moment. Once it is reused, they mean the new account.
+        let is_gone = snapshot.accounts.get(former).is_some_and(|account| account.presence == Presence::Gone);
+        let groups = groups.into_iter().chain(doubtful_groups).filter(|_| is_gone);
+        person_named(&mut by_key, present).doubtful_groups.extend(names.chain(groups));
     }
 
     for person in by_key.into_values() {
@@ -81,7 +85,7 @@ fn person_named<'a>(by_key: &'a mut BTreeMap<String, Person>, name: &str) -> &'a
 
 #[cfg(test)]
 mod tests {
-    use ottla_directory::{Account, Group, Presence};
+    use ottla_directory::{Account, Group};
 
     use super::*;
 
