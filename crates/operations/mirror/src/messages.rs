@@ -131,6 +131,9 @@ impl State {
     }
 }
 
+/// One [`Action::SyncAcls`] changes at most so many ACLs. Their audit events must fit into the same batch of the metadata log.
+pub const ACLS_PER_SYNC_MAX: usize = 2500;
+
 /// A request about a mirror. Each [`Action`] names the fields that it uses.
 #[derive(Clone, Debug, PartialEq, Message)]
 #[message(data, valid = "0", flexible = "none")]

@@ -260,7 +260,7 @@ async fn copy_acls(task: &LinkTask, source: &Source) -> Result<(), String> {
     let acls = rules.iter().filter(|rule| is_copied(rule)).map(|rule| rule.to_record(Uuid::ZERO)).collect();
     let request = MirrorRequest { acls, ..MirrorRequest::new(Action::SyncAcls, &task.name) };
     // One request writes a limited number of records.
-    for _ in 0..=request.acls.len() / 10_000 {
+    for _ in 0..=request.acls.len() / ottla_mirror::messages::ACLS_PER_SYNC_MAX {
         task.state.set_acl_notes(ask_controller(task, &request).await?.warnings);
     }
     Ok(())

@@ -35,6 +35,7 @@ pub(super) fn changes(image: &MetadataImage, mirror: &str, records: &[VersionedR
 
     let mut changes = Vec::new();
     let mut settings = BTreeMap::<_, Vec<_>>::new();
+    let mut partitions = BTreeMap::new();
     for record in records {
         match &record.record {
             MetadataRecord::AccessControlEntry(acl) => changes.push(of_acl(Create, acl)),
@@ -45,6 +46,9 @@ pub(super) fn changes(image: &MetadataImage, mirror: &str, records: &[VersionedR
             MetadataRecord::RemoveTopic(removed) => {
                 let topic = image.topics().topic(removed.topic_id);
                 changes.extend(topic.map(|topic| change(Delete, "TOPIC", &topic.name, String::new())));
+            }
+            MetadataRecord::Partition(added) if let Some(topic) = image.topics().topic(added.topic_id) => {
+                *partitions.entry(&topic.name).or_insert(0) += 1;
             }
             MetadataRecord::UserScramCredential(user) => {
                 changes.push(change(Update, "USER", &user.name, "a new password".to_owned()));
@@ -71,6 +75,11 @@ pub(super) fn changes(image: &MetadataImage, mirror: &str, records: &[VersionedR
             settings_text(TOPIC, settings.into_iter()),
         )
     };
+    changes.extend(
+        partitions
+            .into_iter()
+            .map(|(topic, count)| change(Update, "TOPIC", topic, format!("{count} more partitions"))),
+    );
     changes.extend(settings.into_iter().map(of_settings));
     changes
 }

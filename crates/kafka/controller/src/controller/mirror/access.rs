@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use ottla_mirror::messages::ACLS_PER_SYNC_MAX;
 use ottla_mirror::{Entry, Filter, Link, Phase, listed};
 use ottla_sasl::ScramMechanism;
 use ottla_security::{AccessRule, AclOperation, AddressRange, PatternType, Permission, ResourceType};
@@ -14,7 +15,7 @@ use ottla_wire::metadata::user_scram_credential::UserScramCredentialRecord;
 use super::{Change, refused};
 use crate::controller::Controller;
 use crate::controller::api::create_acls::check_host;
-use crate::controller::error::{ApiError, RECORDS_PER_REQUEST_MAX, check_size};
+use crate::controller::error::{ApiError, check_size};
 use crate::outcome::VersionedRecord;
 
 /// The creation or the removal of an ACL.
@@ -155,7 +156,7 @@ impl Controller {
         if !link.has_copied_acls() {
             change.set(Entry::acls_copied());
         }
-        change.records.truncate(RECORDS_PER_REQUEST_MAX);
+        change.records.truncate(ACLS_PER_SYNC_MAX);
         if !withheld.is_empty() {
             let cause = "these changes of ACLs are not copied, since they could lock the clients of promoted topics out";
             change.warn(&format!(
