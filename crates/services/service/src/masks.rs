@@ -12,8 +12,14 @@ const KEY: &str = "key";
 const DEAD_LETTERS: &str = "dead-letters";
 
 /// The headers of a dead letter that may quote its record.
-const CAUSE_HEADERS: [&[u8]; 2] =
-    [b"__connect.errors.exception.message", b"__connect.errors.exception.stacktrace"];
+const CAUSE_HEADERS: [&[u8]; 6] = [
+    b"__connect.errors.exception.message",
+    b"__connect.errors.exception.stacktrace",
+    b"__streams.errors.message",
+    b"__streams.errors.stacktrace",
+    b"kafka_dlt-exception-message",
+    b"kafka_dlt-exception-stacktrace",
+];
 
 /// The hidden fields of topics, such as `customers:email,card;pay-*:iban`. A `*` at the end stands for any text.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

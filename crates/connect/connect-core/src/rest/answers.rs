@@ -166,8 +166,12 @@ impl<'a> View<'a> {
         }
         if let Some(letters) = self.statuses.find(name).and_then(|known| known.letters.as_ref()) {
             let counts = letters.counts;
+            let failure = letters
+                .failure
+                .as_deref()
+                .map(|text| if self.has_hidden_fields(name) { HIDDEN_CAUSE } else { text });
             let retry = json!({
-                "running": letters.is_running, "failure": letters.failure, "written": counts.written,
+                "running": letters.is_running, "failure": failure, "written": counts.written,
                 "superseded": counts.superseded, "uncommitted": counts.uncommitted, "failed": counts.failed,
                 "unknown": counts.unknown,
             });
