@@ -80,7 +80,7 @@ function result({ isAllowed, host }) {
 /** @param {Decision} decision */
 function why({ acl, reason, through, isDoubtful }) {
   if (!acl) return reason;
-  return `${described(acl)}${through ? ` (through ${through})` : ""}${isDoubtful ? " (the user may be in this group)" : ""}`;
+  return `${described(acl)}${through ? ` (through ${through})` : ""}${isDoubtful ? " (it may mean this user)" : ""}`;
 }
 
 /** @type {import("./table.js").Column<Decision>[]} */
@@ -124,15 +124,13 @@ function permissions(user) {
   if (user.isSuperUser) return [...identity, h("p", null, "This super user may do everything, except change the audit log.")];
   if (user.isDisabled) return [...identity, h("p", { class: "bad" }, "The account is disabled, expired or deleted in the directory.")];
 
-  /** @type {Table<Permission>} */
-  const table = new Table(
-    [
-      { title: "Resource", cell: resourceOf, value: resourceOf },
-      { title: "Operations", cell: (row) => (row.isAll ? "All" : row.operations.map(spoken).join(", ")) },
-      ...DECISION,
-    ],
-    { id: (row) => JSON.stringify(row), find: resourceOf, label: "permissions", empty: "No ACL applies to this user." },
-  );
+  /** @type {import("./table.js").Column<Permission>[]} */
+  const columns = [
+    { title: "Resource", cell: resourceOf, value: resourceOf },
+    { title: "Operations", cell: (row) => (row.isAll ? "All" : row.operations.map(spoken).join(", ")) },
+    ...DECISION,
+  ];
+  const table = new Table(columns, { id: (row) => JSON.stringify(row), find: resourceOf, label: "permissions", empty: "No ACL applies to this user." });
   table.show(user.rows);
   return [...identity, table.element, h("p", { class: "hint" }, user.allowsWithoutAcls ? "Resources without ACLs are open to all users." : "Everything else is denied.")];
 }

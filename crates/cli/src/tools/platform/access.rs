@@ -247,6 +247,9 @@ fn why(decision: &Value) -> String {
     }
 
     let way = match text(&decision["through"]) {
+        _ if decision["isDoubtful"] == true && text(&acl["principal"]).starts_with("User:") => {
+            ", which may be another name of the user".to_owned()
+        }
         _ if decision["isDoubtful"] == true => ", which the user may be in".to_owned(),
         group if group.is_empty() => group,
         group => format!(", through {group}"),
