@@ -116,6 +116,7 @@ impl Flow {
             Some(door) if door == "mqtt" || door.starts_with("producer-mqtt-") => {
                 Some(Kind::Mqtt.id("MQTT devices"))
             }
+            Some("views") => self.views.get(producer.topic.as_str()).cloned().or_else(|| unnamed("SQL")),
             Some("rest-proxy") => Some(Kind::Producers.id("REST proxy")),
             Some("webhooks") => match self.webhooks.get(producer.topic.as_str()).map(Vec::as_slice) {
                 Some([only]) => Some(only.clone()),

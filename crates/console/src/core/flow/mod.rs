@@ -103,6 +103,8 @@ pub(crate) struct Flow {
     sinks: HashMap<String, VertexId>,
     /// The webhooks by their topics.
     webhooks: HashMap<String, Vec<VertexId>>,
+    /// The materialized views by their topics. All views of a node share one producer.
+    views: HashMap<String, VertexId>,
 }
 
 impl Flow {

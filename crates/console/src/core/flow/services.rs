@@ -60,6 +60,7 @@ impl Flow {
                 }
                 for topic in items(&query["sinkKafkaTopics"]) {
                     self.writes(&id, text(topic));
+                    self.views.insert(text(topic).to_owned(), id.clone());
                 }
             }
         }

@@ -111,6 +111,16 @@ fn clients_of_the_gateway_are_devices_and_webhooks() {
 }
 
 #[test]
+fn shared_producer_of_views_is_the_view_of_its_topic() {
+    let mut flow = flow();
+    flow.add_queries(&json!({"queries": [{"id": "MV_sums_1", "sinkKafkaTopics": ["sums"]}]}), true);
+
+    flow.add_producers(&[producer("ottla-gateway-views", "sums", 2)]);
+
+    assert_eq!(links(&flow), ["query:MV_sums_1 > topic:sums 2/s"]);
+}
+
+#[test]
 fn lag_is_unknown_without_an_end_or_a_commit() {
     let mut flow = flow();
     flow.add_group("a", &group("orders", &[(i64::MAX, Some(1)), (1, None)]), &[]);
