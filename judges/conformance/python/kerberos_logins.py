@@ -50,11 +50,11 @@ def story(work):
     def ottla(*words, user="admin", **more):
         return run(OTTLA, *words, "--bootstrap-server", "localhost:9092", "--command-config", f"{user}.properties", "--timeout", "60s", **more)
 
-    def kcat(principal, *words):
+    def kcat(principal, *words, port=9092):
         settings = {"security.protocol": "SASL_PLAINTEXT", "sasl.kerberos.principal": principal, "sasl.kerberos.keytab": keytabs[principal]}
         settings["sasl.kerberos.min.time.before.relogin"] = 5000
         cache = f"KRB5CCNAME={keytabs[principal]}.tickets"
-        return ["env", cache, "kcat", "-b", "localhost:9092", *(f"-X{key}={value}" for key, value in settings.items()), *words]
+        return ["env", cache, "kcat", "-b", f"localhost:{port}", *(f"-X{key}={value}" for key, value in settings.items()), *words]
 
     yield "Ottla and Apache Kafka form a cluster with Kafka's JAAS file and Kerberos"
     roles = ["broker,controller\nlisteners=SASL_PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093", "broker\nlisteners=SASL_PLAINTEXT://localhost:9094"]
@@ -69,6 +69,9 @@ def story(work):
     until(lambda: "id: 2" in ottla("broker-api-versions", status=None).stdout, "Apache Kafka's start", 90)
     ottla(*create)
     ottla("acls", "--add", "--allow-principal", "User:ann", "--allow-principal", "User:billing", "--operation", "All", "--topic", "orders")
+
+    # Apache Kafka's broker replays the ACLs a moment later, and librdkafka does not retry a denial.
+    until(lambda: "with 2 partitions" in run(*kcat("app/billing", "-L", "-t", "orders", port=9094), status=None).stdout, "the ACLs at Apache Kafka", 60)
 
     yield "Java's client, librdkafka and both followers go on over the end of their tickets"
     java_producer = [*java, "org.apache.kafka.tools.ConsoleProducer", "--bootstrap-server", "localhost:9092", "--command-config", "ann.properties"]
