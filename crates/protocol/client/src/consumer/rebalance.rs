@@ -203,6 +203,12 @@ impl Consumer {
         if let Err(error) = result {
             return self.rebalance_unanswered(error);
         }
+
+        // The heartbeats may have ended the generation, since any time can pass between two polls.
+        if group.membership.look(|membership| membership.generation().is_none()) {
+            return self.rebalance_failed(GroupFailure::Again, "JoinGroup");
+        }
+
         let cluster = self.client.metadata().cluster();
         group.assigned_by = Some(group.snapshot(&self.subscription, &cluster));
         let shares = if skip_assignment {

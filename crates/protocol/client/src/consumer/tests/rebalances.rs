@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::*;
+use crate::consumer::group::Rebalance;
 
 #[tokio::test(start_paused = true)]
 async fn rebalance_is_retried_after_errors() {
@@ -27,6 +28,23 @@ async fn unreadable_subscription_makes_leader_rejoin() {
     let error = consumer.poll(SECOND).await.unwrap_err();
     assert!(error.to_string().contains("the subscription of member member is malformed"), "{error}");
     assert_eq!(read(&mut consumer, 1).await, ["0:a"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn leader_that_is_removed_between_polls_rejoins() {
+    let broker = Broker::new(&[&["a"]]);
+    let mut consumer = broker.consumer(&GROUP);
+    consumer.subscribe([TOPIC]).await.unwrap();
+    while !matches!(consumer.group.as_ref().unwrap().rebalance, Rebalance::Leading { .. }) {
+        consumer.poll(Duration::ZERO).await.unwrap();
+        tokio::time::sleep(SECOND).await;
+    }
+
+    broker.fail(ApiKey::Heartbeat, &[ErrorCode::UnknownMemberId]);
+    tokio::time::sleep(4 * SECOND).await;
+
+    assert_eq!(read(&mut consumer, 1).await, ["0:a"]);
+    assert_eq!(broker.state.lock().joins, ["", "member", "", "member"]);
 }
 
 #[tokio::test(start_paused = true)]
