@@ -34,6 +34,11 @@ pub(crate) fn build_all() -> anyhow::Result<()> {
     shell::run(build_programs().args(["--tests", "--keep-going"]))
 }
 
+/// Checks that Ottla compiles by itself. A build of the workspace gives it the features that only tests enable.
+pub(crate) fn check_product() -> anyhow::Result<()> {
+    shell::run(shell::cargo().args(["check", "--locked", "--package", "ottla-cli"]))
+}
+
 /// With examples, cargo chooses the features of dependencies as for tests, and so shares their build.
 fn build_programs() -> Command {
     let mut cargo = linting_cargo();

@@ -84,6 +84,7 @@ const GATE: &[Step] = &[
     downloading("site", |_| site::run()),
     CLIPPY,
     local("test", test),
+    local("product", |_| programs::check_product()),
     local("sim", |_| sim::smoke()),
     // Before the next two, which would both download Kafka's jars.
     downloading("clients", |_| conformance::judge(For::Ci, &["--quick", "--gate", "--prepare"])),

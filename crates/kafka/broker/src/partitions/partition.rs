@@ -115,7 +115,6 @@ pub struct Append {
     pub now: Timestamp,
 }
 
-#[cfg(any(test, feature = "testing"))]
 impl Append {
     /// An append with `acks=all` and this origin.
     pub fn as_client(origin: AppendOrigin, now: Timestamp) -> Self {
