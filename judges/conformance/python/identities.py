@@ -26,6 +26,16 @@ REFRESH_SECONDS = 3
 KERBEROS = "com.sun.security.auth.module.Krb5LoginModule required"
 PLAIN = f"{MODULES}.plain.PlainLoginModule required"
 RECORD = '{"card": "4111", "amount": 5}\n'
+DIRECTORY = {
+    "ottla.ldap.urls": Domain.URL,
+    "ottla.ldap.starttls": "false",
+    "ottla.ldap.bind.dn": Domain.ADMINISTRATOR,
+    "ottla.ldap.bind.password": PASSWORD,
+    "ottla.ldap.user.base": Domain.BASE,
+    "ottla.ldap.group.base": Domain.BASE,
+    "ottla.ldap.user.attribute": "sAMAccountName",
+    "ottla.ldap.refresh.ms": str(REFRESH_SECONDS * 1000),
+}
 
 
 def settings(domain: Domain) -> dict[str, str]:
@@ -41,14 +51,7 @@ def settings(domain: Domain) -> dict[str, str]:
         "sasl.oauthbearer.expected.issuer": Keycloak.ISSUER,
         "sasl.oauthbearer.expected.audience": "ottla",
         "sasl.oauthbearer.sub.claim.name": "preferred_username",
-        "ottla.ldap.urls": Domain.URL,
-        "ottla.ldap.starttls": "false",
-        "ottla.ldap.bind.dn": Domain.ADMINISTRATOR,
-        "ottla.ldap.bind.password": PASSWORD,
-        "ottla.ldap.user.base": Domain.BASE,
-        "ottla.ldap.group.base": Domain.BASE,
-        "ottla.ldap.user.attribute": "sAMAccountName",
-        "ottla.ldap.refresh.ms": str(REFRESH_SECONDS * 1000),
+        **DIRECTORY,
         "ottla.console.oidc.issuer": Keycloak.ISSUER,
         "ottla.console.oidc.client.id": "ottla",
         "ottla.console.oidc.client.secret": PASSWORD,
@@ -200,21 +203,45 @@ def jobs(cluster: Cluster, domain: Domain, keycloak: Keycloak) -> Iterator[str]:
     assert "ERROR" not in (text := psql("ann", PASSWORD, "DROP MATERIALIZED VIEW payments.own, payments.handed, payments.shared, payments.by_token")), text
 
 
-def limits(cluster: Cluster) -> Iterator[str]:
-    def on_target(*words: str) -> str:
-        return str(run(cluster.binary, *words, "--bootstrap-server", "localhost:19092").stdout)
+def second_cluster(cluster: Cluster, domain: Domain) -> Iterator[str]:
+    def on_target(*words: str, status: int | None = 0) -> str:
+        return str(run(cluster.binary, *words, "--bootstrap-server", "localhost:19092", status=status).stdout)
 
     def has_limits() -> bool:
         return "payments.:77" in on_target("configs", "--describe", "--broker-defaults") and "producer_byte_rate" in on_target("configs", "--describe", "--user", "Group:payments")
 
+    def readers() -> list[str]:
+        checks = {user: on_target("access", "check", "notices", "--user", user, "--json", status=None) for user in ("ann", "married", "intern", "departed")}
+        return [user for user, check in checks.items() if json.loads(check)["isAllowed"]]
+
+    yield "an account and a group with denials are renamed, and a new account gets the name of a deleted one"
+    domain.add_users("maiden", "intern", "departed", has_password=False)
+    domain.add_group("interns", "intern")
+    cluster.tool("acls --add --operation Read --topic notices --allow-principal User:* --allow-principal User:departed --deny-principal User:maiden --deny-principal Group:interns")
+    time.sleep(REFRESH_SECONDS * 3)
+    domain.replace("maiden", "sAMAccountName", "married")
+    domain.ldap("ldapmodrdn", "-r", domain.dn("interns"), "CN=students")
+    domain.replace("students", "sAMAccountName", "students")
+    domain.ldap("ldapdelete", domain.dn("departed"))
+    until(lambda: "maiden (now married)" in cluster.tool("top", status=None) and "disabled" in cluster.tool("access show --user departed"), "the report", 60)
+    time.sleep(REFRESH_SECONDS * 2)
+    domain.add_users("departed", has_password=False)
+
     cluster.tool("backup backup")
+    overrides = DIRECTORY | {f"ottla.{name}.listener": "" for name in ("console", "registry", "connect", "sql", "query", "rest", "webhook", "mqtt")}
+    overrides |= {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS"}
     copies = {"mirror": ["mirror", "start", "old", "--from", "localhost:9092", "--from-config", "admin.properties"], "backup": ["restore", "backup"]}
     for kind, command in copies.items():
         yield f"a {kind} carries the limits and rates of a team to a second cluster"
-        closed = [f"--override=ottla.{name}.listener=" for name in ("console", "registry", "connect", "sql", "query", "rest", "webhook", "mqtt")]
-        target = serve([cluster.binary, "start", "--port", "19092", "--dir", f"from-{kind}", *closed], Path("target.log"), 19092)
-        on_target(*command, "--yes", "--without", "acls", "--timeout", "30s")
+        options = [f"--override={key}={value}" for key, value in overrides.items()]
+        target = serve([cluster.binary, "start", "--port", "19092", "--dir", f"from-{kind}", *options], Path("target.log"), 19092)
+        on_target(*command, "--yes", "--timeout", "30s")
         until(has_limits, "the limits", 90)
+
+        yield f"after a {kind}, the names in ACLs mean the same people on the second cluster"
+        until(lambda: readers() == ["ann"], "the denials of the former names", 60)
+        time.sleep(REFRESH_SECONDS * 3)
+        assert (found := readers()) == ["ann"], found
         stop(target)
 
 
@@ -366,7 +393,7 @@ def story(work: Path) -> Iterator[str]:
 
     yield from changed_names(cluster, domain)
     yield from jobs(cluster, domain, keycloak)
-    yield from limits(cluster)
+    yield from second_cluster(cluster, domain)
     yield from console(cluster, work)
     yield from reviews(cluster, domain)
 

@@ -25,6 +25,7 @@ use parking_lot::Mutex;
 pub use self::accounts::{Account, Presence};
 pub use self::groups::Group;
 use self::members::{MemberCache, MemberReader};
+pub use self::names::directory_name;
 use self::refusals::Refusals;
 use self::session::{Entry, Session};
 pub use self::snapshot::Snapshot;

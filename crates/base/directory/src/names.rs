@@ -46,6 +46,13 @@ pub(crate) fn dns_domain(dn: &str) -> String {
     labels.map(|(_, label)| label.to_lowercase()).collect::<Vec<_>>().join(".")
 }
 
+/// The name of the directory that has this DN: its DNS domain, or else the DN's last part.
+pub fn directory_name(dn: &str) -> String {
+    let last_part =
+        || parts(dn)?.pop().map(|(attribute, value)| format!("{attribute}={}", value.to_lowercase()));
+    Some(dns_domain(dn)).filter(|domain| !domain.is_empty()).or_else(last_part).unwrap_or_default()
+}
+
 /// A SID such as `S-1-5-21-1-2-3-513`. Its bytes are the revision, the number of parts, an authority of six bytes in big-endian order,
 /// and parts of four bytes in little-endian order.
 pub(crate) fn sid_text(bytes: &[u8]) -> Option<String> {
@@ -89,5 +96,12 @@ mod tests {
         assert_eq!(sid_text(&bytes).as_deref(), Some("S-1-5-32-544"));
         assert_eq!(sid_text(&bytes[..12]), None);
         assert!(is_sid("S-1-5-32-544") && !is_sid("S-1-team"));
+    }
+
+    #[test]
+    fn bases_of_one_directory_have_one_name() {
+        let names =
+            ["OU=Staff,DC=Bank,DC=example", "dc=bank,dc=example", "ou=people, O=Bank"].map(directory_name);
+        assert_eq!(names, ["bank.example", "bank.example", "o=bank"]);
     }
 }

@@ -27,16 +27,20 @@ pub enum SecurityTable {
     AuditIntents,
     /// The last known groups and accounts of the directory.
     Directory,
+    /// The accounts and groups that names meant on a cluster from which ACLs were copied.
+    CopiedBindings,
 }
 
 impl SecurityTable {
-    pub(crate) const ALL: [Self; 3] = [Self::AuditEvents, Self::AuditIntents, Self::Directory];
+    pub(crate) const ALL: [Self; 4] =
+        [Self::AuditEvents, Self::AuditIntents, Self::Directory, Self::CopiedBindings];
 
     const fn name(self) -> &'static str {
         match self {
             Self::AuditEvents => "audit-events",
             Self::AuditIntents => "audit-intents",
             Self::Directory => "directory",
+            Self::CopiedBindings => "copied-bindings",
         }
     }
 

@@ -6,7 +6,7 @@
 //! Where to start:
 //! - [`Links`] is what the metadata store: for each mirror its [`Settings`], and the [`Phase`] of each topic.
 //! - [`PartitionCopy`] decides what a leader asks the source, and when it stops for an operator.
-//! - [`topics`], [`offsets`] and [`rules`] decide what is copied beside the records.
+//! - [`topics`], [`offsets`] and [`rules`] decide what is copied beside the records. [`bindings`] accompany the ACLs.
 //! - [`messages`] has the requests of `ottla mirror`, and [`Overview`] merges the brokers' answers and says what keeps a
 //!   promotion waiting.
 //! - [`restore`] has the batches of `ottla restore`, whose mirror has no source.
@@ -14,6 +14,7 @@
 //!
 //! The crate does no IO and reads no clock. The controller writes the metadata, and `ottla_broker` talks to the source.
 
+pub mod bindings;
 mod commits;
 mod copy;
 mod link;

@@ -17,11 +17,12 @@
 //! - [`verify`] reads everything, and names what is damaged.
 //! - [`restore::Plan`] decides where each partition ends and which transactions count, and sends the batches. The cluster takes them
 //!   as those of a mirror, which `ottla restore` starts and promotes.
-//! - [`rules_of`] and [`schemas`] read what must agree between two clusters beside the topics. Mirrors use them, too.
+//! - [`rules_of`], [`bindings_of`] and [`schemas`] read what must agree between two clusters beside the topics. Mirrors use them, too.
 //!
 //! With keys, each object but `latest` is encrypted. No object is ever changed, except `latest`. Memory does not grow with the records or with the number of runs.
 
 mod backup;
+mod bindings;
 mod erasures;
 mod error;
 pub mod manifest;
@@ -35,6 +36,7 @@ mod testing;
 mod verify;
 
 pub use backup::Backup;
+pub use bindings::{bindings_of, store_bindings};
 pub use erasures::{orders_of, store_order};
 pub use error::BackupError;
 pub use manifest::Manifest;

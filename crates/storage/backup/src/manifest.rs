@@ -52,7 +52,7 @@ pub struct Manifest {
     pub losses: Vec<KafkaString>,
     /// What the run has left out.
     pub notes: Vec<KafkaString>,
-    /// The [rules](ottla_mirror::rules) for groups and prefixes. They are not part of the message.
+    /// The [rules](ottla_mirror::rules) for groups and prefixes, and the [bindings](ottla_mirror::bindings) of names. They are not part of the message.
     #[field(versions = "1+", ignorable)]
     pub rules: Vec<Pair>,
 }

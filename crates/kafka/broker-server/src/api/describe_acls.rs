@@ -6,6 +6,8 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use ottla_broker::Broker;
 use ottla_broker::request::RequestContext;
+use ottla_broker::security::describe_bindings;
+use ottla_mirror::bindings::Bindings;
 use ottla_security::AccessFilter;
 use ottla_wire::ErrorCode;
 use ottla_wire::api::describe_acls::{
@@ -37,6 +39,11 @@ pub(super) fn start(
 }
 
 fn describe(broker: &Broker, request: &DescribeAclsRequest) -> DescribeAclsResponse {
+    if Bindings::within(&request.unknown_tagged_fields).is_some() {
+        let unknown_tagged_fields = describe_bindings(broker).to_fields().unwrap_or_default();
+        return DescribeAclsResponse { unknown_tagged_fields, ..DescribeAclsResponse::default() };
+    }
+
     let filter = match AccessFilter::try_from(request) {
         Ok(filter) => filter,
         Err(error) => {

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ottla_backup::rules_of;
+use ottla_backup::{bindings_of, rules_of};
 use ottla_client::ClientError;
 use ottla_client::admin::QuotaEntity;
 use ottla_config::{Definition, Written};
@@ -23,6 +23,7 @@ use super::LinkTask;
 use super::source::{Source, selected_topics};
 use super::status::Work;
 use crate::broker::Broker;
+use crate::security::copy_bindings;
 
 const TOPICS_INTERVAL: Duration = Duration::from_secs(5);
 const CONFIGS_INTERVAL: Duration = Duration::from_secs(30);
@@ -257,6 +258,13 @@ async fn copy_acls(task: &LinkTask, source: &Source) -> Result<(), String> {
         return Ok(());
     }
     let Some(rules) = source.acls().await? else { return Ok(()) };
+
+    // The bindings come first, or else this cluster would bind the names of the ACLs by itself.
+    let failed =
+        |cause: String| format!("the ACLs are not copied, since the meaning of their names is not: {cause}");
+    let bindings = bindings_of(&source.admin).await.map_err(|error| failed(error.to_string()))?;
+    copy_bindings(&task.broker, &bindings, None).await.map_err(failed)?;
+
     let acls = rules.iter().filter(|rule| is_copied(rule)).map(|rule| rule.to_record(Uuid::ZERO)).collect();
     let request = MirrorRequest { acls, ..MirrorRequest::new(Action::SyncAcls, &task.name) };
     // One request writes a limited number of records.

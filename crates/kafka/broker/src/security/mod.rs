@@ -22,6 +22,7 @@ pub use access::{AUTHORIZER_CLASS, Access, AccessControl, is_super_user};
 pub use audit::{Audit, ChangeIntent, CommitStreaks, relay_forever};
 pub use certificates::Certificates;
 pub use delegation::answer_service;
+pub use directory::{copy_bindings, describe_bindings};
 pub use identities::Identities;
 pub use jwks::is_signed_by;
 pub use listener::{ListenerSecurity, SecurityError, probes_tls};

@@ -16,7 +16,7 @@ use ottla_wire::{ErrorCode, KafkaString, Uuid};
 use tokio::time::{Instant, sleep};
 
 use crate::manifest::{Committed, Config, EntityPart, Group, Manifest, Quota};
-use crate::{BackupError, OFFSETS_TOPIC, rules_of};
+use crate::{BackupError, OFFSETS_TOPIC, bindings_of, rules_of};
 
 /// How many topics or groups one request names.
 const NAMES_PER_REQUEST: usize = 500;
@@ -287,6 +287,13 @@ pub(super) async fn add_access(admin: &Admin, manifest: &mut Manifest) -> Result
     let (rules, error) = rules_of(admin).await;
     manifest.rules = rules.pairs();
     error.map_or(Ok(()), |error| refused("keys of groups or the rules for prefixes", error))?;
+    if !manifest.acls.is_empty() {
+        match bindings_of(admin).await {
+            Ok(bindings) => manifest.rules.extend(bindings.pairs),
+            Err(error) => refused("bindings of names to the directory", error)?,
+        }
+    }
+
     // They are only for a reminder after a restore.
     manifest.users =
         admin.describe_user_scram_credentials(&[]).await.unwrap_or_default().into_keys().collect();

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
 use futures_util::{StreamExt as _, stream};
-use ottla_backup::Manifest;
 use ottla_backup::manifest::Group;
 use ottla_backup::restore::Ends;
+use ottla_backup::{Manifest, store_bindings};
 use ottla_client::admin::QuotaEntity;
 use ottla_client::{Admin, ClientError, OffsetAndMetadata, TopicPartition};
+use ottla_mirror::bindings::Bindings;
 use ottla_mirror::offsets::positions_topic;
 use ottla_mirror::{count, listed};
 use ottla_record::Offset;
@@ -72,6 +73,13 @@ async fn commit(admin: &Admin, group: &Group, ends: &Ends) -> Result<(), ClientE
 
 /// Returns notes about what is left to do.
 pub(super) async fn restore_acls(admin: &Admin, manifest: &Manifest) -> anyhow::Result<Vec<String>> {
+    // The bindings come first, or else the brokers would bind the names of the ACLs by themselves.
+    let bindings = Bindings::among(&manifest.rules);
+    let has_bindings = bindings.pairs.is_empty()
+        || store_bindings(admin, &bindings)
+            .await
+            .context("cannot restore the ACLs; --without acls leaves them out")?;
+
     let mut notes = Vec::new();
     let (of_cluster, rules): (Vec<_>, Vec<_>) = manifest
         .acls
@@ -92,6 +100,13 @@ pub(super) async fn restore_acls(admin: &Admin, manifest: &Manifest) -> anyhow::
             return Ok(notes);
         }
         created.context("cannot restore the ACLs; --without acls leaves them out")?;
+    }
+    if !has_bindings {
+        notes.push(
+            "this cluster has not stored which accounts and groups of the directory the ACLs mean, so those that were renamed \
+             have lost their denials; add these with ottla acls"
+                .to_owned(),
+        );
     }
     if !of_cluster.is_empty() {
         let described = of_cluster.iter().map(|rule| {

@@ -15,6 +15,7 @@ use ottla_quorum::metadata::config::DynamicConfig;
 use ottla_security::{AccessRule, AccessRules, Permission, Principal};
 use tracing::{error, info, warn};
 
+use super::bindings::{self, Adoption};
 use super::{DirectoryState, NodeDirectory, people, stored};
 use crate::Broker;
 use crate::security::{AccessControl, tables};
@@ -36,6 +37,8 @@ struct Follower {
     has_warned: bool,
     /// The groups that this node has read, as long as the cluster stores them.
     own_groups: BTreeSet<String>,
+    /// The bindings of other clusters that the last snapshot has taken over.
+    adoption: Adoption,
 }
 
 impl NodeDirectory {
@@ -50,6 +53,7 @@ impl NodeDirectory {
             differences: 0,
             has_warned: false,
             own_groups: BTreeSet::new(),
+            adoption: Adoption::default(),
         };
         follower.apply(self, follower.last_known(self), true);
 
@@ -105,14 +109,15 @@ impl Follower {
         }
     }
 
-    fn refresh(&self, directory: &NodeDirectory) {
+    fn refresh(&mut self, directory: &NodeDirectory) {
         let known = self.last_known(directory);
         let now_ms = directory.clock.now_ms();
 
         // The library panics at some malformed answers.
         let read = catch_unwind(AssertUnwindSafe(|| self.read(directory, &known.snapshot, now_ms)));
         match read.unwrap_or_else(|_| Err("the directory has sent a malformed answer".to_owned())) {
-            Ok(snapshot) => {
+            Ok((snapshot, adoption)) => {
+                self.adoption = adoption;
                 log_news(&known, &snapshot);
                 self.apply(
                     directory,
@@ -134,7 +139,12 @@ impl Follower {
         }
     }
 
-    fn read(&self, directory: &NodeDirectory, known: &Snapshot, now_ms: i64) -> Result<Snapshot, String> {
+    fn read(
+        &self,
+        directory: &NodeDirectory,
+        known: &Snapshot,
+        now_ms: i64,
+    ) -> Result<(Snapshot, Adoption), String> {
         let rules = self.rules();
         let image = self.metadata.image();
         let mut users = cluster_names(directory, &rules, &image);
@@ -150,25 +160,29 @@ impl Follower {
         add_own_accounts(&mut before.accounts, known.accounts.iter().chain(&seen));
         before.strangers.extend(known.strangers.iter().cloned());
 
+        let named = group_names(directory, &rules);
+        let mut adoption = Adoption::begin(bindings::pending(&image), &directory.name(), &named, &mut before);
+
         // A deleted account stays disabled, until the cluster takes its name.
         before.accounts.retain(|name, _| !directory.local.reserves(name));
 
         let config = self.config.current();
         let keys = &config.keys.company;
         let read = directory.directory.read(
-            &group_names(directory, &rules),
+            &Vec::from_iter(named.iter().copied().chain(adoption.group_names())),
             &users,
             &before,
             &keys.identity_reused_names,
             now_ms,
         );
         let mut snapshot = read.map_err(|error| error.to_string())?;
+        adoption.finish(&named, &mut snapshot);
 
         // Only the provider knows the groups of its tokens.
         if keys.groups_claim.is_none() {
             report_idle_denials(&mut snapshot, &rules);
         }
-        Ok(snapshot)
+        Ok((snapshot, adoption))
     }
 
     /// With `is_stale`, the members of groups that the snapshot lacks cannot be found out.
@@ -177,9 +191,11 @@ impl Follower {
         let mut unread = group_names(directory, &rules);
         unread.retain(|name| is_stale && !state.snapshot.groups.contains_key(*name));
 
-        let names = cluster_names(directory, &rules, &self.metadata.image());
-        state.people =
-            Arc::new(people::join(&state.snapshot, &names, |name| directory.local.reserves(name), &unread));
+        let image = self.metadata.image();
+        let names = cluster_names(directory, &rules, &image);
+        let renamed = bindings::renamed(bindings::pending(&image), &state.snapshot);
+        let reserves = |name: &str| directory.local.reserves(name);
+        state.people = Arc::new(people::join(&state.snapshot, &renamed, &names, reserves, &unread));
         self.access.iter().for_each(|access| access.set_people(Arc::clone(&state.people)));
         let snapshot = Arc::clone(&state.snapshot);
         directory.state.store(Arc::new(state));
@@ -208,7 +224,8 @@ impl Follower {
         disabled_members.extend(state.snapshot.disabled_members.iter().cloned());
         let snapshot = Snapshot { groups, disabled_members, ..Snapshot::clone(&state.snapshot) };
 
-        let changes = stored::changes(&image, &snapshot, read_ms);
+        let mut changes = stored::changes(&image, &snapshot, read_ms);
+        changes.extend(self.adoption.changes());
         self.differences = if changes.is_empty() { 0 } else { self.differences + 1 };
         let is_first = image.cluster().unfenced().all(|broker| broker.id >= config.node_id);
         if !is_first && self.differences < DIFFERENCES_MAX {
@@ -243,7 +260,7 @@ fn add_own_accounts<'a>(
     }
 }
 
-/// A denial for a misspelt group protects nothing. Nor does one on a second cluster whose group has been renamed on the first.
+/// A denial for a misspelt group protects nothing.
 fn report_idle_denials(snapshot: &mut Snapshot, rules: &AccessRules) {
     let is_denial = |rule: &&AccessRule| rule.permission == Permission::Deny && !rule.is_namesake_exclusion();
     let denied = BTreeSet::from_iter(rules.iter().filter(is_denial).map(|rule| rule.principal.as_str()));

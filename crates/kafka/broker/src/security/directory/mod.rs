@@ -1,5 +1,6 @@
 //! The node's LDAP directory: its passwords, and the last known state of its groups and accounts.
 
+mod bindings;
 mod follower;
 mod people;
 mod stored;
@@ -19,6 +20,7 @@ use ottla_tls::TlsSettings;
 use parking_lot::Mutex;
 use tracing::warn;
 
+pub use self::bindings::{copy_bindings, describe_bindings};
 use super::listener::{SecurityError, SecurityProblem};
 use super::local_users::LocalUsers;
 
@@ -125,6 +127,13 @@ impl NodeDirectory {
             wake,
             woken: Mutex::new(Some(woken)),
         })))
+    }
+
+    /// The name by which another cluster knows that it uses the same directory.
+    fn name(&self) -> String {
+        ottla_directory::directory_name(
+            self.config.keys.company.ldap_user_base.as_deref().unwrap_or_default(),
+        )
     }
 
     pub(crate) fn state(&self) -> Arc<DirectoryState> {

@@ -7,9 +7,10 @@ use ottla_security::{People, Person, Principal};
 
 /// `names` are the users of ACLs, quotas and passwords. Those that the cluster `reserves` are never spellings of another user, and
 /// are not disabled with a namesake. They do have the groups that list them, since a directory may hold only the groups; those of a
-/// disabled namesake only deny.
+/// disabled namesake only deny. `renamed` has the former and present names that only other clusters have seen.
 pub(super) fn join(
     snapshot: &Snapshot,
+    renamed: &[(String, &str)],
     names: &BTreeSet<String>,
     reserves: impl Fn(&str) -> bool,
     unread_groups: &[&str],
@@ -52,7 +53,8 @@ pub(super) fn join(
     }
 
     // A new name must not lift a denial.
-    for (former, present) in snapshot.renamed() {
+    let renamed = renamed.iter().map(|(former, present)| (former.as_str(), *present));
+    for (former, present) in snapshot.renamed().into_iter().chain(renamed) {
         let Person { names, groups, doubtful_groups, .. } = person_named(&mut by_key, former).clone();
         let names = names.iter().filter(|name| !reserves(name)).map(|name| user(name));
 
@@ -101,6 +103,7 @@ mod tests {
         };
         join(
             &snapshot,
+            &[],
             &["ANN", "billing", "stranger"].map(str::to_owned).into(),
             |name| name == "billing",
             &[],
@@ -137,7 +140,7 @@ mod tests {
             ..Snapshot::default()
         };
 
-        let people = join(&snapshot, &names, |_| true, &[]);
+        let people = join(&snapshot, &[], &names, |_| true, &[]);
 
         let billing = people.get("User:billing").unwrap();
         assert!(!billing.is_disabled && billing.groups.is_empty());
@@ -154,8 +157,13 @@ mod tests {
         };
         let accounts = [account("ann", Presence::Gone), account("anne", Presence::Listed)].into();
 
-        let people =
-            join(&Snapshot { accounts, ..Snapshot::default() }, &["ANN".to_owned()].into(), |_| false, &[]);
+        let people = join(
+            &Snapshot { accounts, ..Snapshot::default() },
+            &[],
+            &["ANN".to_owned()].into(),
+            |_| false,
+            &[],
+        );
 
         let anne = people.get("User:anne").unwrap();
         assert_eq!(anne.names.join(" "), "User:anne");

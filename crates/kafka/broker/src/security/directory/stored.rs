@@ -27,6 +27,10 @@ pub(super) fn time_ms(image: &MetadataImage) -> Option<i64> {
     image.security_table(TABLE).get(TIME_KEY)?.parse().ok()
 }
 
+pub(super) fn has_group(image: &MetadataImage, name: &str) -> bool {
+    image.security_table(TABLE).contains_key(json!(["name", name]).to_string().as_str())
+}
+
 pub(super) fn read(image: &MetadataImage) -> Snapshot {
     let mut snapshot = Snapshot::default();
     for (key, value) in image.security_table(TABLE).iter().rev() {
