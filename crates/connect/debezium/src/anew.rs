@@ -132,9 +132,16 @@ impl AnewSettings {
         self.has_initial_chunks && self.is_on()
     }
 
-    /// Whether the connector takes new snapshots by itself when it has lost its position in the log.
+    /// Whether the connector may take a new snapshot of any table by itself.
     pub fn recovers(&self) -> bool {
         self.mode == AnewMode::Auto && !self.is_for_sinks
+    }
+
+    /// Whether a lost position starts new snapshots without `snapshot.mode=when_needed`.
+    ///
+    /// Only a pipeline exists for its copies alone. Consumers of another source may need each change, so its task fails.
+    pub fn survives_lost_position(&self) -> bool {
+        self.is_pipeline && self.recovers()
     }
 
     /// Whether sinks are told to repeat migrations. One that cannot do so requests a snapshot.

@@ -128,7 +128,7 @@ impl ServerFacts {
 
     /// Whether a loss starts new snapshots by itself. A wrong address must not replace the copies.
     pub(super) fn may_recover(&self, stored: &Position, settings: &Settings) -> bool {
-        settings.events.anew.recovers()
+        settings.events.anew.survives_lost_position()
             && super::proof::Proof::of(stored).is_none_or(|proof| proof.server == self.identity)
     }
 
@@ -291,6 +291,17 @@ mod tests {
         let settings = test_settings(Product::MariaDb, &[("snapshot.mode", "when_needed")]);
         let plan = server().plan(&settings, Some(&stored("bin.000001")));
         assert!(matches!(plan, Ok(Plan::Recover(_))), "{plan:?}");
+    }
+
+    #[test]
+    fn only_a_pipeline_survives_a_purged_file_by_default() {
+        let plan = |pipeline| {
+            let settings = [("ottla.snapshot.anew", "auto"), ("ottla.pipeline", pipeline)];
+            server().plan(&test_settings(Product::MariaDb, &settings), Some(&stored("bin.000001")))
+        };
+
+        assert!(plan("").unwrap_err().contains("set snapshot.mode=when_needed"));
+        assert!(matches!(plan("shop"), Ok(Plan::Recover(_))));
     }
 
     #[test]

@@ -179,7 +179,8 @@ impl PostgresSource {
         let batch = self.read(room).await;
         if let Phase::Streaming(streaming) = &self.phase
             && streaming.stream.proof == Proof::Failed
-            && (self.settings.snapshot == SnapshotMode::WhenNeeded || self.settings.events.anew.recovers())
+            && (self.settings.snapshot == SnapshotMode::WhenNeeded
+                || self.settings.events.anew.survives_lost_position())
         {
             let stored = streaming.stream.position().clone();
             let start = Position {

@@ -151,7 +151,7 @@ impl ServerFacts {
         self.check_server(settings)?;
         let loss = loss.or_else(|| self.loss(settings, stored?));
         // A wrong address must not replace the copies.
-        let recovers = settings.events.anew.recovers()
+        let recovers = settings.events.anew.survives_lost_position()
             && stored.and_then(|stored| stored.system.as_deref()).is_none_or(|system| system == self.system);
         if let Some(loss) = &loss
             && !is_new
@@ -371,6 +371,17 @@ mod tests {
         stops(&ServerFacts { slot: slot(6), ..server() }, Some(&stored(5)), "goes on only at 0/6");
         let other = ServerFacts { slot: slot(5), system: "8".to_owned(), ..server() };
         stops(&other, Some(&stored(5)), "another database cluster");
+    }
+
+    #[test]
+    fn only_a_pipeline_survives_a_lost_slot_by_default() {
+        let plan = |pipeline| {
+            let settings = test_settings(&[("ottla.snapshot.anew", "auto"), ("ottla.pipeline", pipeline)]);
+            server().plan(&settings, Some(&stored(5)), None)
+        };
+
+        assert!(plan("").unwrap_err().contains("set snapshot.mode=when_needed"));
+        assert!(plan("shop").unwrap().has_snapshot);
     }
 
     #[test]
