@@ -1,5 +1,6 @@
 // Creates elements of the page. Text from users always stays text: no function takes HTML.
 
+import { ApiError } from "./api.js";
 import { clock } from "./format.js";
 
 /** @typedef {Node | string | number | null | undefined | false} Child */
@@ -107,15 +108,22 @@ export class Part extends HTMLElement {
   start() {}
 
   /**
-   * Repeats some work, but not while the page is hidden.
+   * Repeats some work, but not while the page is hidden. It ends at a denial, since each repetition would add one to the audit log.
    * @param {number} milliseconds
    * @param {() => Promise<void>} work
    */
   async every(milliseconds, work) {
     const { signal } = this.leaving;
-    while (!signal.aborted) {
+    let isDenied = false;
+    const watched = () =>
+      work().catch((error) => {
+        isDenied = error instanceof ApiError && error.status === 403;
+        throw error;
+      });
+
+    while (!signal.aborted && !isDenied) {
       const begin = Date.now();
-      if (!document.hidden) await this.attempt(work);
+      if (!document.hidden) await this.attempt(watched);
       // Polls a slow cluster less often: requests take at most a tenth of the time.
       const pause = Math.max(milliseconds, 10 * (Date.now() - begin));
       await rest(pause);

@@ -1,6 +1,6 @@
 // The first page: an overview of the cluster.
 
-import { ApiError, get, session } from "./api.js";
+import { get, session } from "./api.js";
 import { chart } from "./chart.js";
 import { concern, fact, failure, fill, h, heading, Part, place, refresh, select } from "./dom.js";
 import { bytes, duration, number, rate } from "./format.js";
@@ -31,21 +31,20 @@ export class OverviewPage extends Part {
     const nodes = nodeTable();
     const disks = diskTable();
     const busiest = busyTable();
+    let mayDescribeCluster = false;
     const draw = async () => {
       const query = { period: period.value };
       refresh(traffic, trafficCharts(await get(["traffic"], query, this.leaving.signal)));
       if (session.hasNode) await drawNode();
     };
     const drawNode = async () => {
-      let known;
-      try {
-        known = await get(["history"], { period: period.value }, this.leaving.signal);
-      } catch (error) {
-        // Users without the right see no graphs.
-        if (!(error instanceof ApiError && error.status === 403)) throw error;
-        fill(graphs, h("p", { class: "hint" }, error.message));
+      // The audit log would show a refused request as a denial of the user.
+      if (!mayDescribeCluster) {
+        fill(graphs, h("p", { class: "hint" }, "The node's graphs need the operation Describe on the cluster."));
         return;
       }
+
+      const known = await get(["history"], { period: period.value }, this.leaving.signal);
       refresh(
         graphs,
         chart(
@@ -110,6 +109,7 @@ export class OverviewPage extends Part {
       if (Date.now() - answered > 20000) wait();
       const seen = await look();
       const { concerns, failures } = seen;
+      mayDescribeCluster = seen.mayDescribeCluster;
       const isHealthy = concerns.length === 0 && failures.length === 0;
       refresh(
         state,

@@ -95,10 +95,14 @@ export class TopicUse extends Part {
 
   /** @param {HTMLElement} shown */
   async showSchemas(shown) {
+    // The list has only what the user may read. A request for another subject would be a denial in the audit log.
+    const { subjects } = await get(["schemas"], {}, this.leaving.signal).catch(() => ({ subjects: [] }));
+
     const links = [];
     for (const part of ["key", "value"]) {
       const subject = `${this.topic}-${part}`;
-      // Most topics have no schema for the key.
+      if (!subjects.includes(subject)) continue;
+
       const latest = await get(["schemas", subject, "latest"]).catch(() => null);
       if (latest) links.push(h("a", { href: place(["schemas", subject]) }, `${subject}, version ${latest.version}`), " ");
     }

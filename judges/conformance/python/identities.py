@@ -255,7 +255,8 @@ def console(cluster: Cluster, work: Path) -> Iterator[str]:
     browser.write("username", "auditor")
     browser.write("password", f"{PASSWORD}\n")
     browser.see("Sign out")
-    for page, text in [("topics", "payments.orders"), ("topics/payments.orders", "4111"), ("access", "Group:payments"), ("teams", "payments (yours)"), ("audit", "CreateAcls")]:
+    browser.see("graphs need the operation Describe on the cluster")
+    for page, text in [("topics", "payments.orders"), ("topics/payments.orders", "4111"), ("topics/payments.orders/use", "Groups that read it"), ("access", "Group:payments"), ("teams", "payments (yours)"), ("audit", "CreateAcls")]:
         browser.ask("/url", {"url": f"https://localhost:8080/#/{page}"})
         browser.see(text)
 

@@ -20,7 +20,8 @@ const BUSIEST: usize = 5;
 const SQL_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) async fn show(context: &Context) -> Answer {
-    let view = context.access.view().await?;
+    let (view, may_describe) = tokio::join!(context.access.view(), context.access.may_describe_cluster());
+    let view = view?;
     let mut groups = context.access.groups().await;
     // A request would start a worker that was never used.
     if groups.has_worker {
@@ -31,6 +32,8 @@ pub(super) async fn show(context: &Context) -> Answer {
         groups.concerns.extend(query_concerns(context).await);
     }
     let mut overview = describe(&view, &groups, now_ms());
+    // Without an answer the page requests the node's graphs, and shows why that fails.
+    overview["mayDescribeCluster"] = may_describe.unwrap_or(true).into();
     let history = context.access.history().await.lock();
     overview["busiest"] = busiest(&view, |topic| context.access.visibility.rate(&history, topic));
     Ok(reply(&overview))

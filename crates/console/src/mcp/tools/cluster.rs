@@ -18,6 +18,9 @@ async fn health(Call { visit, .. }: Call<'_>) -> Result<Answer, ApiError> {
     let access = &visit.context.access;
     tokio::join!(access.forget_view(), access.look_at_groups());
     let mut overview = visit.get(&["overview"], &[]).await?;
+    if let Some(fields) = overview.as_object_mut() {
+        fields.shift_remove("mayDescribeCluster");
+    }
     overview["concerns"] = rows(&overview["concerns"]).iter().map(concern).collect();
     overview["now"] = time_text(now_ms()).into();
     Ok(Answer::new(overview).with_remedy("list_topics, list_groups and list_connectors show more"))
