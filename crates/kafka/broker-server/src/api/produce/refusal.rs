@@ -2,7 +2,7 @@
 
 use ottla_broker::security::Access;
 use ottla_log::validate::CorruptBatch;
-use ottla_record::Batches;
+use ottla_record::{BatchError, Batches, LOG_OVERHEAD, Magic};
 use ottla_security::AclOperation;
 use ottla_wire::{ErrorCode, KafkaString};
 
@@ -40,7 +40,7 @@ fn invalid_transaction(request: &Request, body: &[u8]) -> Option<Refusal> {
     for records in request.partitions.iter().filter_map(|partition| partition.records.clone()) {
         let batch = match Batches::new(&body[records]).next() {
             Some(Ok(batch)) if batch.attributes.is_transactional() => batch,
-            Some(Err(error)) if producer.is_none() && !error.is_truncated() => {
+            Some(Err(error)) if producer.is_none() && is_unreadable(&error.cause) => {
                 let message = CorruptBatch::from(error.cause).to_string();
                 return Some(Refusal { error: ErrorCode::CorruptMessage, message: Some(message.into()) });
             }
@@ -55,4 +55,14 @@ fn invalid_transaction(request: &Request, body: &[u8]) -> Option<Refusal> {
         }
     }
     None
+}
+
+/// Kafka reads a batch of any format that is as long as the shortest message. It finds that the batch is too short for its own format
+/// only when it appends it.
+fn is_unreadable(error: &BatchError) -> bool {
+    match *error {
+        BatchError::Truncated { .. } => false,
+        BatchError::LengthTooSmall { length, .. } => length < (Magic::V0.overhead() - LOG_OVERHEAD) as i32,
+        BatchError::UnknownMagic(_) | BatchError::LegacyMagic(_) => true,
+    }
 }

@@ -174,6 +174,25 @@ async fn invalid_batches_have_kafkas_error_codes() {
 }
 
 #[tokio::test]
+async fn batch_that_is_too_short_for_its_format_fails_alone() {
+    let rig = Rig::new();
+    rig.create_topic(2);
+    let errors = async |length: i32| {
+        let mut short = batch(1).to_vec();
+        short[8..12].copy_from_slice(&length.to_be_bytes());
+        let short = Bytes::from(short);
+        let response = produce(&rig, 4, request(1, &[(0, short.clone()), (1, batch(1)), (7, short)])).await;
+        response.responses[0].partition_responses.iter().map(error).collect::<Vec<_>>()
+    };
+
+    assert_eq!(errors(13).await, [ErrorCode::CorruptMessage; 3]);
+    assert_eq!(
+        errors(30).await,
+        [ErrorCode::CorruptMessage, ErrorCode::None, ErrorCode::UnknownTopicOrPartition]
+    );
+}
+
+#[tokio::test]
 async fn null_batch_is_refused() {
     let rig = Rig::new();
     rig.create_topic(1);
