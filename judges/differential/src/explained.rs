@@ -157,6 +157,14 @@ const FROM_BOTH: &[Explained] = &[
         why: "Apache Kafka never answers a request with null records",
     },
     Explained {
+        script: ALTERED,
+        api: "Produce",
+        path: "",
+        kafka: "silence",
+        ottla: "{\"responses\":[{*\"errorCode\":87,*",
+        why: "Apache Kafka never answers a request with null records",
+    },
+    Explained {
         script: "invalid batches",
         api: "Produce",
         path: "/responses/*/partitionResponses/*/errorCode",
