@@ -10,7 +10,8 @@ import { Table } from "./table.js";
 /** @typedef {"producers" | "replication" | "consumers" | "disks" | "store" | "requests"} ItemName */
 /** @typedef {{name: string, produced: number, consumed: number, dollars: number} & Record<ItemName, Item>} Topic */
 /** @typedef {{id: string | null, produced: number, consumed: number, crossing: number, dollars: number}} Client */
-/** @typedef {{name: string, advice: string, dollars: number, topics: string[]}} Saving */
+/** @typedef {{topic: string, reason: string}} Objection */
+/** @typedef {{name: string, advice: string, dollars: number, topics: string[], bytes?: number, against?: Objection[]}} Saving */
 /**
  * @typedef {object} Bill
  * @property {number} seconds
@@ -126,6 +127,15 @@ function numeric(title, value, text) {
   return { title, cell: (row) => text(value(row)), value, isNumber: true };
 }
 
+/** @param {Saving} saving */
+function adviceOf({ topics, advice, bytes: saved, against = [] }) {
+  const lines = topics.length ? [saved ? `${advice} ${flow(saved)} would no longer cross between zones.` : advice] : ["It would not pay."];
+  lines.push(...against.slice(0, NAMED).map(({ topic, reason }) => `Not advised for ${topic}: ${reason}`));
+  if (against.length > NAMED) lines.push(`It is not advised for ${against.length - NAMED} more topics; the page of each has the reason.`);
+
+  return h("div", null, lines.map((line) => h("div", null, line)));
+}
+
 /** @returns {Table<Saving>} */
 function savingTable() {
   const named = (/** @type {string[]} */ topics) =>
@@ -135,7 +145,7 @@ function savingTable() {
     { title: "Change", cell: ({ name }) => name },
     numeric("Saves", (saving) => saving.dollars, dollars),
     { title: "Topics", cell: ({ topics }) => named(topics) || "–" },
-    { title: "How", cell: ({ topics, advice }) => (topics.length ? advice : "It would not pay.") },
+    { title: "How", cell: adviceOf },
   ];
   return new Table(columns, { label: "savings" });
 }

@@ -101,17 +101,30 @@ impl Costs {
                 "crossing": client.crossing, "dollars": client.dollars,
             })
         };
-        let saving = |Saving { remedy, dollars, topics }: &Saving| json!({"name": remedy.name(), "advice": remedy.advice(), "dollars": dollars, "topics": topics});
         json!({
             "seconds": bill.seconds,
             "prices": prices.all().map(|(name, price)| (name.to_owned(), json!(price))).collect::<Map<_, _>>(),
             "total": topic_to_json(&bill.total),
-            "savings": bill.savings.iter().map(saving).collect::<Vec<_>>(),
+            "savings": bill.savings.iter().map(saving_to_json).collect::<Vec<_>>(),
             "topics": bill.topics.iter().map(topic_to_json).collect::<Vec<_>>(),
             "clients": bill.clients.iter().map(client).collect::<Vec<_>>(),
             "notes": bill.notes,
         })
     }
+}
+
+fn saving_to_json(saving: &Saving) -> Value {
+    let Saving { remedy, dollars, topics, store } = saving;
+    let mut value =
+        json!({"name": remedy.name(), "advice": saving.advice(), "dollars": dollars, "topics": topics});
+
+    if let Some(store) = store {
+        let against = store.against.iter().map(|(topic, reason)| json!({"topic": topic, "reason": reason}));
+        value["bytes"] = json!(store.bytes);
+        value["added_latency_ms"] = json!(store.added_latency_ms);
+        value["against"] = against.collect();
+    }
+    value
 }
 
 fn topic_to_json(bill: &TopicBill) -> Value {

@@ -8,12 +8,14 @@ use std::time::Duration;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use ottla_config::Endpoint;
 use ottla_controller::Via;
+use ottla_cost::ProducerProfile;
 use ottla_log::validate::BatchSample;
 use ottla_quorum::{AuditOrigin, ClientOrigin, hosts};
 use ottla_security::{AuditEvent, AuditKind, Caller, Principal, ServiceResource};
 use ottla_wire::KafkaString;
 use ottla_wire::api::{ApiKey, Listener};
 use ottla_zones::{ClientZone, Reference};
+use parking_lot::Mutex;
 
 use crate::broker::Broker;
 use crate::metrics::RequestType;
@@ -94,6 +96,10 @@ pub struct Connection {
     pub batch_sample: BatchSample,
     /// Its produce requests that go through the queue of this broker as an entry.
     pub queued: OnceLock<Arc<QueuedRequests>>,
+    /// Whether it has sent a produce request before it had the response to the last one.
+    pub has_pipelined: AtomicBool,
+    /// Predicts for `ottla cost` how its batches would fare with the store between zones.
+    pub producer: Mutex<ProducerProfile>,
     /// See [`RequestContext::is_far`].
     is_far: OnceLock<Option<bool>>,
 }
@@ -122,6 +128,8 @@ impl Connection {
             share: OnceLock::new(),
             batch_sample: BatchSample::default(),
             queued: OnceLock::new(),
+            has_pipelined: AtomicBool::new(false),
+            producer: Mutex::default(),
             is_far: OnceLock::new(),
         }
     }

@@ -298,7 +298,7 @@ fn notes(cluster: &Cluster, topics: &[TopicBill], total: &TopicBill, clients: &[
     };
     notes.extend(topics.iter().filter(goes_directly).take(5).map(|bill| {
         format!(
-            "{} has ottla.cross.zone=store, but only {:.0} % of it went through the store. The key is new, its brokers are quiet, or its producers need a higher linger.ms and batch.size.",
+            "{} has ottla.cross.zone=store, but only {:.0} % of it went through the store. The key is new, its brokers are quiet, or the store would throttle its producers, which the metric ottla_cross_zone_stalled_bytes names. If that stays so, the mode does not pay for this topic.",
             bill.topic.name,
             100.0 * share(bill.counts.carried, bill.counts.produced.all)
         )
@@ -309,7 +309,7 @@ fn notes(cluster: &Cluster, topics: &[TopicBill], total: &TopicBill, clients: &[
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{ClientReport, Flow};
+    use crate::{ClientReport, Flow, StoreProspect};
 
     /// Three brokers in three zones take so many bytes a second in batches of 16 KiB, keep them for a week, and have three groups.
     fn cluster(rate: f64) -> Cluster {
@@ -383,6 +383,45 @@ mod tests {
             let bill = Bill::new(&cluster(rate), prices.parse().unwrap(), None);
             assert!(savings(&bill).contains(&(Remedy::Store, 0.0)), "{:?}", bill.savings);
         }
+    }
+
+    fn store_prospect(cluster: &Cluster) -> StoreProspect {
+        let bill = Bill::new(cluster, Prices::default(), None);
+        bill.savings.into_iter().find_map(|saving| saving.store).unwrap()
+    }
+
+    fn change_producers(cluster: &mut Cluster, change: impl Fn(&mut Counts)) {
+        cluster.reports.values_mut().for_each(|report| change(&mut report.topics[0].clients[0].counts));
+    }
+
+    #[test]
+    fn store_saves_only_the_bytes_of_producers_that_can_wait() {
+        let mut cluster = cluster(1e8);
+        let megabytes = |cluster: &Cluster| (store_prospect(cluster).bytes / 1e6).round();
+        assert_eq!((megabytes(&cluster), store_prospect(&cluster).added_latency_ms), (464.0, 285.0));
+
+        change_producers(&mut cluster, |counts| {
+            counts.throttled = counts.produced.all / 2.0;
+            counts.spared_batches = counts.batches / 2.0;
+        });
+        assert_eq!(megabytes(&cluster), 332.0);
+    }
+
+    #[test]
+    fn advice_against_the_store_has_its_reason() {
+        let reason = |rate, change: fn(&mut Counts)| {
+            let mut cluster = cluster(rate);
+            change_producers(&mut cluster, change);
+            let StoreProspect { bytes, mut against, .. } = store_prospect(&cluster);
+            assert_eq!((bytes, against.len()), (0.0, 1));
+            against.remove(0).1
+        };
+
+        let throttled = reason(1e8, |counts| counts.throttled = counts.produced.all);
+        assert!(throttled.starts_with("100 % of its bytes") && throttled.contains("\"shop\""), "{throttled}");
+        assert!(reason(1e8, |counts| counts.batches = counts.produced.all / 150.0).contains("150 bytes"));
+        assert!(reason(1e6, |_| {}).contains("400 kB/s"));
+        assert!(reason(1.3e6, |_| {}).starts_with("The requests"));
     }
 
     #[test]

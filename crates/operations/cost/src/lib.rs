@@ -8,11 +8,15 @@
 mod bill;
 mod meter;
 mod prices;
+mod producer;
 mod report;
 mod savings;
+mod store_saving;
 
 pub use bill::{Bill, ClientBill, Cluster, Item, StoredTopic, TopicBill};
 pub use meter::{Meter, Period, RequestMeter};
 pub use prices::Prices;
-pub use report::{ClientReport, CostReport, Counts, Flow, Requests, TopicReport};
+pub use producer::{ProducerProfile, Prospect, Sender, SentBatch};
+pub use report::{ClientReport, CostReport, Counts, Flow, Requests, TopicReport, ZoneSettings};
 pub use savings::{Remedy, Saving};
+pub use store_saving::{StoreProspect, round_trip_ms};

@@ -8,9 +8,12 @@ use ottla_wire::{KafkaString, Message, Struct};
 /// The tag of the field, far above Kafka's own: "cost".
 const TAG: u32 = 0x636f_7374;
 
+/// The tag of version 1, which earlier releases do not know. A request has both fields, and its response the newest that it has asked for.
+const TAG_OF_VERSION_1: u32 = TAG + 1;
+
 /// The report of one broker.
 #[derive(Clone, Debug, PartialEq, Message)]
-#[message(data, valid = "0", flexible = "none")]
+#[message(data, valid = "0-1", flexible = "none")]
 pub struct CostReport {
     /// Whether it is for the last minute, and not for the last day.
     pub is_of_minute: bool,
@@ -26,6 +29,23 @@ pub struct CostReport {
     pub store_failure: KafkaString,
     /// The topics of which it has a replica, or has counted traffic.
     pub topics: Vec<TopicReport>,
+    /// Its settings for `ottla.cross.zone=store`.
+    #[field(versions = "1+", ignorable)]
+    pub zones: ZoneSettings,
+}
+
+/// The keys that begin with `ottla.cross.zone.`, with their defaults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Struct)]
+pub struct ZoneSettings {
+    /// `interval.ms`.
+    #[field(default = 250)]
+    pub interval_ms: i32,
+    /// `buffer.bytes`.
+    #[field(default = 4194304)]
+    pub buffer_bytes: i32,
+    /// `direct.bytes`.
+    #[field(default = 100000)]
+    pub direct_bytes: i32,
 }
 
 /// A topic on one broker.
@@ -70,6 +90,12 @@ pub struct Counts {
     pub uncompressed: f64,
     /// The produced bytes that have gone through the store.
     pub carried: f64,
+    /// The produced bytes that would keep the direct route with the store, since it would throttle their producer.
+    #[field(versions = "1+", ignorable)]
+    pub throttled: f64,
+    /// The batches that the store would not carry: those of these bytes, and those whose records would join other batches.
+    #[field(versions = "1+", ignorable)]
+    pub spared_batches: f64,
 }
 
 /// Bytes between clients and a broker.
@@ -112,7 +138,7 @@ macro_rules! amounts {
 }
 
 amounts! {
-    Counts { produced, consumed, batches, uncompressed, carried }
+    Counts { produced, consumed, batches, uncompressed, carried, throttled, spared_batches }
     Flow { all, far, unplaced }
     Requests { puts, gets }
 }
@@ -141,15 +167,55 @@ impl Flow {
 }
 
 impl CostReport {
-    /// Adds this report to the tagged fields of a message.
+    /// Adds this report to the tagged fields of a request.
     pub fn add_to(&self, fields: &mut UnknownTaggedFields) {
-        if let Ok(bytes) = self.to_bytes(0) {
-            fields.insert(TAG, bytes);
+        self.insert(fields, TAG, 0);
+        self.insert(fields, TAG_OF_VERSION_1, 1);
+    }
+
+    /// Adds it to those of the response to a request with the fields `asked`.
+    pub fn add_as_answer(&self, asked: &UnknownTaggedFields, fields: &mut UnknownTaggedFields) {
+        match asked.get(TAG_OF_VERSION_1) {
+            Some(_) => self.insert(fields, TAG_OF_VERSION_1, 1),
+            None => self.insert(fields, TAG, 0),
+        }
+    }
+
+    fn insert(&self, fields: &mut UnknownTaggedFields, tag: u32, version: i16) {
+        if let Ok(bytes) = self.to_bytes(version) {
+            fields.insert(tag, bytes);
         }
     }
 
     /// The report in the tagged fields of a message, if they have one that can be read.
     pub fn within(fields: &UnknownTaggedFields) -> Option<Self> {
-        fields.carried(TAG)?.ok()
+        match fields.get(TAG_OF_VERSION_1) {
+            Some(bytes) => Self::decode_prefix(&mut bytes.clone(), 1).ok(),
+            None => fields.carried(TAG)?.ok(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn earlier_release_gets_the_version_that_it_knows() {
+        let counts = Counts { batches: 3.0, throttled: 2.0, ..Counts::default() };
+        let topic =
+            TopicReport { clients: vec![ClientReport { id: None, counts }], ..TopicReport::default() };
+        let report = CostReport { topics: vec![topic], ..CostReport::default() };
+        let answered = |asked: &UnknownTaggedFields| {
+            let mut fields = UnknownTaggedFields::default();
+            report.add_as_answer(asked, &mut fields);
+            (fields.get(TAG).is_some(), CostReport::within(&fields).unwrap().topics[0].clients[0].counts)
+        };
+
+        let mut asked = UnknownTaggedFields::carrying(TAG, &CostReport::default()).unwrap();
+        assert_eq!(answered(&asked), (true, Counts { throttled: 0.0, ..counts }));
+
+        CostReport::default().add_to(&mut asked);
+        assert_eq!(answered(&asked), (false, counts));
     }
 }

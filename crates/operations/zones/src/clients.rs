@@ -16,8 +16,8 @@ pub struct ClientRacks(Vec<(IpNet, String)>);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClientZone<'a> {
     name: &'a str,
-    /// Whether metadata name entries for it. Otherwise only its fetches are led to a replica in its zone.
-    pub takes_entries: bool,
+    /// Whether the zone is named in its id. Otherwise it follows from its address.
+    pub is_in_id: bool,
 }
 
 impl FromStr for ClientRacks {
@@ -45,12 +45,13 @@ impl ClientRacks {
         address: IpAddr,
         racks: impl Iterator<Item = &'r str>,
     ) -> Option<ClientZone<'a>> {
+        let named = named_in(client_id, racks);
+
         // Tools should show true leaders, and some of ours must read from the very broker that they ask.
-        let name = named_in(client_id, racks)
+        let name = named
             .or_else(|| self.rack_of(address).filter(|_| !client_id.starts_with("ottla")))
             .filter(|_| !client_id.contains("admin"))?;
-        // Members of share groups can only read from true leaders.
-        Some(ClientZone { name, takes_entries: !client_id.contains("consumer") })
+        Some(ClientZone { name, is_in_id: named.is_some() })
     }
 
     /// Whether any client, also a tool, runs outside the rack `own`. `None` if that is unknown.
@@ -91,13 +92,13 @@ fn named_in<'a, 'r>(client_id: &'a str, racks: impl Iterator<Item = &'r str>) ->
 
 impl ClientZone<'_> {
     /// Whether a rack is in it.
-    pub fn has(&self, rack: &str) -> bool {
+    fn has(&self, rack: &str) -> bool {
         self.name == rack
     }
 
     /// The broker that the client takes for the leader of a partition. `rack_of` has none for a broker that cannot be an entry.
     pub fn entry<'r>(&self, leader: i32, in_sync: &[i32], rack_of: impl Fn(i32) -> Option<&'r str>) -> i32 {
-        if !self.takes_entries || rack_of(leader).is_none_or(|rack| self.has(rack)) {
+        if rack_of(leader).is_none_or(|rack| self.has(rack)) {
             return leader;
         }
         in_sync
@@ -140,9 +141,9 @@ mod tests {
     }
 
     #[test]
-    fn consumers_and_tools_see_true_leaders() {
-        let ids = ["consumer-jobs-1", "adminclient-1", "ottla-mirror"];
-        assert_eq!(ids.map(|id| entry(id, "10.2.0.1")), [Some(1), None, None]);
+    fn only_tools_see_true_leaders() {
+        let ids = ["consumer-jobs-1", "consumer-loans-producer", "adminclient-1", "ottla-mirror"];
+        assert_eq!(ids.map(|id| entry(id, "10.2.0.1")), [Some(2), Some(2), None, None]);
     }
 
     #[test]

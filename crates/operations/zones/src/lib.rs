@@ -5,24 +5,32 @@
 //! in place of the bytes after each batch's header. The leader appends as always, and keeps the [`References`] for its followers. A
 //! [`Sweep`] deletes the objects after minutes.
 //!
+//! A producer that the wait would throttle gets the direct route by its [`Pace`]. [`Routes`] and a [`Link`] for each leader keep the order.
+//!
 //! No record depends on an object. A node that cannot read one asks for the bytes.
 //!
 //! The crate does no IO, and takes the time as milliseconds of a steady clock.
 
 mod clients;
+mod link;
 pub mod messages;
+mod pace;
 mod packed;
 mod queue;
 mod references;
 mod routes;
+mod share_members;
 mod sweep;
 mod tickets;
 
 pub use clients::{ClientRacks, ClientZone};
+pub use link::{Forward, Lane, Link, Shipment};
+pub use pace::Pace;
 pub use packed::{Gap, ObjectId, Packed, Reference, body_of};
 pub use queue::{Arrival, Direct, Limits, Queue, Way};
 pub use references::References;
-pub use routes::{Routes, Sequence, deadline};
+pub use routes::{Offer, Routes, Sequence, deadline};
+pub use share_members::ShareMembers;
 pub use sweep::Sweep;
 pub use tickets::Tickets;
 
@@ -31,6 +39,9 @@ pub const CROSS_ZONE: &str = "ottla.cross.zone";
 
 /// Brokers that forward requests, and take forwarded ones, register with level 1 of this feature. It is never finalized.
 pub const FEATURE: &str = "ottla.zones.version";
+
+/// Only brokers with this feature are named as entries. Those of earlier releases turn some consumers away. It is never finalized.
+pub const ENTRY_FEATURE: &str = "ottla.zones.entry.version";
 
 /// The brokers' key for topics without [`CROSS_ZONE`].
 pub const CROSS_ZONE_DEFAULT: &str = "ottla.cross.zone.default";

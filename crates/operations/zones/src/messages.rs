@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use ottla_wire::codec::UnknownTaggedFields;
-use ottla_wire::{KafkaString, Message, Struct};
+use ottla_wire::{KafkaString, Message, Struct, Uuid};
 
 use crate::packed::Gaps;
 use crate::{Gap, Packed};
@@ -13,7 +13,10 @@ use crate::{Gap, Packed};
 /// The tag of the fields, far above Kafka's own: "zone".
 const TAG: u32 = 0x7a6f_6e65;
 
-/// Requests of clients, whose rights and quotas the entry has checked.
+/// The tag of a [`ShareMember`].
+const SHARE_MEMBER_TAG: u32 = TAG + 1;
+
+/// Requests of clients, whose permissions and quotas the entry has checked.
 #[derive(Debug, Clone, PartialEq, Eq, Message)]
 #[message(data, valid = "0", flexible = "none")]
 pub struct Bundle {
@@ -71,6 +74,32 @@ pub struct ClientAnswers {
 pub struct Answer {
     /// Without its header; empty if the request was not understood.
     pub body: Bytes,
+}
+
+/// Announces a [member of a share group](crate::ShareMembers). It travels in an OffsetForLeaderEpoch without topics.
+#[derive(Debug, Clone, PartialEq, Eq, Message)]
+#[message(data, valid = "0", flexible = "none")]
+pub struct ShareMember {
+    /// Its `client.id`.
+    pub id: KafkaString,
+    /// Its principal.
+    pub principal: KafkaString,
+    /// Its IP address; empty if its id names its zone, since it may then reach each broker through another proxy.
+    pub address: KafkaString,
+    /// The topics that it reads.
+    pub topics: Vec<Uuid>,
+}
+
+impl ShareMember {
+    /// The tagged fields of a message that carries it.
+    pub fn to_fields(&self) -> UnknownTaggedFields {
+        UnknownTaggedFields::carrying(SHARE_MEMBER_TAG, self).unwrap_or_default()
+    }
+
+    /// The announcement in these tagged fields, if they have one.
+    pub fn within(fields: &UnknownTaggedFields) -> Option<Self> {
+        fields.carried(SHARE_MEMBER_TAG)?.ok()
+    }
 }
 
 /// The tagged fields of a message that carries a [`Bundle`] or its [`Answers`].

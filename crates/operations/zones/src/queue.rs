@@ -2,7 +2,7 @@
 //!
 //! Uploads overlap, but the requests of a connection leave in the order in which they came.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// An idempotent producer has no more requests on their way.
 const IN_FLIGHT_MAX: usize = 5;
@@ -10,9 +10,8 @@ const IN_FLIGHT_MAX: usize = 5;
 /// A buffer that holds up a producer is uploaded early, once the requests to the store cost only this share of the direct way.
 const EARLY_SHARE: usize = 5;
 
-/// For so long the small requests of a producer that has stalled go directly. Otherwise some would land in a buffer that closes before the
-/// fifth arrives, again and again.
-const STALLED_MS: i64 = 10_000;
+/// The intervals over which the load of the entry is averaged.
+const RECENT_INTERVALS: usize = 4;
 
 /// With so many buffers the store does not keep up.
 const UPLOADS_MAX: usize = 32;
@@ -37,6 +36,8 @@ pub struct Arrival {
     pub bytes: usize,
     /// Whether its producer is idempotent.
     pub has_sequences: bool,
+    /// Why it must not wait for the store, if so. The earlier requests of its connection then stop waiting, too.
+    pub direct: Option<Direct>,
 }
 
 /// How the batches of a request travel.
@@ -53,8 +54,10 @@ pub enum Way {
 pub enum Direct {
     /// There are too few for an object.
     Quiet,
-    /// Their producer can send no more until they are answered.
+    /// The wait for the store would throttle their producer, or the entry is [measuring](crate::Pace) that.
     Stalled,
+    /// Their producer may soon send to another broker, where later batches would overtake them.
+    Handover,
     /// The store fails, or is too slow.
     StoreFails,
 }
@@ -71,10 +74,10 @@ pub struct Queue<T> {
     ready: VecDeque<(T, Way)>,
     /// Each connection with requests in a buffer.
     waiting: BTreeMap<u64, Waiting>,
-    /// The connections that have stalled, and until when that counts.
-    stalled: BTreeMap<u64, i64>,
-    /// The number of the current interval, its bytes, and those of the interval before.
-    recent: (i64, usize, usize),
+    /// The number of the current interval.
+    interval: i64,
+    /// The bytes of the current interval, and of those before it.
+    recent: [usize; 1 + RECENT_INTERVALS],
     store_works: bool,
 }
 
@@ -83,7 +86,6 @@ struct Waiting {
     requests: usize,
     /// Those of them in the open buffer.
     open: usize,
-    bytes: usize,
 }
 
 #[derive(Debug)]
@@ -101,6 +103,7 @@ impl Direct {
         match self {
             Self::Quiet => "quiet",
             Self::Stalled => "stalled",
+            Self::Handover => "handover",
             Self::StoreFails => "store-fails",
         }
     }
@@ -119,8 +122,8 @@ impl<T> Queue<T> {
             next_number: 0,
             ready,
             waiting: BTreeMap::new(),
-            stalled: BTreeMap::new(),
-            recent: (0, 0, 0),
+            interval: 0,
+            recent: [0; 1 + RECENT_INTERVALS],
             store_works: true,
         }
     }
@@ -132,66 +135,77 @@ impl<T> Queue<T> {
 
     /// Adds a request.
     pub fn add(&mut self, now: i64, arrival: Arrival, request: T) {
-        let Arrival { connection, bytes, has_sequences } = arrival;
-        if self
-            .stalled
-            .get(&connection)
-            .is_some_and(|until| *until <= now || bytes * IN_FLIGHT_MAX >= self.limits.direct_bytes)
-        {
-            self.stalled.remove(&connection);
+        let Arrival { connection, bytes, has_sequences, direct } = arrival;
+        if let Some(cause) = direct {
+            if self.waiting.contains_key(&connection) {
+                self.release(cause, |other| other == connection);
+            }
+            return self.ready.push_back((request, Way::Direct(cause)));
         }
-        let obstacle = if bytes == 0 {
-            Some(Direct::Quiet)
-        } else if self.stalled.contains_key(&connection) {
-            Some(Direct::Stalled)
-        } else {
-            let recent_bytes = self.count(now, bytes);
-            self.obstacle(recent_bytes)
-        };
+
+        let load = self.count(now, bytes);
+        let obstacle = if bytes == 0 { Some(Direct::Quiet) } else { self.obstacle(load) };
         if let Some(cause) = obstacle.filter(|_| !self.waiting.contains_key(&connection)) {
             return self.ready.push_back((request, Way::Direct(cause)));
         }
+
         if self.open.is_empty() {
             self.opened = now;
         }
         self.open.push((arrival, request));
         self.open_bytes += bytes;
+
         let waiting = self.waiting.entry(connection).or_default();
-        *waiting =
-            Waiting { requests: waiting.requests + 1, open: waiting.open + 1, bytes: waiting.bytes + bytes };
-        if has_sequences && waiting.requests >= IN_FLIGHT_MAX && waiting.bytes < self.limits.direct_bytes {
-            self.stalled.insert(connection, now + STALLED_MS);
-        } else if has_sequences
+        waiting.requests += 1;
+        waiting.open += 1;
+        if has_sequences
             && waiting.open >= IN_FLIGHT_MAX
             && self.open_bytes >= EARLY_SHARE * self.limits.direct_bytes
         {
             self.opened = now - self.limits.interval_ms;
         }
-        self.release_stalled(connection);
         self.tick(now);
     }
 
-    /// Takes the requests of a stalled connection out of the open buffer, unless they would overtake earlier ones.
-    fn release_stalled(&mut self, connection: u64) {
-        if self.stalled.contains_key(&connection)
-            && let Some(&Waiting { requests, open, bytes }) = self.waiting.get(&connection)
-            && requests == open
-        {
-            self.waiting.remove(&connection);
-            self.open_bytes -= bytes;
-            let own = self.open.extract_if(.., |(arrival, _)| arrival.connection == connection);
-            self.ready.extend(own.map(|(_, request)| (request, Way::Direct(Direct::Stalled))));
-        }
+    /// Ends the wait of each connection that has such a request, since its client may soon send to another broker.
+    pub fn hand_over(&mut self, is_affected: impl Fn(&T) -> bool) {
+        let all = self.closed.iter().flat_map(|buffer| &buffer.requests).chain(&self.open);
+        let affected = all.filter(|(_, request)| is_affected(request));
+        let connections: BTreeSet<u64> = affected.map(|(arrival, _)| arrival.connection).collect();
+
+        self.release(Direct::Handover, |connection| connections.contains(&connection));
     }
 
-    /// Returns the bytes of this interval and the one before.
+    /// Takes all requests of some connections out of the buffers, also of those that are being uploaded.
+    fn release(&mut self, cause: Direct, is_released: impl Fn(u64) -> bool) {
+        let buffers = self.closed.iter_mut().map(|buffer| &mut buffer.requests).chain([&mut self.open]);
+        for requests in buffers {
+            let released = requests.extract_if(.., |(arrival, _)| is_released(arrival.connection));
+            self.ready.extend(released.map(|(_, request)| (request, Way::Direct(cause))));
+        }
+
+        for buffer in self.closed.iter_mut().filter(|buffer| !buffer.is_uploading) {
+            if buffer.requests.iter().all(|(arrival, _)| arrival.bytes == 0) {
+                buffer.way.get_or_insert(Way::Direct(Direct::Quiet));
+            }
+        }
+
+        self.waiting.retain(|connection, _| !is_released(*connection));
+        self.open_bytes = self.open.iter().map(|(arrival, _)| arrival.bytes).sum();
+    }
+
+    /// Returns the bytes that an interval has at the present load. Producers that wait for the same upload continue together, so
+    /// single intervals of a busy entry may be empty.
     fn count(&mut self, now: i64, bytes: usize) -> usize {
         let interval = now / self.limits.interval_ms.max(1);
-        self.recent = match self.recent {
-            (known, current, before) if known == interval => (interval, current + bytes, before),
-            (known, current, _) => (interval, bytes, if known + 1 == interval { current } else { 0 }),
-        };
-        self.recent.1.max(self.recent.2)
+        let passed = usize::try_from(interval - self.interval).unwrap_or(0).min(self.recent.len());
+        self.interval = interval;
+        self.recent.rotate_right(passed);
+        self.recent[..passed].fill(0);
+        self.recent[0] += bytes;
+
+        let average = self.recent[1..].iter().sum::<usize>() / RECENT_INTERVALS;
+        average.max(self.recent[0]).max(self.recent[1])
     }
 
     fn obstacle(&self, bytes: usize) -> Option<Direct> {
@@ -211,7 +225,6 @@ impl<T> Queue<T> {
         if self.next_due().is_some_and(|due| due <= now || self.open_bytes >= self.limits.buffer_bytes) {
             let way = self.obstacle(self.open_bytes).map(Way::Direct);
             self.waiting.values_mut().for_each(|waiting| waiting.open = 0);
-            self.stalled.retain(|_, until| now < *until);
             self.closed.push_back(Buffer {
                 number: self.next_number,
                 requests: std::mem::take(&mut self.open),
@@ -241,14 +254,13 @@ impl<T> Queue<T> {
         while let Some(Buffer { requests, way: Some(way), .. }) =
             self.closed.pop_front_if(|buffer| buffer.way.is_some())
         {
-            for (Arrival { connection, bytes, .. }, request) in requests {
+            for (Arrival { connection, .. }, request) in requests {
                 self.ready.push_back((request, way));
                 let waiting = self.waiting.entry(connection).or_default();
-                (waiting.requests, waiting.bytes) = (waiting.requests - 1, waiting.bytes - bytes);
+                waiting.requests -= 1;
                 if waiting.requests == 0 {
                     self.waiting.remove(&connection);
                 }
-                self.release_stalled(connection);
             }
         }
         self.ready.pop_front()
@@ -266,7 +278,7 @@ mod tests {
     }
 
     fn add(queue: &mut Queue<char>, now: i64, connection: u64, bytes: usize, name: char) {
-        queue.add(now, Arrival { connection, bytes, has_sequences: true }, name);
+        queue.add(now, Arrival { connection, bytes, has_sequences: true, direct: None }, name);
     }
 
     fn ready(queue: &mut Queue<char>) -> Vec<(char, Way)> {
@@ -301,42 +313,59 @@ mod tests {
     }
 
     #[test]
-    fn stalled_producer_leaves_the_buffer() {
+    fn small_producers_with_full_windows_share_an_upload() {
+        let mut queue = queue();
+        add(&mut queue, 0, 9, 400, 'x');
+        queue.tick(250);
+        queue.uploaded(0, true);
+        assert_eq!(ready(&mut queue), [('x', Way::Store)]);
+
+        // The interval before these is empty.
+        for connection in 1..=4 {
+            "abcde".chars().for_each(|name| add(&mut queue, 500, connection, 10, name));
+        }
+        queue.tick(750);
+        assert_eq!(ready(&mut queue), []);
+        assert_eq!(queue.next_upload().unwrap().1.count(), 20);
+    }
+
+    #[test]
+    fn direct_request_takes_the_earlier_ones_of_its_connection_along() {
         let mut queue = queue();
         add(&mut queue, 0, 1, 500, 'x');
-        "abcde".chars().for_each(|name| add(&mut queue, 1, 2, 10, name));
-        assert_eq!(
-            ready(&mut queue),
-            ['a', 'b', 'c', 'd', 'e'].map(|name| (name, Way::Direct(Direct::Stalled)))
-        );
+        add(&mut queue, 1, 2, 10, 'a');
+        queue.tick(250);
+        assert!(queue.next_upload().is_some());
+        add(&mut queue, 251, 2, 10, 'b');
+
+        let direct = Some(Direct::Stalled);
+        queue.add(252, Arrival { connection: 2, bytes: 10, has_sequences: true, direct }, 'c');
+        assert_eq!(ready(&mut queue), ['a', 'b', 'c'].map(|name| (name, Way::Direct(Direct::Stalled))));
+        assert_eq!(queue.next_due(), None);
+
+        queue.uploaded(0, true);
+        assert_eq!(ready(&mut queue), [('x', Way::Store)]);
+    }
+
+    #[test]
+    fn handover_ends_the_wait_of_whole_connections() {
+        let mut queue = queue();
+        add(&mut queue, 0, 1, 500, 'x');
+        "abc".chars().for_each(|name| add(&mut queue, 1, 2, 10, name));
+
+        queue.hand_over(|name| *name == 'b');
+        assert_eq!(ready(&mut queue), ['a', 'b', 'c'].map(|name| (name, Way::Direct(Direct::Handover))));
+
         queue.tick(250);
         assert_eq!(queue.next_upload().unwrap().1.map(|name| *name).collect::<String>(), "x");
     }
 
     #[test]
-    fn stalled_producer_with_large_batches_ends_the_buffer() {
+    fn full_window_with_large_batches_ends_the_buffer() {
         let mut queue = queue();
         "abcd".chars().for_each(|name| add(&mut queue, 0, 1, 100, name));
         assert!(queue.next_upload().is_none());
         add(&mut queue, 1, 1, 100, 'e');
         assert_eq!(queue.next_upload().unwrap().1.count(), 5);
-    }
-
-    #[test]
-    fn producer_that_stalls_over_two_buffers_goes_directly_for_a_while() {
-        let (mut queue, stalled) = (queue(), Way::Direct(Direct::Stalled));
-        add(&mut queue, 0, 1, 500, 'x');
-        "ab".chars().for_each(|name| add(&mut queue, 1, 2, 10, name));
-        queue.tick(250);
-        "cde".chars().for_each(|name| add(&mut queue, 251, 2, 10, name));
-        assert_eq!(ready(&mut queue), []);
-        queue.uploaded(0, true);
-        assert_eq!(
-            ready(&mut queue)[2..],
-            [('b', Way::Store), ('c', stalled), ('d', stalled), ('e', stalled)]
-        );
-        add(&mut queue, 300, 2, 10, 'f');
-        add(&mut queue, 300, 2, 20, 'g');
-        assert_eq!(ready(&mut queue), [('f', stalled)]);
     }
 }

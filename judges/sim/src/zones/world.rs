@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use ottla_io::sim::Dice;
 use ottla_record::{BatchHeader, HEADER_SIZE, Offset};
-use ottla_zones::{Arrival, ObjectId, Packed, Reference, Sweep, Way, body_of, deadline};
+use ottla_zones::{Arrival, Direct, ObjectId, Offer, Packed, Reference, Sweep, Way, body_of, deadline};
 
 use super::broker::{BatchId, Broker, PARTITION, Request, batch, id_of, placed};
 use super::{Plant, ZoneStats};
@@ -159,6 +159,7 @@ impl World {
             let common = broker.log.iter().zip(&log).take_while(|(own, other)| own == other).count();
             self.stats.truncated += broker.log.len() - common;
             broker.log.truncate(common);
+            broker.queue.hand_over(|_| true);
         }
         let ids: BTreeSet<BatchId> = log.iter().map(|batch| id_of(batch)).collect();
         self.acknowledged
@@ -211,12 +212,19 @@ impl World {
         self.sent.insert(id, (forms, self.now));
         let bytes = body_of(&request.batch, 0..request.batch.len(), usize::MAX).map_or(0, |body| body.len());
         let (overtakes, broker) = (bytes == 0 && self.has(Plant::DirectOvertakes), &mut self.brokers[entry]);
-        if !broker.routes.entry(id.0).or_default().admit(self.now, PARTITION, self.leader as i32, None) {
+        let offer = Offer {
+            request: id.1 as i32,
+            partition: PARTITION,
+            leader: Some(self.leader as i32),
+            sequence: None,
+        };
+        if !broker.routes.entry(id.0).or_default().admit(self.now, offer) {
             self.fail(id);
         } else if overtakes {
             broker.link.push_back(request);
         } else {
-            broker.queue.add(self.now, Arrival { connection: id.0, bytes, has_sequences }, request);
+            let direct = self.dice.one_in(30).then_some(Direct::Stalled);
+            broker.queue.add(self.now, Arrival { connection: id.0, bytes, has_sequences, direct }, request);
         }
     }
 

@@ -9,7 +9,7 @@ use ottla_cli_frame::{
     Tool, most_similar, write_columns,
 };
 use ottla_console::Costs;
-use ottla_cost::{Bill, ClientBill, Item, Prices, TopicBill};
+use ottla_cost::{Bill, ClientBill, Item, Prices, Saving, TopicBill};
 
 use crate::tools::node::disk::size;
 
@@ -47,6 +47,9 @@ const JSON: OptionSpec = OptionSpec::flag("json", "Print JSON, with all topics a
 
 /// The largest number of lines in each table.
 const LINES_MAX: usize = 15;
+
+/// The largest number of topics for which the reason against the store is shown.
+const REASONS_MAX: usize = 5;
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let prices = arguments
@@ -112,19 +115,7 @@ fn write_bill(out: &mut dyn Write, bill: &Bill, prices: Prices) -> io::Result<()
     writeln!(out)?;
     write_columns(out, [Left("ITEM"), Right("AMOUNT"), Right("DOLLARS")], &items)?;
     writeln!(out, "\nWhat each change alone would save:")?;
-    for saving in &bill.savings {
-        match &saving.topics[..] {
-            [] => writeln!(out, "  {}: nothing", saving.remedy.name())?,
-            topics => writeln!(
-                out,
-                "  {}: {}, for {}\n    {}",
-                saving.remedy.name(),
-                dollars(saving.dollars),
-                some_of(topics),
-                saving.remedy.advice()
-            )?,
-        }
-    }
+    bill.savings.iter().try_for_each(|saving| write_saving(out, saving))?;
     let columns = [
         Left("TOPIC"),
         Right("IN"),
@@ -138,6 +129,32 @@ fn write_bill(out: &mut dyn Write, bill: &Bill, prices: Prices) -> io::Result<()
     write_largest(out, columns, bill.topics.iter().map(topic_cells))?;
     let columns = [Left("CLIENT"), Right("WRITES"), Right("READS"), Right("BETWEEN ZONES"), Right("DOLLARS")];
     write_largest(out, columns, bill.clients.iter().map(client_cells))
+}
+
+fn write_saving(out: &mut dyn Write, saving: &Saving) -> io::Result<()> {
+    let name = saving.remedy.name();
+    if saving.topics.is_empty() {
+        writeln!(out, "  {name}: nothing")?;
+    } else {
+        writeln!(out, "  {name}: {}, for {}", dollars(saving.dollars), some_of(&saving.topics))?;
+        writeln!(out, "    {}", saving.advice())?;
+    }
+
+    let Some(store) = &saving.store else { return Ok(()) };
+    if store.bytes > 0.0 {
+        writeln!(out, "    {} would no longer cross between zones.", flow(store.bytes))?;
+    }
+    for (topic, reason) in store.against.iter().take(REASONS_MAX) {
+        writeln!(out, "    Not advised for {topic}: {reason}")?;
+    }
+    if store.against.len() > REASONS_MAX {
+        writeln!(
+            out,
+            "    It is not advised for {} more topics; --json has all.",
+            store.against.len() - REASONS_MAX
+        )?;
+    }
+    Ok(())
 }
 
 fn write_largest<const N: usize>(
@@ -228,7 +245,8 @@ mod tests {
 
             What each change alone would save:
               ottla.cross.zone: 336.69, for clicks
-                Set ottla.cross.zone=store on the topics. The brokers need ottla.remote.storage and ottla.client.racks, and producers large batches. Records arrive about half a second later.
+                Set ottla.cross.zone=store on the topics. The brokers need ottla.remote.storage and ottla.client.racks. Records reach consumers about 285 ms later.
+                7.6 MiB/s would no longer cross between zones.
               client.rack: nothing
               tiers: nothing
               compression: nothing

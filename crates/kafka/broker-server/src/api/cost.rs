@@ -2,15 +2,16 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use ottla_broker::Broker;
 use ottla_broker::partitions::{LocalLogs, Topic, TopicState};
 use ottla_broker::request::RequestContext;
-use ottla_cost::{CostReport, Period, Requests, TopicReport};
+use ottla_cost::{CostReport, Period, Requests, Sender, SentBatch, TopicReport, ZoneSettings, round_trip_ms};
 use ottla_log::config::Tiering;
 use ottla_record::{BatchHeader, Batches, Codec, Compression, Compressor, HEADER_SIZE, Offset};
 use ottla_security::{AclOperation, ResourceType};
-use ottla_zones::{Gap, Reference};
+use ottla_zones::{Gap, PartitionId, Reference};
 
 /// Compression is tried for so many topics, those with the most bytes that lack it.
 const TRIED_TOPICS_MAX: usize = 100;
@@ -29,6 +30,9 @@ pub(super) struct ProducedBatches {
     uncompressed: usize,
     /// The bytes that the store has carried.
     carried: usize,
+    /// See the fields of [`ottla_cost::Counts`] with these names.
+    throttled: usize,
+    spared_batches: f64,
 }
 
 impl ProducedBatches {
@@ -46,6 +50,39 @@ impl ProducedBatches {
         self.carried += reference.map_or(0, |_| batch.len());
     }
 
+    /// Counts what the store between zones would do with a batch of a topic that does not use it.
+    pub(super) fn predict(
+        &mut self,
+        broker: &Broker,
+        context: &RequestContext,
+        partition: PartitionId,
+        batch: &[u8],
+    ) {
+        let keys = &broker.config.keys;
+        let connection = &context.connection;
+        if keys.general.broker_rack.is_none() || connection.origin.is_entry() {
+            return;
+        }
+        let Ok(header) = BatchHeader::parse(batch) else { return };
+
+        let sender = Sender {
+            library: connection.software.get().map_or("", |software| software.name.as_str()),
+            has_pipelined: connection.has_pipelined.load(Ordering::Relaxed),
+            round_trip_ms: round_trip_ms(keys.platform.cross_zone_interval_ms),
+        };
+        let sent = SentBatch {
+            partition,
+            bytes: batch.len(),
+            records: header.records_count,
+            has_sequence: header.has_producer_id(),
+        };
+        let now = broker.clock.monotonic().as_millis() as i64;
+        let prospect = connection.producer.lock().handle_batch(now, sender, sent);
+
+        self.throttled += if prospect.is_throttled { batch.len() } else { 0 };
+        self.spared_batches += if prospect.is_throttled { 1.0 } else { prospect.merged_share };
+    }
+
     /// Adds them to the meter of their topic.
     pub(super) fn count(&self, broker: &Broker, context: &RequestContext, topic: &TopicState) {
         if self.batches == 0 {
@@ -59,6 +96,8 @@ impl ProducedBatches {
         counts.batches += self.batches as f64;
         counts.uncompressed += self.uncompressed as f64;
         counts.carried += self.carried as f64;
+        counts.throttled += self.throttled as f64;
+        counts.spared_batches += self.spared_batches;
     }
 }
 
@@ -138,7 +177,13 @@ pub(super) fn report(broker: &Arc<Broker>, context: &RequestContext, is_of_minut
     let client_zones =
         broker.partitions.zones.racks(&broker.partitions).names().collect::<BTreeSet<_>>().len() as i32;
     let store_failure = broker.partitions.zones.failure().filter(|_| uses_store).unwrap_or_default().into();
-    CostReport { is_of_minute, seconds, client_zones, of_tiers, of_zones, store_failure, topics }
+    let keys = &broker.config.keys.platform;
+    let zones = ZoneSettings {
+        interval_ms: keys.cross_zone_interval_ms,
+        buffer_bytes: keys.cross_zone_buffer_bytes,
+        direct_bytes: keys.cross_zone_direct_bytes,
+    };
+    CostReport { is_of_minute, seconds, client_zones, of_tiers, of_zones, store_failure, topics, zones }
 }
 
 /// The share of the last uncompressed batches that zstd saves.

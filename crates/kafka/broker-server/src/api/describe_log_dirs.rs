@@ -64,7 +64,9 @@ pub(super) async fn handle(
         let (broker, context) = (Arc::clone(broker), context.clone());
         let report =
             tokio::task::spawn_blocking(move || super::cost::report(&broker, &context, is_of_minute));
-        report.await.iter().for_each(|report| report.add_to(&mut unknown_tagged_fields));
+        report.await.iter().for_each(|report| {
+            report.add_as_answer(&request.unknown_tagged_fields, &mut unknown_tagged_fields)
+        });
     }
     let describe = move || {
         let wanted = request.topics.as_deref().map(wanted);

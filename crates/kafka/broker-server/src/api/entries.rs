@@ -3,11 +3,12 @@
 //! An entry serves fetches itself, [queues](super::produce) produce requests, and asks the true leader about offsets.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::BytesMut;
 use futures_util::future::join_all;
 use ottla_broker::Broker;
-use ottla_broker::partitions::Partitions;
+use ottla_broker::partitions::Topic;
 use ottla_broker::request::RequestContext;
 use ottla_broker::zones::client_of;
 use ottla_controller::image::{ConfigResource, ConfigResourceType, MetadataImage, PartitionRegistration};
@@ -16,16 +17,21 @@ use ottla_wire::api::delete_records::DeleteRecordsRequest;
 use ottla_wire::api::list_offsets::ListOffsetsRequest;
 use ottla_wire::api::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
 use ottla_wire::{ErrorCode, KafkaString, Message, Uuid};
-use ottla_zones::{CROSS_ZONE, CROSS_ZONE_DEFAULT, ClientZone, FEATURE, LEVEL_OF_DEFAULT};
+use ottla_zones::{CROSS_ZONE, CROSS_ZONE_DEFAULT, ClientZone, ENTRY_FEATURE, FEATURE, LEVEL_OF_DEFAULT};
 
 /// The entries of one client.
 #[derive(Clone, Copy)]
 pub(super) struct Entries<'a> {
     zone: ClientZone<'a>,
     image: &'a MetadataImage,
-    partitions: &'a Partitions,
-    listener: &'a str,
-    node_id: i32,
+    broker: &'a Broker,
+    context: &'a RequestContext,
+}
+
+/// Its entries for one topic.
+pub(super) struct TopicEntries<'a> {
+    entries: Entries<'a>,
+    topic: Arc<Topic>,
     /// The level of the feature that an entry must have.
     level: i16,
 }
@@ -37,43 +43,68 @@ impl<'a> Entries<'a> {
         context: &'a RequestContext,
         image: &'a MetadataImage,
     ) -> Option<Self> {
-        let zone = context.zone(broker).filter(|zone| zone.takes_entries)?;
-        Some(Self {
-            zone,
-            image,
-            partitions: &broker.partitions,
-            listener: context.connection.endpoint.listener.as_str(),
-            node_id: broker.config.node_id,
-            level: 1,
-        })
+        Some(Self { zone: context.zone(broker)?, image, broker, context })
     }
 
-    /// The same if a topic has entries.
-    pub(super) fn for_topic(self, name: &KafkaString) -> Option<Self> {
-        self.partitions.topics().by_name(name)?.state.settings().crosses_by_store.then_some(())?;
+    /// `None` if the client sees the true leaders of this topic.
+    pub(super) fn for_topic(self, name: &KafkaString) -> Option<TopicEntries<'a>> {
+        let partitions = &self.broker.partitions;
+        let topic = Arc::clone(partitions.topics().by_name(name)?);
+        if !topic.state.settings().crosses_by_store
+            || partitions.zones.is_share_member(self.context, self.zone, topic.state.id)
+        {
+            return None;
+        }
+
         let has = |resource, key| self.image.configs().value(&resource, key).is_some();
         let is_for_all = has(ConfigResource::topic(name.clone()), CROSS_ZONE)
             || has(ConfigResource::new(ConfigResourceType::Broker, ""), CROSS_ZONE_DEFAULT);
-        Some(Self { level: if is_for_all { 1 } else { LEVEL_OF_DEFAULT }, ..self })
-    }
-
-    /// The broker that the client takes for the leader of a partition of such a topic.
-    pub(super) fn entry(self, partition: &PartitionRegistration) -> i32 {
-        self.zone.entry(partition.leader, &partition.isr, |id| {
-            let broker = self.image.cluster().broker(id).filter(|broker| !broker.fenced)?;
-            let can_forward =
-                broker.supported_features.get(FEATURE).is_some_and(|levels| levels.max >= self.level)
-                    && broker.listeners.contains_key(self.listener);
-            broker.rack.as_deref().filter(|_| can_forward)
-        })
+        Some(TopicEntries { entries: self, topic, level: if is_for_all { 1 } else { LEVEL_OF_DEFAULT } })
     }
 
     /// The true leader of a partition, if this broker stands in for it.
     pub(super) fn leader_behind(self, topic: Uuid, index: i32) -> Option<i32> {
-        let topic = self.image.topics().topic(topic)?;
-        let partition = topic.partitions.get(&index)?;
-        (partition.leader != self.node_id && self.for_topic(&topic.name)?.entry(partition) == self.node_id)
-            .then_some(partition.leader)
+        self.for_topic(&self.image.topics().topic(topic)?.name)?.leader_behind(index)
+    }
+}
+
+impl TopicEntries<'_> {
+    /// The broker that this one names as the leader of a partition. It does not name itself while its replica is stale, since its
+    /// metadata may be so, too.
+    pub(super) fn entry(&self, index: i32, partition: &PartitionRegistration) -> i32 {
+        let entry = self.by_metadata(partition);
+        let is_stale = || self.topic.partition(index).is_ok_and(|replica| replica.is_stale());
+        if entry == self.entries.broker.config.node_id && is_stale() { partition.leader } else { entry }
+    }
+
+    /// The true leader of a partition, if this broker stands in for it. A stale replica still forwards requests, since other brokers
+    /// name it until it has left the in-sync replicas.
+    pub(super) fn leader_behind(&self, index: i32) -> Option<i32> {
+        let node_id = self.entries.broker.config.node_id;
+        let partition = self.registration(index)?;
+        (partition.leader != node_id && self.by_metadata(partition) == node_id).then_some(partition.leader)
+    }
+
+    /// Whether this broker would name another one.
+    pub(super) fn is_elsewhere(&self, index: i32) -> bool {
+        let node_id = self.entries.broker.config.node_id;
+        self.registration(index).is_some_and(|partition| self.entry(index, partition) != node_id)
+    }
+
+    fn registration(&self, index: i32) -> Option<&PartitionRegistration> {
+        self.entries.image.topics().partition(self.topic.state.id, index).map(|partition| &**partition)
+    }
+
+    fn by_metadata(&self, partition: &PartitionRegistration) -> i32 {
+        let Entries { zone, image, context, .. } = self.entries;
+        zone.entry(partition.leader, &partition.isr, |id| {
+            let broker = image.cluster().broker(id).filter(|broker| !broker.fenced)?;
+            let features = &broker.supported_features;
+            let can_forward = features.get(FEATURE).is_some_and(|levels| levels.max >= self.level)
+                && (id == partition.leader || features.contains_key(ENTRY_FEATURE))
+                && broker.listeners.contains_key(context.connection.endpoint.listener.as_str());
+            broker.rack.as_deref().filter(|_| can_forward)
+        })
     }
 }
 
@@ -137,7 +168,7 @@ pub(super) async fn with_leaders<R: ForLeaders, F: Future<Output = R::Response>>
     request: R,
     here: impl FnOnce(R) -> F,
 ) -> R::Response {
-    if context.zone(broker).is_none_or(|zone| !zone.takes_entries) {
+    if context.zone(broker).is_none() {
         return here(request).await;
     }
     let (mut response, image) = (here(request.clone()).await, broker.metadata.image());
@@ -158,7 +189,7 @@ pub(super) async fn with_leaders<R: ForLeaders, F: Future<Output = R::Response>>
     response
 }
 
-/// Sends a request to a leader in the name of the client, whose rights must be checked.
+/// Sends a request to a leader in the name of the client, whose permissions must be checked.
 pub(super) async fn ask<R: Request>(
     broker: &Broker,
     context: &RequestContext,

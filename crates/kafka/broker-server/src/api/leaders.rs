@@ -69,7 +69,7 @@ impl<'a> Leaders<'a> {
         };
         let entries = self.entries.and_then(|entries| entries.for_topic(&topics.topic(id?)?.name));
         let leader = CurrentLeader {
-            id: entries.map_or(registration.leader, |entries| entries.entry(registration)),
+            id: entries.map_or(registration.leader, |entries| entries.entry(partition, registration)),
             epoch: registration.leader_epoch.0,
         };
         let is_listed = self.endpoints.iter().any(|endpoint| endpoint.id == leader.id);

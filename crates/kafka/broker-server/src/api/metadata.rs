@@ -27,7 +27,7 @@ use tokio::time::timeout;
 use super::authorized_operations;
 use super::changes::CLIENT_WAIT_MAX;
 use super::cluster_view::{ClusterView, VisibleBroker};
-use super::entries::Entries;
+use super::entries::{Entries, TopicEntries};
 
 /// From this version on, requests can name topics by id.
 const TOPIC_ID_VERSION_MIN: i16 = 12;
@@ -203,7 +203,7 @@ impl TopicBuilder<'_> {
             topic_id: topic.id,
             is_internal: INTERNAL_TOPICS.contains(&topic.name.as_str()),
             partitions: partitions
-                .map(|(&index, partition)| self.partition(index, partition, entries))
+                .map(|(&index, partition)| self.partition(index, partition, entries.as_ref()))
                 .collect(),
             ..MetadataResponseTopic::default()
         }
@@ -213,7 +213,7 @@ impl TopicBuilder<'_> {
         &self,
         index: i32,
         partition: &PartitionRegistration,
-        entries: Option<Entries<'_>>,
+        entries: Option<&TopicEntries<'_>>,
     ) -> MetadataResponsePartition {
         let (replica_nodes, isr_nodes) = (self.nodes(&partition.replicas), self.nodes(&partition.isr));
         let is_incomplete =
@@ -221,7 +221,7 @@ impl TopicBuilder<'_> {
         let (leader_id, error) = match self
             .view
             .leader(partition)
-            .map(|leader| entries.map_or(leader, |entries| entries.entry(partition)))
+            .map(|leader| entries.map_or(leader, |entries| entries.entry(index, partition)))
         {
             Ok(leader) if is_incomplete => (leader, ErrorCode::ReplicaNotAvailable),
             Ok(leader) => (leader, ErrorCode::None),

@@ -1,6 +1,6 @@
 //! OffsetForLeaderEpoch, versions 2 to 4: returns the end offset of a leader epoch, so that a client can detect that
 //! records which it has read were truncated (KIP-320). Without topics it also carries the [probes](ottla_broker::health) of other brokers,
-//! the [reads of damaged replicas](RepairRequest), and [forwarded](super::forwarded) requests.
+//! the [reads of damaged replicas](RepairRequest), [forwarded](super::forwarded) requests, and [members of share groups](ShareMember).
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use ottla_wire::api::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetForLeaderPartition,
     OffsetForLeaderTopicResult,
 };
-use ottla_zones::messages;
+use ottla_zones::messages::{self, ShareMember};
 
 use super::entries::with_leaders;
 use super::forwarded;
@@ -63,6 +63,14 @@ pub(super) async fn handle(
             unknown_tagged_fields: answer.unwrap_or_default(),
             ..OffsetForLeaderEpochResponse::default()
         };
+    }
+    if request.topics.is_empty()
+        && let Some(member) = ShareMember::within(&request.unknown_tagged_fields)
+        && is_of_broker()
+    {
+        context.exempt_from_quotas();
+        broker.partitions.zones.add_share_member(&member);
+        return OffsetForLeaderEpochResponse::default();
     }
     with_leaders(broker, context, request, |request| std::future::ready(end_offsets(broker, &request))).await
 }

@@ -156,6 +156,7 @@ impl Fetch<'_> {
                 Err(error) => responses.push(failed(place, error)),
             }
         }
+        self.announce(&partitions, &responses).await;
         if partitions.is_empty() {
             return responses;
         }
@@ -179,6 +180,27 @@ impl Fetch<'_> {
             // After the deadline, the loop acquires a last time.
             let _ = tokio::time::timeout_at(deadline, woken).await;
         }
+    }
+
+    /// Has all brokers name true leaders to this member, in place of [entries](super::entries).
+    async fn announce(
+        &self,
+        led: &[(TopicIdPartition, Arc<LedSharePartition>)],
+        failed: &[PartitionResponse],
+    ) {
+        let Some(zone) = self.context.zone(self.broker) else { return };
+        let partitions = &self.broker.partitions;
+
+        let elsewhere = failed
+            .iter()
+            .filter(|(_, response)| response.error_code == ErrorCode::NotLeaderOrFollower.number());
+        let mut topics: Vec<_> = led.iter().map(|(place, _)| (place.topic_id, true)).collect();
+        topics.extend(elsewhere.map(|(place, _)| (place.topic_id, false)));
+        topics.retain(|(id, _)| {
+            partitions.topics().by_id(*id).is_some_and(|topic| topic.state.settings().crosses_by_store)
+        });
+
+        Box::pin(partitions.zones.announce_share_member(self.broker, self.context, zone, &topics)).await;
     }
 
     /// Acquires available records, in the order of the partitions, up to the limits of the request. Also returns what
@@ -262,23 +284,10 @@ impl Fetch<'_> {
     fn respond(&self, responses: Vec<PartitionResponse>) -> ShareFetchResponse {
         let image = self.broker.metadata.image();
         let mut leaders = Leaders::new(&image, self.context.connection.endpoint.listener.as_str());
-        let entries = super::entries::Entries::of(self.broker, self.context, &image);
         let mut topics = ByTopic::new();
         let mut bytes = 0;
         for (place, mut response) in responses {
             let topic_id = place.topic_id;
-            if entries.is_some_and(|entries| entries.leader_behind(topic_id, place.partition).is_some()) {
-                // The member would refresh its metadata, and come here again, for ever.
-                const REMEDY: &str =
-                    "a member of a share group needs true leaders: put the word consumer into its client.id";
-                if let Some(left_out) =
-                    self.broker.client_log_limiter.next_line(self.broker.clock.monotonic())
-                {
-                    tracing::warn!(client = ?self.context.client_id, left_out, "{REMEDY}");
-                }
-                (response.error_code, response.error_message) =
-                    (ErrorCode::InvalidRequest.number(), Some(REMEDY.into()));
-            }
             if response.error_code == ErrorCode::NotLeaderOrFollower.number() {
                 let leader = leaders.of(TopicRef::Id(topic_id), place.partition);
                 response.current_leader = LeaderIdAndEpoch {

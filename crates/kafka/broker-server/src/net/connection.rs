@@ -435,6 +435,9 @@ impl ConnectionTask {
             let wait = self.broker.quotas.charge_produce(account, bytes);
             self.throttle.begin(wait);
         }
+        if api_key == ApiKey::Produce && (!self.pending.is_empty() || self.incoming.has_frame()) {
+            self.connection.has_pipelined.store(true, Ordering::Relaxed);
+        }
         let started = api::start(&self.broker, context, body)?;
         self.note_time();
         request.times.worked = self.latest.saturating_sub(begun);
@@ -591,6 +594,9 @@ impl ConnectionTask {
         }
         if let Reply::Message(body) = &reply {
             handled.successes = self.broker.requests.answered(handled.of, body);
+        }
+        if let Some(queued) = self.connection.queued.get().filter(|_| api_key == ApiKey::Produce) {
+            queued.handle_response(self.latest.as_millis() as i64, correlation_id);
         }
         self.sending.push(handled);
         match reply {

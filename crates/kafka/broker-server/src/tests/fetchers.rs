@@ -33,18 +33,23 @@ use parking_lot::Mutex;
 use crate::testing::Requests;
 
 /// The id of the follower.
-const OTHER: i32 = 2;
+pub(super) const OTHER: i32 = 2;
 
 /// Passes requests between the nodes, and accepts every AlterPartition request.
 #[derive(Default)]
-struct Wire {
+pub(super) struct Wire {
     nodes: Mutex<BTreeMap<i32, Weak<Broker>>>,
 }
 
 impl Wire {
-    fn between(rigs: &[&Rig]) -> Arc<Self> {
+    pub(super) fn between(rigs: &[&Rig]) -> Arc<Self> {
         let node = |rig: &&Rig| (rig.partitions().node_id(), Arc::downgrade(&rig.broker));
         Arc::new(Self { nodes: Mutex::new(rigs.iter().map(node).collect()) })
+    }
+
+    /// No request reaches this node any more.
+    pub(super) fn cut(&self, node: i32) {
+        self.nodes.lock().remove(&node);
     }
 }
 
@@ -196,7 +201,7 @@ fn set_throttled(rig: &Rig, assignment: &Assignment, throttled_replicas: Throttl
 }
 
 /// Sends one request and handles its response.
-async fn fetch_once(fetcher: &mut Fetcher) {
+pub(super) async fn fetch_once(fetcher: &mut Fetcher) {
     match fetcher.next_step() {
         Next::Ask(request) => fetcher.ask(*request).await,
         Next::Rest(until) => panic!("nothing to ask before {until:?}"),

@@ -8,3 +8,4 @@ mod mirrors;
 mod shares;
 mod tiered;
 mod transactions;
+mod zones;

@@ -42,8 +42,11 @@ pub(crate) const REMOTE_READS_CHANNEL: u32 = u32::MAX - 5;
 /// The channel to write them.
 pub(crate) const REMOTE_WRITES_CHANNEL: u32 = u32::MAX - 6;
 
-/// The channel on which an entry forwards produce requests.
+/// The channel on which an entry forwards produce requests with references to the store.
 pub(crate) const FORWARDS_CHANNEL: u32 = u32::MAX - 7;
+
+/// The channel for its other produce requests, which must not wait for downloads.
+pub(crate) const DIRECT_FORWARDS_CHANNEL: u32 = u32::MAX - 11;
 
 /// The channel for its questions about offsets, which must not wait for those.
 pub(crate) const LOOKUPS_CHANNEL: u32 = u32::MAX - 8;

@@ -63,6 +63,8 @@ pub struct Partition {
     pub(super) deferred: Mutex<Option<Arc<Assignment>>>,
     /// Counts how often a fetcher was assigned. That can change within a leader epoch, and only the last one may change the log.
     pub(super) fetcher_turn: AtomicU32,
+    /// Until when this follower counts as having all committed records. Only the fetchers of `ottla.cross.zone=store` renew it.
+    pub(super) current_until: AtomicI64,
     /// Held while a fetcher changes the log, or finds its first position.
     pub(super) copying: Mutex<()>,
     /// Held while a follower truncates the log. Locked before the log.
@@ -148,6 +150,7 @@ impl Partition {
             role: Mutex::new(Role::Idle),
             deferred: Mutex::new(None),
             fetcher_turn: AtomicU32::new(0),
+            current_until: AtomicI64::new(i64::MAX),
             copying: Mutex::new(()),
             truncating: Mutex::new(()),
             awaits_checkpoint: AtomicBool::new(false),

@@ -1,7 +1,4 @@
-//! This broker as an entry: it uploads the batches of produce requests, and forwards requests to their leaders.
-//!
-//! Each leader has one bundle on its way at a time, which keeps the order. A leader that is this broker gets them in the same way.
-//! A client whose requests take long, as for a slow follower or coordinator, gets a ticket, and its later requests wait for that alone.
+//! This broker as an entry: it chooses the route of each produce request, and uploads the batches of those that take the store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -11,21 +8,18 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use ottla_config::ServerConfig;
-use ottla_wire::api::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
 use ottla_wire::api::produce::ProduceResponse;
-use ottla_wire::api::{ApiKey, ResponseBody};
-use ottla_wire::{ErrorCode, Message};
-use ottla_zones::messages::{self, Answer, Answers, Bundle, Client, Forwarded};
+use ottla_zones::messages::Client;
 use ottla_zones::{
-    Arrival, Direct, Limits, ObjectId, Packed, PartitionId, Queue, Reference, Routes, Way, deadline,
+    Arrival, Direct, Limits, ObjectId, Pace, PartitionId, Queue, Reference, Routes, Way, deadline,
 };
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use super::forward::{self, Pending, Sender};
 use super::{Running, Zones};
-use crate::internode::{DELETIONS_CHANNEL, FORWARDS_CHANNEL, LOOKUPS_CHANNEL, Peer};
 use crate::request::RequestContext;
 
 /// With so many bytes in the queue, or with `queued.max.request.bytes`, each connection waits for its answers before it starts another request.
@@ -34,8 +28,8 @@ pub(super) const QUEUED_BYTES_MAX: usize = 256 << 20;
 /// The most bytes of the requests in a bundle, which must be able to carry them without the store.
 const BUNDLE_BYTES_MAX: usize = 16 << 20;
 
-/// The pause before an idle link asks for its tickets.
-const TICKET_PAUSE: Duration = Duration::from_millis(50);
+/// The longest time for which a refusal waits for the other requests of its connection.
+const REFUSAL_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Clients choose their ids, and each would be a series of the metric.
 const STALLED_CLIENTS_MAX: usize = 50;
@@ -45,7 +39,24 @@ const STALLED_CLIENTS_MAX: usize = 50;
 pub struct QueuedRequests {
     /// Decides which of their batches may go on.
     pub routes: Mutex<Routes>,
-    bytes: AtomicUsize,
+    pace: Mutex<Pace>,
+    pub(super) bytes: AtomicUsize,
+    /// Each request holds a receiver until its end. Replacing the sender sets the earlier requests apart.
+    generation: Mutex<watch::Sender<()>>,
+}
+
+/// A produce request whose permissions are checked.
+#[derive(Debug)]
+pub struct Submission {
+    pub timeout_ms: i32,
+    pub has_acks: bool,
+    /// Whether its producer is idempotent.
+    pub has_sequences: bool,
+    /// Whether it has a batch without sequences for a partition of which the client's metadata would now name another broker.
+    pub is_misplaced: bool,
+    /// The age of its oldest record, by the timestamp.
+    pub age_ms: i64,
+    pub parts: Vec<Part>,
 }
 
 /// What a produce request has for one leader.
@@ -62,49 +73,63 @@ pub struct Part {
     pub answer: oneshot::Sender<ProduceResponse>,
 }
 
-pub(super) struct Request {
-    arrival: Arrival,
-    parts: Vec<Pending>,
-}
-
-/// A part until it is answered or lost.
-struct Pending {
-    sender: Arc<Sender>,
-    leader: i32,
-    partitions: Vec<PartitionId>,
-    body: Bytes,
-    /// The references count only once the upload has succeeded.
-    batches: Vec<(Range<usize>, Reference)>,
-    /// `None` once it is answered.
-    answer: Option<oneshot::Sender<ProduceResponse>>,
-    /// For each of the partitions, whether the broker has answered as its leader. Empty without an answer.
-    are_led: Vec<bool>,
-}
-
-/// What the parts of a request share.
-struct Sender {
-    client: Client,
-    version: i16,
-    deadline: i64,
-    has_acks: bool,
-    connection: Arc<QueuedRequests>,
-    node_bytes: Arc<AtomicUsize>,
+/// A message for the queue.
+pub(super) enum Event {
+    Request(Arrival, Vec<Pending>),
+    /// The clients of these partitions may move to another broker.
+    Handover(BTreeSet<PartitionId>),
+    /// All clients will.
+    Stop,
 }
 
 impl QueuedRequests {
     pub(crate) fn bytes(&self) -> usize {
         self.bytes.load(Ordering::Acquire)
     }
-}
 
-impl Drop for Pending {
-    fn drop(&mut self) {
-        let Sender { connection, node_bytes, .. } = &*self.sender;
-        for (index, partition) in self.partitions.iter().enumerate() {
-            connection.routes.lock().settle(*partition, self.are_led.get(index) != Some(&true));
+    /// Tells the connections apart.
+    pub(super) fn id(self: &Arc<Self>) -> u64 {
+        Arc::as_ptr(self).addr() as u64
+    }
+
+    /// Notes that the client is sent the response to a produce request. `now` is the time since the node's start.
+    pub fn handle_response(&self, now: i64, correlation_id: i32) {
+        self.routes.lock().handle_response(now, correlation_id);
+        self.pace.lock().handle_response(now);
+    }
+
+    /// Notes that a response has a refusal, and returns when it may be sent.
+    ///
+    /// A producer without idempotence keeps its order only if all its refusals arrive within its `retry.backoff.ms`. Responses keep the
+    /// order of the requests, so one that waits for the store would come between them. The first refusal therefore waits for all that
+    /// are on their way, and then for those that have queued behind these.
+    pub async fn handle_refusal(&self, now: i64, has_sequences: bool) {
+        let is_first = self.routes.lock().handle_refusal(now);
+        if has_sequences || !is_first {
+            return;
         }
-        connection.bytes.fetch_sub(self.body.len(), Ordering::AcqRel);
-        node_bytes.fetch_sub(self.body.len(), Ordering::Relaxed);
+
+        let drained = async {
+            for _ in 0..2 {
+                let earlier = std::mem::take(&mut *self.generation.lock());
+                earlier.closed().await;
+            }
+        };
+        let _ = timeout(REFUSAL_WAIT_MAX, drained).await;
+    }
+
+    /// Why a request with so many bytes for the store must not wait for it, if so.
+    fn direct_cause(&self, now: i64, submission: &Submission, bytes: usize) -> Option<Direct> {
+        let mut routes = self.routes.lock();
+        if submission.is_misplaced && routes.may_move(now) || routes.is_in_handover(now) {
+            return Some(Direct::Handover);
+        }
+        drop(routes);
+
+        // Requests for other topics count, too, since they wait behind those for the store.
+        let size = submission.parts.iter().map(|part| part.body.len()).sum();
+        let is_throttled = self.pace.lock().handle_request(now, size, submission.age_ms);
+        is_throttled.then_some(if bytes == 0 { Direct::Quiet } else { Direct::Stalled })
     }
 }
 
@@ -120,76 +145,47 @@ pub fn client_of(context: &RequestContext) -> Client {
 
 impl Zones {
     /// Queues the parts of a produce request. Returns whether there is room for another one.
-    pub fn submit(
-        &self,
-        context: &RequestContext,
-        (timeout_ms, has_acks): (i32, bool),
-        has_sequences: bool,
-        parts: Vec<Part>,
-    ) -> bool {
+    pub fn submit(&self, context: &RequestContext, submission: Submission) -> bool {
         let Some((running, connection)) = self.running.get().zip(context.connection.queued.get()) else {
             return true;
         };
-        let size = parts.iter().map(|part| part.body.len()).sum();
+        let now = running.now();
+
+        let size = submission.parts.iter().map(|part| part.body.len()).sum();
         connection.bytes.fetch_add(size, Ordering::AcqRel);
         let has_room =
             running.queued_bytes.fetch_add(size, Ordering::Relaxed) + size < running.queued_bytes_max;
-        let bytes = parts.iter().flat_map(|part| &part.batches).map(Range::len).sum();
-        let arrival = Arrival { connection: Arc::as_ptr(connection).addr() as u64, bytes, has_sequences };
+
+        let bytes = submission.parts.iter().flat_map(|part| &part.batches).map(Range::len).sum();
+        let direct = match running.is_stopping.load(Ordering::Relaxed) {
+            true => Some(Direct::Handover),
+            false => connection.direct_cause(now, &submission, bytes),
+        };
+        let Submission { timeout_ms, has_acks, has_sequences, parts, .. } = submission;
+        let arrival = Arrival { connection: connection.id(), bytes, has_sequences, direct };
+
         let sender = Arc::new(Sender {
             client: client_of(context),
             version: context.api_version,
-            deadline: deadline(running.now(), timeout_ms),
+            deadline: deadline(now, timeout_ms),
             has_acks,
             connection: Arc::clone(connection),
             node_bytes: Arc::clone(&running.queued_bytes),
+            _generation: connection.generation.lock().subscribe(),
         });
-        let pending = |Part { leader, partitions, body, batches, answer }| {
-            let batches = batches.into_iter().map(|batch| (batch, Reference::default())).collect();
-            Pending {
-                sender: Arc::clone(&sender),
-                leader,
-                partitions,
-                body,
-                batches,
-                answer: Some(answer),
-                are_led: Vec::new(),
-            }
+        let pending = |Part { leader, partitions, body, batches, answer }| Pending {
+            sender: Arc::clone(&sender),
+            leader,
+            partitions,
+            body,
+            batches: batches.into_iter().map(|batch| (batch, Reference::default())).collect(),
+            answer: Some(answer),
+            are_led: Vec::new(),
         };
+
         // It fails only while the node stops.
-        let _ = running.arrivals.send(Request { arrival, parts: parts.into_iter().map(pending).collect() });
+        let _ = running.events.send(Event::Request(arrival, parts.into_iter().map(pending).collect()));
         has_room
-    }
-
-    /// Forwards a request without records at once. Returns the body of the response.
-    pub async fn ask(
-        &self,
-        leader: i32,
-        client: Client,
-        api_key: ApiKey,
-        version: i16,
-        body: Bytes,
-    ) -> Option<Bytes> {
-        let channel = if api_key == ApiKey::DeleteRecords { DELETIONS_CHANNEL } else { LOOKUPS_CHANNEL };
-        let requests = vec![Forwarded { api_key: api_key.number(), version, body: Packed::new(&body, &[]) }];
-        let bundle = Bundle { clients: vec![Client { requests, ..client }], tickets: Vec::new() };
-        Some(send(self.running.get()?, leader, channel, &bundle).await?.clients.pop()?.responses.pop()?.body)
-    }
-}
-
-async fn send(running: &Running, leader: i32, channel: u32, bundle: &Bundle) -> Option<Answers> {
-    let request = OffsetForLeaderEpochRequest {
-        unknown_tagged_fields: messages::carrying(bundle),
-        ..OffsetForLeaderEpochRequest::default()
-    };
-    match running.peers.ask(Peer::Broker(leader), channel, request.into()).await {
-        Ok(ResponseBody::OffsetForLeaderEpoch(response)) => {
-            messages::carried(&response.unknown_tagged_fields)
-        }
-        other => {
-            tracing::debug!(leader, error = ?other.err(), "requests cannot be forwarded");
-            None
-        }
     }
 }
 
@@ -197,7 +193,7 @@ async fn send(running: &Running, leader: i32, channel: u32, bundle: &Bundle) -> 
 pub(super) async fn run(
     running: &Arc<Running>,
     config: &ServerConfig,
-    mut arrived: mpsc::UnboundedReceiver<Request>,
+    mut inbox: mpsc::UnboundedReceiver<Event>,
 ) {
     let keys = &config.keys.platform;
     let mut queue = Queue::new(Limits {
@@ -206,40 +202,45 @@ pub(super) async fn run(
         direct_bytes: keys.cross_zone_direct_bytes as usize,
     });
     let bundle_bytes = BUNDLE_BYTES_MAX.min(config.keys.network.socket_request_max_bytes as usize / 2);
-    let (mut uploads, mut links) = (JoinSet::new(), BTreeMap::new());
+    let mut uploads = JoinSet::new();
+    let mut links = BTreeMap::new();
+
     loop {
-        let wait = queue
-            .next_due()
-            .map(|due| Duration::from_millis(u64::try_from(due - running.now()).unwrap_or(0)));
-        let request = tokio::select! {
-            request = arrived.recv() => request,
+        let wait = queue.next_due().map(|due| running.time_until(due));
+        let event = tokio::select! {
+            event = inbox.recv() => event,
             Some(Ok((number, is_stored))) = uploads.join_next() => {
                 queue.uploaded(number, is_stored);
                 None
             }
             () = sleep(wait.unwrap_or_default()), if wait.is_some() => None,
         };
-        queue.set_store_works(
-            !running.is_stopping.load(Ordering::Relaxed)
-                && running.objects.as_ref().is_some_and(|objects| objects.works()),
-        );
-        match request {
-            Some(Request { arrival, parts }) => queue.add(running.now(), arrival, parts),
+
+        queue.set_store_works(running.objects.as_ref().is_some_and(|objects| objects.works()));
+        match event {
+            Some(Event::Request(arrival, parts)) => queue.add(running.now(), arrival, parts),
+            Some(Event::Handover(moved)) => queue.hand_over(|parts| {
+                parts.iter().flat_map(|part| &part.partitions).any(|partition| moved.contains(partition))
+            }),
+            Some(Event::Stop) => queue.hand_over(|_| true),
             None => queue.tick(running.now()),
         }
+
         while let Some((objects, (number, requests))) = running.objects.clone().zip(queue.next_upload()) {
             let bytes = gather(objects.id(number), requests.flatten());
             uploads.spawn(async move { (number, objects.upload(objects.id(number), bytes).await) });
         }
+
         while let Some((parts, way)) = queue.next_ready() {
             for mut part in parts {
                 count(running, &part, way);
                 if way != Way::Store {
                     part.batches.clear();
                 }
+
                 let link = links.entry(part.leader).or_insert_with(|| {
                     let (link, parts) = mpsc::unbounded_channel();
-                    tokio::spawn(forward(Arc::clone(running), part.leader, bundle_bytes, parts));
+                    tokio::spawn(forward::run(Arc::clone(running), part.leader, bundle_bytes, parts));
                     link
                 });
                 let _ = link.send(part);
@@ -272,103 +273,5 @@ fn count(running: &Running, part: &Pending, way: Way) {
         && (counts.stalled_bytes.len() < STALLED_CLIENTS_MAX || counts.stalled_bytes.contains_key(client))
     {
         *counts.stalled_bytes.entry(client.clone()).or_default() += bytes;
-    }
-}
-
-/// Sends the parts for one leader.
-async fn forward(
-    running: Arc<Running>,
-    leader: i32,
-    bytes_max: usize,
-    mut arriving: mpsc::UnboundedReceiver<Pending>,
-) {
-    let (mut waiting, mut late) = (Vec::new(), Vec::<(i64, Vec<Pending>)>::new());
-    loop {
-        late.retain(|(_, parts)| parts.iter().any(|part| running.now() <= part.sender.deadline));
-        let held: BTreeSet<_> = late.iter().map(|(_, parts)| parts[0].connection()).collect();
-        if waiting.iter().all(|part: &Pending| held.contains(&part.connection())) {
-            let arrived = if late.is_empty() {
-                Ok(arriving.recv().await)
-            } else {
-                timeout(TICKET_PAUSE, arriving.recv()).await
-            };
-            match arrived {
-                Ok(None) => return,
-                arrived => waiting.extend(arrived.ok().flatten()),
-            }
-        }
-        waiting.extend(std::iter::from_fn(|| arriving.try_recv().ok()));
-        let (mut by_client, mut bytes) = (BTreeMap::<_, Vec<_>>::new(), 0);
-        let is_next = |part: &mut Pending| {
-            let (is_free, is_first) = (!held.contains(&part.connection()), bytes == 0);
-            bytes += if is_free { part.body.len() } else { 0 };
-            is_free && (is_first || bytes <= bytes_max)
-        };
-        for part in waiting.extract_if(.., is_next) {
-            let Sender { connection, deadline, has_acks, .. } = &*part.sender;
-            let may_go =
-                connection.routes.lock().may_forward(&part.partitions, *has_acks, running.now() > *deadline);
-            if may_go {
-                by_client.entry(part.connection()).or_default().push(part);
-            }
-        }
-        let mut clients: Vec<_> = by_client.into_values().collect();
-        let mut answers = send(&running, leader, FORWARDS_CHANNEL, &bundle(&clients, &late)).await;
-        if let Some(cause) =
-            answers.as_ref().map(|answers| &answers.store_failure).filter(|cause| !cause.is_empty())
-        {
-            running
-                .objects
-                .iter()
-                .for_each(|objects| objects.note_failure(&format!("on broker {leader}: {cause}")));
-            clients.iter_mut().flatten().for_each(|part| part.batches.clear());
-            answers = send(&running, leader, FORWARDS_CHANNEL, &bundle(&clients, &late)).await;
-        }
-        clients.extend(late.drain(..).map(|(_, parts)| parts));
-        for (parts, answers) in
-            clients.into_iter().zip(answers.into_iter().flat_map(|answers| answers.clients))
-        {
-            match answers.ticket {
-                0 => parts.into_iter().zip(answers.responses).for_each(|(part, response)| part.end(response)),
-                ticket => late.push((ticket, parts)),
-            }
-        }
-    }
-}
-
-impl Pending {
-    fn connection(&self) -> usize {
-        Arc::as_ptr(&self.sender.connection).addr()
-    }
-
-    fn end(mut self, response: Answer) {
-        if let Some((answer, decoded)) =
-            self.answer.take().zip(ProduceResponse::decode(response.body, self.sender.version).ok())
-        {
-            // The leader answers in the order of the request.
-            let partitions = decoded.responses.iter().flat_map(|topic| &topic.partition_responses);
-            self.are_led = partitions
-                .map(|partition| partition.error_code != ErrorCode::NotLeaderOrFollower.number())
-                .collect();
-            // Before the client can react to the answer.
-            drop(self);
-            let _ = answer.send(decoded);
-        }
-    }
-}
-
-fn bundle(clients: &[Vec<Pending>], late: &[(i64, Vec<Pending>)]) -> Bundle {
-    let forwarded = |part: &Pending| Forwarded {
-        api_key: ApiKey::Produce.number(),
-        version: part.sender.version,
-        body: Packed::new(&part.body, &part.batches),
-    };
-    let client = |parts: &Vec<Pending>| Client {
-        requests: parts.iter().map(forwarded).collect(),
-        ..parts[0].sender.client.clone()
-    };
-    Bundle {
-        clients: clients.iter().map(client).collect(),
-        tickets: late.iter().map(|(ticket, _)| *ticket).collect(),
     }
 }

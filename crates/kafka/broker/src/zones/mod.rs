@@ -1,20 +1,23 @@
 //! The IO of topics with `ottla.cross.zone=store`. `ottla_zones` has the design and its decisions.
 //!
-//! One thread with an async runtime of its own runs the queue of this broker as an `entry`, and talks to the store: it uploads, caches
+//! One thread with an async runtime of its own runs the queue of this broker as an `entry`, `forward`s its requests, and talks to the store: it uploads, caches
 //! and sweeps the `objects`. It starts when a topic first has that value, or if the store may still have objects from before the node's start.
 
 mod entry;
+mod forward;
 mod objects;
+mod share_members;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
+use std::hash::RandomState;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use ottla_controller::image::MetadataDelta;
+use ottla_controller::image::{MetadataDelta, MetadataImage};
 use ottla_cost::RequestMeter;
 use ottla_forget::messages::Progress;
 use ottla_io::Clock;
@@ -23,11 +26,14 @@ use ottla_quorum::metadata::follower::MetadataPublisher;
 use ottla_record::Offset;
 use ottla_wire::{KafkaString, Uuid};
 use ottla_zones::messages::Answer;
-use ottla_zones::{CROSS_ZONE, ClientRacks, Direct, Packed, PartitionId, Reference, References, Tickets};
+use ottla_zones::{
+    CROSS_ZONE, CROSS_ZONE_DEFAULT, ClientRacks, Direct, Packed, PartitionId, Reference, References,
+    ShareMembers, Tickets,
+};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
-pub use self::entry::{Part, QueuedRequests, client_of};
+pub use self::entry::{Part, QueuedRequests, Submission, client_of};
 use self::objects::Objects;
 use crate::broker::Broker;
 use crate::internode::Peers;
@@ -59,7 +65,10 @@ struct Running {
     peers: Arc<dyn Peers>,
     objects: Option<Arc<Objects>>,
     references: Mutex<References>,
-    arrivals: mpsc::UnboundedSender<entry::Request>,
+    share_members: Mutex<ShareMembers>,
+    /// Makes the keys of those members.
+    hasher: RandomState,
+    events: mpsc::UnboundedSender<entry::Event>,
     /// Of all requests that have no answer yet.
     queued_bytes: Arc<AtomicUsize>,
     queued_bytes_max: usize,
@@ -85,6 +94,10 @@ impl Running {
     fn now(&self) -> i64 {
         self.clock.monotonic().as_millis() as i64
     }
+
+    fn time_until(&self, due: i64) -> Duration {
+        Duration::from_millis(u64::try_from(due - self.now()).unwrap_or(0))
+    }
 }
 
 impl Zones {
@@ -108,6 +121,8 @@ impl Zones {
         const LOOK_MS: u32 = 10;
         let Some(running) = self.running.get() else { return };
         running.is_stopping.store(true, Ordering::Relaxed);
+        let _ = running.events.send(entry::Event::Stop);
+
         // Under load the queue may never be empty.
         let limit_ms =
             partitions.config().keys.platform.cross_zone_interval_ms.unsigned_abs().min(10_000) + 1000;
@@ -201,7 +216,7 @@ impl ZonesPublisher {
             .enable_all()
             .thread_name("ottla-zones-io")
             .build()?;
-        let (broker, (stop, stopped), (arrivals, arrived)) =
+        let (broker, (stop, stopped), (events, inbox)) =
             (Arc::clone(&self.broker), oneshot::channel(), mpsc::unbounded_channel());
         let objects = Objects::open(&broker, runtime.handle().clone());
         let running = Arc::new(Running {
@@ -212,7 +227,9 @@ impl ZonesPublisher {
                 .ok()
                 .map(Arc::new),
             references: Mutex::default(),
-            arrivals,
+            share_members: Mutex::default(),
+            hasher: RandomState::new(),
+            events,
             queued_bytes: Arc::default(),
             queued_bytes_max: match usize::try_from(broker.config.keys.network.queued_max_request_bytes) {
                 Ok(bytes @ 1..) => bytes.min(entry::QUEUED_BYTES_MAX),
@@ -226,7 +243,7 @@ impl ZonesPublisher {
         let work = move || {
             runtime.block_on(async {
                 tokio::select! {
-                    () = entry::run(&running, &broker.config, arrived) => {}
+                    () = entry::run(&running, &broker.config, inbox) => {}
                     () = objects::tend(&running, &broker) => {}
                     _ = stopped => {}
                 }
@@ -242,9 +259,10 @@ impl ZonesPublisher {
 
 impl MetadataPublisher for ZonesPublisher {
     fn apply(&mut self, delta: &MetadataDelta) {
-        if self.thread.is_some() {
-            return;
+        if let Some(running) = self.broker.partitions.zones.running.get() {
+            return hand_over(running, delta);
         }
+
         let is_store = |way: &str| way.trim() == "store";
         let is_wanted = is_store(&self.broker.partitions.config().topic_defaults.cross_zone)
             || delta
@@ -255,6 +273,36 @@ impl MetadataPublisher for ZonesPublisher {
         {
             tracing::error!(%error, "cannot start the thread for ottla.cross.zone");
         }
+    }
+}
+
+/// Clients may now find another entry for these partitions, and their next batches must not overtake those in the queue.
+fn hand_over(running: &Running, delta: &MetadataDelta) {
+    let moved = delta.changed_partitions().filter(|change| {
+        change
+            .previous
+            .is_some_and(|before| before.leader != change.current.leader || before.isr != change.current.isr)
+    });
+    let mut partitions: BTreeSet<PartitionId> =
+        moved.map(|change| (change.topic.id, change.partition)).collect();
+
+    for resource in delta.changed_configs() {
+        let value = |image: &MetadataImage, key| image.configs().value(resource, key).cloned();
+        let differs = |key| value(&delta.previous, key) != value(&delta.image, key);
+        let topics = delta.image.topics();
+        let switched: Vec<_> = match differs(CROSS_ZONE_DEFAULT) {
+            true => topics.iter().collect(),
+            false => {
+                topics.topic_by_name(&resource.name).filter(|_| differs(CROSS_ZONE)).into_iter().collect()
+            }
+        };
+        for topic in switched {
+            partitions.extend(topic.partitions.keys().map(|index| (topic.id, *index)));
+        }
+    }
+
+    if !partitions.is_empty() {
+        let _ = running.events.send(entry::Event::Handover(partitions));
     }
 }
 

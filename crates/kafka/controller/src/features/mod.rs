@@ -190,6 +190,7 @@ pub fn registered_features(unstable_versions: bool) -> BTreeMap<String, VersionR
     features.insert(ottla_mirror::FEATURE.to_owned(), VersionRange { min: 0, max: 1 });
     features.insert(ottla_residency::FEATURE.to_owned(), VersionRange { min: 0, max: 1 });
     features.insert(ottla_zones::FEATURE.to_owned(), VersionRange { min: 0, max: 1 });
+    features.insert(ottla_zones::ENTRY_FEATURE.to_owned(), VersionRange { min: 0, max: 1 });
     features
 }
 

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use ottla_broker::Broker;
 use ottla_broker::partitions::Partition;
 use ottla_record::Offset;
 use ottla_wire::ErrorCode;
@@ -19,14 +20,25 @@ const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 const CONSUMER: i32 = -1;
 
-fn try_again() -> PartitionResult {
+pub(super) fn try_again() -> PartitionResult {
     PartitionResult::error(ErrorCode::NotLeaderOrFollower)
+}
+
+/// Whether this follower has left the in-sync replicas. A consumer would wait here in vain, and most ask for metadata only after an error.
+pub(super) fn is_out_of_sync(broker: &Broker, partition: &Partition) -> bool {
+    if partition.leader_epoch().is_some() {
+        return false;
+    }
+
+    let image = broker.metadata.peek();
+    let known = image.topics().partition(partition.topic().id, partition.index());
+    known.is_some_and(|known| !known.isr.contains(&broker.config.node_id))
 }
 
 impl Fetch {
     /// The results that only a follower which is up to date may give, by their index.
     pub(super) fn doubtful(&self, reading: &ReadResults) -> Vec<(usize, &Partition)> {
-        if !reading.is_urgent || self.context.zone(&self.broker).is_none_or(|zone| !zone.takes_entries) {
+        if !reading.is_urgent || self.context.zone(&self.broker).is_none() {
             return Vec::new();
         }
         let is_beyond = |index: &usize| {

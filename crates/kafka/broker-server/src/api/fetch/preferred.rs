@@ -1,20 +1,18 @@
 //! Names a replica in the consumer's rack (KIP-392), if `replica.selector.class` is Kafka's `RackAwareReplicaSelector`.
-//! A topic with `ottla.cross.zone=store` needs no selector, and also takes the zone of a consumer without `client.rack`.
+//! A topic with `ottla.cross.zone=store` needs no selector.
 
 use std::sync::Arc;
 
 use ottla_broker::Broker;
 use ottla_broker::fetch_sessions::WantedPartition;
 use ottla_broker::partitions::Partition;
-use ottla_broker::request::RequestContext;
 use ottla_controller::image::MetadataImage;
 use ottla_record::Offset;
 use ottla_replica::FollowerProgress;
 use ottla_wire::ErrorCode;
-use ottla_zones::ClientZone;
 
+use super::Sender;
 use super::read::PartitionResult;
-use super::{ANY_REPLICA_VERSION_MIN, Sender};
 
 /// Kafka's only selector.
 const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
@@ -22,28 +20,21 @@ const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelect
 /// Selects replicas for a consumer that has named its rack.
 pub(super) struct Selector<'a> {
     node_id: i32,
-    /// Empty if it has named none.
     rack: &'a str,
-    zone: Option<ClientZone<'a>>,
     is_for_all_topics: bool,
     image: Arc<MetadataImage>,
 }
 
 impl<'a> Selector<'a> {
     /// `None` if the consumer reads from leaders.
-    pub(super) fn of(broker: &'a Broker, context: &'a RequestContext, sender: &'a Sender) -> Option<Self> {
+    pub(super) fn of(broker: &'a Broker, sender: &'a Sender) -> Option<Self> {
         let Sender::Consumer(rack) = sender else { return None };
-        let is_for_all_topics = !rack.is_empty()
-            && broker.config.keys.replication.replica_selector_class.as_deref() == Some(RACK_AWARE);
-        let zone = context.zone(broker).filter(|zone| {
-            !zone.takes_entries && rack.is_empty() && context.api_version >= ANY_REPLICA_VERSION_MIN
-        });
-        let is_on =
-            is_for_all_topics || zone.is_some() || !rack.is_empty() && broker.partitions.zones.is_on();
+        let is_for_all_topics =
+            broker.config.keys.replication.replica_selector_class.as_deref() == Some(RACK_AWARE);
+        let is_on = !rack.is_empty() && (is_for_all_topics || broker.partitions.zones.is_on());
         is_on.then(|| Self {
             node_id: broker.config.node_id,
             rack,
-            zone,
             is_for_all_topics,
             image: broker.metadata.image(),
         })
@@ -85,8 +76,6 @@ impl<'a> Selector<'a> {
 
     fn is_in_rack(&self, broker: i32) -> bool {
         let broker = self.image.cluster().broker(broker).filter(|broker| !broker.fenced);
-        broker
-            .and_then(|broker| broker.rack.as_deref())
-            .is_some_and(|rack| self.zone.map_or(rack == self.rack, |zone| zone.has(rack)))
+        broker.and_then(|broker| broker.rack.as_deref()) == Some(self.rack)
     }
 }

@@ -15,7 +15,7 @@ use ottla_log::offsets::OffsetAndEpoch;
 use ottla_record::Offset;
 use ottla_wire::{ErrorCode, KafkaString, Uuid};
 
-use super::{Sender, preferred};
+use super::{Sender, entry, preferred};
 
 /// In place of an offset that is not known.
 const UNKNOWN_OFFSET: i64 = -1;
@@ -151,7 +151,7 @@ impl PartitionResult {
                 let is_whole = !read.first_batch_incomplete;
                 result.slice = read.slice.filter(|_| is_whole);
                 result.aborted_transactions = read.aborted_transactions.filter(|_| is_whole || bytes == 0);
-                (result, Available { bytes, is_behind: is_behind && bytes > 0, is_store_failing: false })
+                (result, Available { bytes, is_behind: is_behind && bytes > 0, is_error_delayed: false })
             }
         }
     }
@@ -174,9 +174,9 @@ struct Available {
     bytes: u32,
     /// Whether waiting cannot add to them.
     is_behind: bool,
-    /// Whether the remote store has failed, or the log is being repaired. The client learns that with the records of other partitions, or at the end of its wait,
-    /// since it would ask again at once.
-    is_store_failing: bool,
+    /// Whether the remote store has failed, the log is being repaired, or the replica is stale. The client learns that with the records
+    /// of other partitions, or at the end of its wait, since it would ask again at once.
+    is_error_delayed: bool,
 }
 
 /// The results of all partitions of a fetch.
@@ -202,7 +202,9 @@ pub(super) fn read_all(
     limits: &Limits,
     is_first_look: bool,
 ) -> ReadResults {
-    let selector = preferred::Selector::of(broker, context, sender);
+    let selector = preferred::Selector::of(broker, sender);
+    let is_of_client = !sender.is_follower() && broker.partitions.zones.is_on();
+    let has_zone = is_of_client && context.zone(broker).is_some();
     let mut reading = ReadResults {
         results: Vec::with_capacity(targets.len()),
         bytes: 0,
@@ -212,13 +214,18 @@ pub(super) fn read_all(
     let mut bytes_left = limits.bytes_max;
     for target in targets {
         let (result, available) = match &target.partition {
+            // The client may also be here since the topic had entries before.
+            Ok(partition)
+                if is_of_client
+                    && (has_zone || partition.topic().settings().crosses_by_store)
+                    && entry::is_out_of_sync(broker, partition) =>
+            {
+                (entry::try_again(), Available::default())
+            }
             Ok(partition) => {
                 let reader = match sender {
                     // An entry stands in for the leader, also for a client that knows nothing of followers.
-                    Sender::Client
-                        if partition.topic().settings().crosses_by_store
-                            && context.zone(broker).is_some_and(|zone| zone.takes_entries) =>
-                    {
+                    Sender::Client if has_zone && partition.topic().settings().crosses_by_store => {
                         Reader::OfAnyReplica
                     }
                     _ => sender.reader(&target.wanted, is_first_look),
@@ -231,14 +238,24 @@ pub(super) fn read_all(
                     selector.as_ref().and_then(|selector| selector.select(partition, &target.wanted));
                 let read =
                     || read_one(broker, partition, &target.wanted, reader, limits, bytes_left, is_first);
-                preferred.map_or_else(read, |preferred| (preferred, Available::default()))
+                let found = preferred.map_or_else(read, |preferred| (preferred, Available::default()));
+
+                // Other brokers may still name a stale replica, so it serves the records that it has.
+                let has_read_all =
+                    found.0.is_at_end || target.wanted.fetch_offset > partition.high_watermark();
+                match is_of_client && has_read_all && partition.is_stale() {
+                    true => {
+                        (entry::try_again(), Available { is_error_delayed: true, ..Available::default() })
+                    }
+                    false => found,
+                }
             }
             // As in Kafka, an unknown topic or partition does not end the wait.
             Err(error) => (PartitionResult::error(error.code()), Available::default()),
         };
         // A fetch of damaged records waits and reads again, but counts once.
         if is_first_look
-            && available.is_store_failing
+            && available.is_error_delayed
             && let Ok(partition) = &target.partition
             && partition.needs_repair()
         {
@@ -246,7 +263,7 @@ pub(super) fn read_all(
         }
 
         let is_failed_read =
-            target.partition.is_ok() && result.error != ErrorCode::None && !available.is_store_failing;
+            target.partition.is_ok() && result.error != ErrorCode::None && !available.is_error_delayed;
         reading.is_urgent |= is_failed_read || result.diverging.is_some() || available.is_behind;
         reading.is_urgent |= result.preferred_replica.is_some();
         reading.is_urgent |= matches!(target.partition, Err(error) if is_answered_at_once(error));
@@ -292,7 +309,7 @@ fn read_one(
             log_failure(broker, partition, wanted.fetch_offset, &failure);
             return (
                 PartitionResult::error(failure.code()),
-                Available { is_store_failing: true, ..Available::default() },
+                Available { is_error_delayed: true, ..Available::default() },
             );
         }
         Err(ReadFailure::MovedToRemote { log_start_offset, high_watermark }) => {

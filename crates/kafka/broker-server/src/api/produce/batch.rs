@@ -245,6 +245,9 @@ impl<'a> TopicAppender<'a> {
         let records = info.last_offset - info.first_offset + 1;
         self.totals.records += records.unsigned_abs();
         self.totals.batches.add(broker, batch.records, reference);
+        if !self.settings.crosses_by_store {
+            self.totals.batches.predict(broker, request, (state.id, batch.partition.index()), batch.records);
+        }
 
         if !info.is_duplicate {
             self.totals.new_records += records;

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use ottla_broker::Broker;
-use ottla_broker::partitions::Topic;
+use ottla_broker::partitions::{Topic, Topics};
 use ottla_broker::request::RequestContext;
 use ottla_broker::security::Access;
-use ottla_broker::zones::Part;
+use ottla_broker::zones::{Part, Submission};
 use ottla_residency::Region;
 use ottla_wire::api::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
 use ottla_wire::{ErrorCode, KafkaString, Message};
-use ottla_zones::{Sequence, body_of};
+use ottla_zones::{Offer, Sequence, body_of};
 use tokio::sync::oneshot;
 
 use super::append::Appended;
@@ -49,6 +49,74 @@ pub(super) fn must_queue(
         && Refusal::of(request, body, access).is_none()
 }
 
+/// A request, divided by leader.
+#[derive(Default)]
+struct Divided<'a> {
+    /// For each partition a refusal, until the leader's response replaces it.
+    results: Vec<Appended>,
+    by_leader: BTreeMap<i32, Vec<Share<'a>>>,
+    has_sequences: bool,
+    is_misplaced: bool,
+    /// Of the batches for leaders.
+    oldest_timestamp: Option<i64>,
+}
+
+fn divide<'a>(
+    broker: &Broker,
+    context: &RequestContext,
+    topics: &'a Topics,
+    (request, body): (&Request, &Bytes),
+    access: Option<&Access>,
+) -> Divided<'a> {
+    let image = broker.metadata.image();
+    let entries = Entries::of(broker, context, &image);
+    let queued = context.connection.queued.get_or_init(Arc::default);
+    let now = broker.clock.monotonic().as_millis() as i64;
+    let mut divided = Divided::default();
+
+    for at in &request.topics {
+        let topic = find_topic(topics, context.api_version, at, body, access);
+        let name = topic.map_or_else(
+            |_| KafkaString::from_bytes_lossy(Bytes::copy_from_slice(&body[at.name.clone()])),
+            |topic| topic.state.name.clone(),
+        );
+        let entries = entries.filter(|_| topic.is_ok()).and_then(|entries| entries.for_topic(&name));
+
+        for partition in
+            request.partitions[at.partitions.clone()].iter().filter(|partition| !partition.is_superseded)
+        {
+            let index = partition.index;
+            let result = divided.results.len();
+            let found = topic.and_then(|topic| Ok((topic, topic.partition(index)?)));
+            // Kafka gives this error, too, if it does not know whether the batch will stay.
+            let error = found.map_or_else(|error| error.code(), |_| ErrorCode::NotLeaderOrFollower);
+            divided.results.push(Appended::refused(name.clone(), at.id, index, error));
+            let Ok((topic, replica)) = found else { continue };
+
+            let records = partition.records.clone().map(|records| body.slice(records));
+            let header = records.as_deref().and_then(header);
+            let sequence = header.as_ref().and_then(Sequence::of);
+            divided.has_sequences |= sequence.is_some();
+            let leader = match replica.leader_epoch() {
+                Some(_) => Some(broker.config.node_id),
+                None => entries.as_ref().and_then(|entries| entries.leader_behind(index)),
+            };
+
+            let partition = (topic.state.id, index);
+            let offer = Offer { request: context.correlation_id, partition, leader, sequence };
+            let is_admitted = queued.routes.lock().admit(now, offer);
+            let Some(leader) = leader.filter(|_| is_admitted) else { continue };
+
+            divided.is_misplaced |=
+                sequence.is_none() && entries.as_ref().is_some_and(|entries| entries.is_elsewhere(index));
+            let timestamp = header.map(|header| header.base_timestamp.0);
+            divided.oldest_timestamp = divided.oldest_timestamp.into_iter().chain(timestamp).min();
+            divided.by_leader.entry(leader).or_default().push(Share { result, topic, index, records });
+        }
+    }
+    divided
+}
+
 pub(super) fn start(
     broker: &Arc<Broker>,
     context: RequestContext,
@@ -56,67 +124,35 @@ pub(super) fn start(
     body: &Bytes,
     access: Option<&Access>,
 ) -> Started {
-    let (topics, image, version) = (broker.partitions.topics(), broker.metadata.image(), context.api_version);
-    let (entries, queued) =
-        (Entries::of(broker, &context, &image), context.connection.queued.get_or_init(Arc::default));
-    let (mut results, mut by_leader) = (Vec::new(), BTreeMap::<i32, Vec<Share<'_>>>::new());
-    let (now, mut has_sequences) = (broker.clock.monotonic().as_millis() as i64, false);
-    for at in &request.topics {
-        let topic = find_topic(&topics, version, at, body, access);
-        let name = topic.map_or_else(
-            |_| KafkaString::from_bytes_lossy(Bytes::copy_from_slice(&body[at.name.clone()])),
-            |topic| topic.state.name.clone(),
-        );
-        for partition in
-            request.partitions[at.partitions.clone()].iter().filter(|partition| !partition.is_superseded)
-        {
-            let (index, records) =
-                (partition.index, partition.records.clone().map(|records| body.slice(records)));
-            let sequence = records.as_ref().and_then(|records| Sequence::of(&header(records)?));
-            let found = topic.and_then(|topic| Ok((topic, topic.partition(index)?)));
-            if let Ok((topic, replica)) = found
-                && let Some(leader) = replica
-                    .leader_epoch()
-                    .map(|_| broker.config.node_id)
-                    .or_else(|| entries?.leader_behind(topic.state.id, index))
-                && queued.routes.lock().admit(now, (topic.state.id, index), leader, sequence)
-            {
-                has_sequences |= sequence.is_some();
-                by_leader.entry(leader).or_default().push(Share {
-                    result: results.len(),
-                    topic,
-                    index,
-                    records,
-                });
-            }
-            // Kafka gives this error, too, if it does not know whether the batch will stay.
-            let error = found.map_or_else(|error| error.code(), |_| ErrorCode::NotLeaderOrFollower);
-            results.push(Appended::refused(name.clone(), at.id, index, error));
-        }
-    }
-    let (mut parts, mut answers) = (Vec::new(), Vec::new());
+    let topics = broker.partitions.topics();
+    let Divided { mut results, by_leader, has_sequences, is_misplaced, oldest_timestamp } =
+        divide(broker, &context, &topics, (request, body), access);
+
+    let mut parts = Vec::new();
+    let mut answers = Vec::new();
     for (leader, shares) in by_leader {
         let (answer, answered) = oneshot::channel();
-        parts.push(part(broker, leader, &shares, (request, body), version, answer));
+        parts.push(part(broker, leader, &shares, (request, body), context.api_version, answer));
+
         // A response names a topic as the request does: by its id, or else by its name.
         let key = |Appended { topic, topic_id, response, .. }: &Appended| {
             (*topic_id, if topic_id.is_zero() { topic.clone() } else { KafkaString::EMPTY }, response.index)
         };
-        answers.push((
-            shares
-                .iter()
-                .map(|share| (key(&results[share.result]), share.result))
-                .collect::<BTreeMap<_, _>>(),
-            answered,
-        ));
+        let places: BTreeMap<_, _> =
+            shares.iter().map(|share| (key(&results[share.result]), share.result)).collect();
+        answers.push((places, answered));
     }
-    let has_room = parts.is_empty()
-        || broker.partitions.zones.submit(
-            &context,
-            (request.timeout_ms, request.acks != ACKS_NONE),
-            has_sequences,
-            parts,
-        );
+
+    let submission = Submission {
+        timeout_ms: request.timeout_ms,
+        has_acks: request.acks != ACKS_NONE,
+        has_sequences,
+        is_misplaced,
+        age_ms: oldest_timestamp.map_or(0, |oldest| broker.now().0.saturating_sub(oldest)),
+        parts,
+    };
+    let has_room = submission.parts.is_empty() || broker.partitions.zones.submit(&context, submission);
+
     let (broker, acks) = (Arc::clone(broker), request.acks);
     let reply = Box::pin(async move {
         for (places, answered) in answers {
@@ -127,6 +163,12 @@ pub(super) fn start(
                     }
                 }
             }
+        }
+
+        let is_refused =
+            |result: &Appended| result.response.error_code == ErrorCode::NotLeaderOrFollower.number();
+        if let Some(queued) = context.connection.queued.get().filter(|_| results.iter().any(is_refused)) {
+            queued.handle_refusal(broker.clock.monotonic().as_millis() as i64, has_sequences).await;
         }
         respond::reply(&broker, &context, acks, results)
     });

@@ -8,7 +8,7 @@ family! { "Between zones":
         .by(&["cause"]);
     STALLED_BYTES = Metric::counter("ottla_cross_zone_stalled_bytes", Unit::Bytes, "The bytes with the cause stalled, for the first 50 clients")
         .by(&["client_id"])
-        .advice("Raise linger.ms and batch.size of these producers.");
+        .advice("The wait for the store would throttle these producers. Raise their batch.size, and do not let them wait for each response.");
     REQUESTS = Metric::counter("ottla_cross_zone_requests", Unit::Number, "Requests to the store for such topics").by(&["action", "result"]);
     STORE_FAILS = Metric::gauge("ottla_cross_zone_store_fails", Unit::Number, "1 while the store fails, or the node has none")
         .alert(Alert {

@@ -5,6 +5,7 @@
 //! metadata and assigns partitions to fetchers.
 
 pub mod fetcher;
+mod freshness;
 mod isr;
 
 use std::collections::BTreeMap;
@@ -149,6 +150,7 @@ impl Partitions {
         let running =
             running.entry(fetcher).or_insert_with(|| self.start_fetcher(connected, fetcher, number));
         running.partitions += usize::from(!is_same_fetcher);
+        partition.note_current(self.current_until());
         let turn = partition.fetcher_turn.fetch_add(1, Ordering::AcqRel).wrapping_add(1);
         running.inbox.change(Change::Follow { partition: Arc::clone(partition), epoch, turn });
         assigned.insert(id, (fetcher, epoch));

@@ -38,6 +38,9 @@ const PAUSE_MS: i64 = 50;
 /// new logs pause for as long, while the background thread goes on syncing them.
 const NEW_LOGS_MS: i64 = 50;
 
+/// How often partitions that serve clients in place of their leader learn that they are still current.
+const NOTE_CURRENT_INTERVAL_MS: i64 = 250;
+
 /// Parameters of a fetcher.
 pub struct FetcherOptions {
     /// The broker to copy from.
@@ -55,6 +58,8 @@ struct Followed {
     turn: u32,
     /// Whether it had all replicated records after the last response. It is not throttled then.
     is_in_sync: bool,
+    /// Whether the last response had no error for it, and left it with all committed records.
+    is_current: bool,
     /// Whether its log has had a record, or needs no sync for the first one.
     is_anchored: bool,
     /// When it may be fetched again after it has made way for other partitions.
@@ -140,6 +145,8 @@ pub struct Fetcher {
     all_checked: Option<Timestamp>,
     /// From when on it takes references to the store in place of bytes; `None` for never.
     references_from: Option<Timestamp>,
+    /// When its partitions were last noted as current.
+    current_noted: Option<Timestamp>,
 }
 
 impl Fetcher {
@@ -154,6 +161,7 @@ impl Fetcher {
             unflushed: Vec::new(),
             all_checked: None,
             references_from: None,
+            current_noted: None,
         }
     }
 
@@ -288,6 +296,7 @@ impl Fetcher {
                 follower,
                 turn,
                 is_in_sync: false,
+                is_current: false,
                 is_anchored: false,
                 resumes: now,
                 awaits_flush,
@@ -368,6 +377,7 @@ impl Fetcher {
                 }
             }
         }
+        self.note_current(partitions, now);
         self.flush(now).await;
         for id in out_of_range {
             self.fetch_leader_bounds(id, now).await;
@@ -379,6 +389,22 @@ impl Fetcher {
                 break;
             }
             Box::pin(self.start_behind_remote(partitions, id, log_start)).await;
+        }
+    }
+
+    /// A response leaves out the partitions without news, so it speaks for all that are in the session.
+    fn note_current(&mut self, partitions: &Partitions, now: Timestamp) {
+        let is_recent = self.current_noted.is_some_and(|noted| now - noted < NOTE_CURRENT_INTERVAL_MS);
+        if self.references_from.is_none() || is_recent {
+            return;
+        }
+
+        self.current_noted = Some(now);
+        let until = partitions.current_until();
+        for (id, followed) in &self.followed {
+            if followed.is_current && self.session.sent(id).is_some() {
+                followed.partition.note_current(until);
+            }
         }
     }
 
@@ -445,6 +471,7 @@ impl Fetcher {
         self.apply_step(id, &step, records, now);
         if let Some(followed) = self.followed.get_mut(&id) {
             followed.is_in_sync = followed.follower.position().offset >= answer.high_watermark;
+            followed.is_current = followed.is_in_sync && answer.error == ErrorCode::None;
         }
         Some(step)
     }

@@ -13,7 +13,7 @@ const PAUSE_MS: i64 = 10_000;
 
 impl Fetcher {
     #[must_use]
-    pub(in crate::partitions::fetchers) fn taking_references(self, takes_references: bool) -> Self {
+    pub fn taking_references(self, takes_references: bool) -> Self {
         Self { references_from: takes_references.then_some(Timestamp(i64::MIN)), ..self }
     }
 
