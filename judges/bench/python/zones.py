@@ -6,7 +6,9 @@ from collections.abc import Callable
 from functools import partial
 
 import zones_steady
+from zones_clients import clients
 from zones_cluster import Programs
+from zones_cost import cost
 from zones_options import Options
 from zones_producers import producers
 
@@ -14,6 +16,8 @@ from zones_producers import producers
 PARTS: dict[str, Callable[[Options], list[str]]] = {
     **{name: partial(zones_steady.steady, name) for name in zones_steady.PARTS},
     "producers": producers,
+    "clients": clients,
+    "cost": cost,
 }
 
 

@@ -82,19 +82,23 @@ class Cluster:
     def ottla(self, *words: str) -> str:
         return run(self.programs.ottla, *words, "--bootstrap-server", self.bootstrap, "--command-config", "admin.properties")
 
-    def create_topic(self, topic: str, way: str, partitions: int) -> None:
-        """Each partition has a replica in each zone, and the brokers take turns as leaders. All topics get the same assignment."""
+    def assignment(self, partitions: int, follower: int | None = None) -> list[list[int]]:
+        """Each partition has a replica in each zone. The brokers take turns as leaders, except for `follower`."""
         replicas = [[self.ids[(first + step) % len(self.ids)] for step in range(len(ZONES))] for first in range(partitions)]
-        assignment = ",".join(":".join(map(str, nodes)) for nodes in replicas)
+        return [nodes[1:] + nodes[:1] if nodes[0] == follower else nodes for nodes in replicas]
+
+    def create_topic(self, topic: str, way: str, partitions: int, follower: int | None = None) -> None:
+        assignment = ",".join(":".join(map(str, nodes)) for nodes in self.assignment(partitions, follower))
         self.ottla("topics", "--create", "--topic", topic, "--replica-assignment", assignment, "--config", f"ottla.cross.zone={way}")
 
     def delete_topic(self, topic: str) -> None:
         self.ottla("topics", "--delete", "--topic", topic)
 
-    def metric(self, name: str, nodes: Iterable[int]) -> float:
-        """The sum over these nodes and all labels."""
+    def metric(self, name: str, nodes: Iterable[int], topic: str = "") -> float:
+        """The sum over these nodes, of a metric without labels or of one topic."""
+        series = f'{name}{{topic="{topic}"}}' if topic else name
         pages = "".join(zones_bucket.http("GET", f"http://{host_of(node)}:{METRICS_PORT}/metrics") for node in nodes)
-        return sum(map(float, re.findall(rf"(?m)^{name}(?:{{.*}})? (\S+)$", pages)))
+        return sum(map(float, re.findall(rf"(?m)^{re.escape(series)} (\S+)$", pages)))
 
     def counts(self) -> Counter[str]:
         """The requests to the store by method, the bytes between zones, and the CPU time of the nodes in hundredths of a second."""

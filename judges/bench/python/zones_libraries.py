@@ -25,6 +25,14 @@ from zones_processes import SOURCES, start, until
 LIBRARIES = ("java", "librdkafka", "franz-go", "sarama", "kafka-go")
 WAYS = ("direct", "store")
 
+JAVA_OPTIONS = [
+    # With TLS, Java looks up the names of addresses, and would wait for a name server that these namespaces lack.
+    "-Djdk.net.hosts.file=/etc/hosts",
+    # Until its ciphers are optimised, a JVM on a busy machine cannot follow the load.
+    "-XX:CompileCommand=quiet",
+    "-XX:CompileCommand=CompileThresholdScaling,com.sun.crypto.provider.*::*,0.01",
+]
+
 
 @dataclass(frozen=True)
 class Job:
@@ -58,10 +66,11 @@ class Counts(NamedTuple):
 class Client:
     def __init__(self, cluster: Cluster, topic: str, job: Job) -> None:
         self.job = job
+        self.topic = topic
         self.name = f"{topic}-{job.library}-{'consumer' if job.group else 'producer'}-{job.zone}"
 
         programs = {
-            "java": [*cluster.programs.java, "ZonesClient"],
+            "java": [*cluster.programs.java, *JAVA_OPTIONS, "ZonesClient"],
             "librdkafka": [sys.executable, "-B", str(SOURCES / "zones_librdkafka.py")],
         }
         arguments = {
@@ -85,23 +94,29 @@ class Client:
             kind, time, *numbers = line.split()
             yield Event(kind, int(time) / 1000, list(map(int, numbers)))
 
-    def counts(self) -> Counts:
+    def require_running(self) -> None:
         if self.process.poll() is not None:
             raise RuntimeError(f"a client has ended, see {self.name}.log")
 
+    def counts(self) -> Counts:
+        self.require_running()
         printed = [Counts(event.time, *event.numbers) for event in self.events() if event.kind == "counts"]
         return printed[-1] if printed else Counts()
 
 
 @contextmanager
 def running(cluster: Cluster, jobs: list[tuple[str, Job]]) -> Iterator[list[Client]]:
-    """Starts each job on its topic, and waits until all have records."""
-    clients = [Client(cluster, topic, job) for topic, job in jobs]
+    """Starts each job on its topic, and waits until all have records. The clients have the order of the jobs."""
+    clients: dict[int, Client] = {}
     try:
-        for client in clients:
-            until(lambda: client.counts().records > 0, f"the first record of {client.name}")
-        yield clients
+        # A JVM needs seconds of CPU to start, which take a minute beside the load of the others.
+        for is_java in [True, False]:
+            clients |= {index: Client(cluster, topic, job) for index, (topic, job) in enumerate(jobs) if (job.library == "java") == is_java}
+            for client in clients.values():
+                until(lambda: client.counts().records > 0, f"the first record of {client.name}")
+
+        yield [clients[index] for index in range(len(jobs))]
     finally:
-        for client in clients:
+        for client in clients.values():
             client.process.kill()
             client.process.wait()

@@ -8,6 +8,7 @@ from zones_libraries import Client, Job
 from zones_network import ZONES
 
 UPLOADED_BYTES = "ottla_cross_zone_uploaded_bytes_total"
+APPENDED_BYTES = "kafka_server_brokertopicmetrics_bytesin_total"
 
 # At full speed, the records of a minute would fill a small disk.
 QUICK_DELETION = {
@@ -31,6 +32,8 @@ class Rates:
     """Bytes are for a second."""
 
     acknowledged_bytes: float
+    # As the brokers count them, with the headers of records and batches.
+    appended_bytes: float
     crossed_bytes: float
     uploaded_bytes: float
     mean_wait_ms: float
@@ -48,10 +51,12 @@ def large_records(library: str) -> Load:
 
 
 def measure(cluster: Cluster, clients: list[Client], seconds: float) -> Rates:
+    """All clients have the same topic."""
     producers = [client for client in clients if not client.job.group]
 
     firsts = [producer.counts() for producer in producers]
     uploaded = -cluster.metric(UPLOADED_BYTES, cluster.ids)
+    appended = -cluster.metric(APPENDED_BYTES, cluster.ids, clients[0].topic)
     before = cluster.counts()
     begin = time.time()
 
@@ -59,6 +64,7 @@ def measure(cluster: Cluster, clients: list[Client], seconds: float) -> Rates:
 
     lasts = [producer.counts() for producer in producers]
     uploaded += cluster.metric(UPLOADED_BYTES, cluster.ids)
+    appended += cluster.metric(APPENDED_BYTES, cluster.ids, clients[0].topic)
     counted = cluster.counts() - before
     elapsed = time.time() - begin
 
@@ -66,6 +72,7 @@ def measure(cluster: Cluster, clients: list[Client], seconds: float) -> Rates:
     records = sum(last.records - first.records for _, first, last in spans)
     return Rates(
         acknowledged_bytes=sum(client.job.size * (last.records - first.records) / (last.time - first.time) for client, first, last in spans),
+        appended_bytes=appended / elapsed,
         crossed_bytes=counted["bytes"] / elapsed,
         uploaded_bytes=uploaded / elapsed,
         mean_wait_ms=sum(last.waited_ms - first.waited_ms for _, first, last in spans) / max(records, 1),

@@ -1,6 +1,7 @@
 """The part `producers`: how fast default producers are with and without the store, and how much of their traffic crosses."""
 
 import time
+from dataclasses import replace
 
 from zones_cluster import Cluster
 from zones_libraries import LIBRARIES, WAYS, Job, running
@@ -11,6 +12,8 @@ WARM_UP_SECONDS = 4
 
 LOADS = {
     **{f"paced/{library}": large_records(library) for library in LIBRARIES},
+    # With keys, each request has batches of several partitions, so Java has more bytes in flight.
+    "keyed/java": Load(3, [replace(job, trace=True) for job in large_records("java").jobs]),
     **{f"unthrottled/{library}": Load(3, [Job(library, 1)]) for library in LIBRARIES},
     **{f"fifty/{library}": small_producers(library) for library in ["franz-go", "java", "librdkafka"]},
     "eight/franz-go": Load(6, [Job("franz-go", 1, 100e3, instances=8)]),

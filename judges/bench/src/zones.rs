@@ -13,15 +13,16 @@ use ottla_rival::{Kafka, install, virtual_environment};
 
 const SOURCES: &str = env!("CARGO_MANIFEST_DIR");
 
-const PARTS: [&str; 6] = ["traffic", "bystanders", "idempotence", "faults", "sweep", "producers"];
+const PARTS: [&str; 8] =
+    ["traffic", "bystanders", "idempotence", "faults", "sweep", "producers", "clients", "cost"];
 
 /// Options for measuring the traffic between zones.
 #[derive(Debug, Args)]
 pub struct ZonesOptions {
-    /// The parts to run. The part sweep waits for eleven minutes
+    /// The parts to run. The part sweep waits for eleven minutes; clients and cost are checks
     #[arg(long, value_delimiter = ',', default_value = "traffic,bystanders,idempotence,faults,sweep", value_parser = PARTS)]
     parts: Vec<String>,
-    /// Only these cases of producers, such as paced/java/store or fifty
+    /// Only these cases of a part: paced/java/store for producers, cut for clients, quiet for cost
     #[arg(long, value_delimiter = ',')]
     cases: Vec<String>,
     /// Rounds of traffic, bystanders and idempotence
@@ -61,7 +62,8 @@ pub fn run(options: &ZonesOptions) -> anyhow::Result<()> {
     build.args(["build", "-o"]).arg(&go_client).arg("./zones").current_dir(sources.join("go"));
     ottla_rival::run(&mut build)?;
 
-    let java = kafka.java(512);
+    // With the options for a quick start, Java encrypts without the processor's instructions, and cannot follow the load.
+    let java = kafka.java_as_shipped(&["-Xmx512M"]);
     let java_words = iter::once(java.get_program()).chain(java.get_args());
     let mut arguments: Vec<String> = java_words.map(|word| format!("--java={}", word.display())).collect();
     arguments.extend([
