@@ -14,7 +14,7 @@ from zones_history import Stored, Window
 from zones_libraries import LIBRARIES, WAYS, Client, Job, running
 from zones_loads import UPLOADED_BYTES
 from zones_options import Options, print_head, print_row
-from zones_processes import until
+from zones_processes import cpu_ticks, until
 
 PARTITIONS = 6
 RECORD_BYTES = 10_000
@@ -77,7 +77,9 @@ def check(cluster: Cluster, fault: str) -> list[str]:
     with running(cluster, list(jobs.values())) as started:
         until(lambda: all_progress(started), "all clients to have records of all partitions")
         share = await_uploads(cluster)
+        before = cpu_ticks()
         window = suffer(cluster, fault, started)
+        idle, whole = (later - earlier for earlier, later in zip(before, cpu_ticks(), strict=True))
 
     logs = {way: zones_history.read_log(cluster, topic, PARTITIONS) for way, topic in topics.items()}
     followed = [partition for partition, nodes in enumerate(cluster.assignment(PARTITIONS, follower)) if node in nodes[1:]]
@@ -90,7 +92,9 @@ def check(cluster: Cluster, fault: str) -> list[str]:
     for topic in topics.values():
         cluster.delete_topic(topic)
 
-    print(f"\n{fault}: observed for {window.end - window.begin:.0f} s. Before it, {share:.0%} of the bytes went through the store.")
+    # Without idle CPU, uploads become slow and producers fall behind, which also counts as a stall.
+    print(f"\n{fault}: observed for {window.end - window.begin:.0f} s, with {idle / whole:.0%} of the CPU idle.")
+    print(f"Before the fault, {share:.0%} of the bytes went through the store.")
     violations = compare(fault, outcomes)
     if share < UPLOADED_SHARE_MIN:
         violations.append(f"only {share:.0%} of the bytes went through the store")

@@ -63,6 +63,10 @@ def cost(options: Options) -> list[str]:
         if advice.is_in_favour and not is_close:
             violations.append(f"{name}: the store saves {counted / 1e3:.0f} kB/s, and the prediction is {predicted}")
 
+        # Bytes that a throttled producer does not send would count as saved.
+        if advice.is_in_favour and store.acknowledged_bytes < (1 - DEVIATION_MAX) * direct.acknowledged_bytes:
+            violations.append(f"{name}: ottla cost advises the store, which throttles this load")
+
     if len(names) == len(LOADS) and not any(advice.is_in_favour for advice in advices):
         violations.append("ottla cost advises against the store for all loads")
     return violations

@@ -21,6 +21,12 @@ def start(name: str, *words: str, host: str | None = None) -> Process:
         return subprocess.Popen([*inside, *words], stdout=output, stderr=log)
 
 
+def cpu_ticks() -> tuple[int, int]:
+    """The idle time and the whole time of the machine's processors."""
+    user, nice, system, idle, *others = map(int, Path("/proc/stat").read_text().split()[1:9])
+    return idle, user + nice + system + idle + sum(others)
+
+
 def until(holds: Callable[[], object], what: str, seconds: float = 90) -> None:
     """Repeats a call until it neither fails nor returns False."""
     end = time.time() + seconds
