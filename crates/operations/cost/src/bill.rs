@@ -367,7 +367,7 @@ mod tests {
         assert_eq!(
             savings(&bill),
             [
-                (Remedy::Store, 22_337.0),
+                (Remedy::Store, 22_456.0),
                 (Remedy::Compression, 14_545.0),
                 (Remedy::Tiers, 11_985.0),
                 (Remedy::Rack, 9790.0)
@@ -398,13 +398,13 @@ mod tests {
     fn store_saves_only_the_bytes_of_producers_that_can_wait() {
         let mut cluster = cluster(1e8);
         let megabytes = |cluster: &Cluster| (store_prospect(cluster).bytes / 1e6).round();
-        assert_eq!((megabytes(&cluster), store_prospect(&cluster).added_latency_ms), (464.0, 285.0));
+        assert_eq!((megabytes(&cluster), store_prospect(&cluster).added_latency_ms), (466.0, 285.0));
 
         change_producers(&mut cluster, |counts| {
             counts.throttled = counts.produced.all / 2.0;
             counts.spared_batches = counts.batches / 2.0;
         });
-        assert_eq!(megabytes(&cluster), 332.0);
+        assert_eq!(megabytes(&cluster), 333.0);
     }
 
     #[test]
@@ -489,6 +489,6 @@ mod tests {
             let produced = &mut report.topics[0].clients[0].counts.produced;
             produced.far = if *broker == 1 { 0.0 } else { produced.all };
         }
-        assert!(savings(&Bill::new(&cluster, Prices::default(), None)).contains(&(Remedy::Store, 68.0)));
+        assert!(savings(&Bill::new(&cluster, Prices::default(), None)).contains(&(Remedy::Store, 69.0)));
     }
 }

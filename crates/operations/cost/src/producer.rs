@@ -9,7 +9,7 @@ use ottla_wire::Uuid;
 /// The time over which requests are counted.
 const PERIOD_MS: i64 = 1000;
 
-/// The requests that an idempotent producer has in flight.
+/// The batches of a partition that a producer has in flight. sarama has only one.
 const WINDOW: f64 = 5.0;
 
 /// The default `batch.size` of Java and of the Python clients. It is also assumed for libraries that do not name themselves.
@@ -61,6 +61,8 @@ pub struct ProducerProfile {
     /// The bytes and the batches of each partition in this period.
     partitions: BTreeMap<(Uuid, i32), (usize, usize)>,
     largest_batch: usize,
+    /// Whether a batch has ever had several records.
+    has_gathered: bool,
     /// The fewest and the most records of a batch in this period.
     records: Option<(i32, i32)>,
     /// By the last period.
@@ -87,6 +89,7 @@ impl ProducerProfile {
         let (fewest, most) = self.records.unwrap_or((batch.records, batch.records));
         self.records = Some((fewest.min(batch.records), most.max(batch.records)));
         self.largest_batch = self.largest_batch.max(batch.bytes);
+        self.has_gathered |= batch.records > 1;
         self.prospect
     }
 
@@ -100,7 +103,7 @@ impl ProducerProfile {
         // Equal batches that never overlap come from a synchronous call, or from a library with one batch in flight for each partition.
         let waits_for_responses = !sender.has_pipelined
             && match self.records {
-                Some((1, 1)) => batches > round_trips,
+                Some((1, 1)) => !self.has_gathered && batches > round_trips,
                 Some((fewest, most)) => fewest == most && batches_max as f64 > round_trips,
                 None => false,
             };
@@ -109,14 +112,15 @@ impl ProducerProfile {
         let has_large_batches = is_librdkafka || ["kgo", "sarama"].contains(&sender.library);
         let batch_bytes = if has_large_batches { LARGE_BATCH_BYTES } else { SMALL_BATCH_BYTES };
         let has_window = has_sequences || !is_librdkafka;
-        let capacity = WINDOW * round_trips * batch_bytes.max(self.largest_batch) as f64;
+        let window = if sender.library == "sarama" { 1.0 } else { WINDOW };
+        let capacity = window * round_trips * batch_bytes.max(self.largest_batch) as f64;
         let exceeds_window = has_window
             && (bytes_max as f64 > capacity
                 || is_librdkafka
                     && self.partitions.len() >= TAKING_TURNS_MIN
                     && batches > WINDOW * round_trips);
 
-        let windowed = WINDOW * round_trips * self.partitions.len() as f64;
+        let windowed = window * round_trips * self.partitions.len() as f64;
         Prospect {
             is_throttled: waits_for_responses || exceeds_window,
             merged_share: if has_window { (1.0 - windowed / batches).max(0.0) } else { 0.0 },
@@ -157,6 +161,22 @@ mod tests {
     fn batches_that_can_grow_are_merged() {
         let found = prospect(Sender { library: "kgo", ..JAVA }, BATCH, 20, 1);
         assert_eq!(found, Prospect { is_throttled: false, merged_share: 0.75 });
+    }
+
+    #[test]
+    fn sarama_has_one_batch_in_flight() {
+        let large = SentBatch { bytes: 100_000, ..BATCH };
+        let are_throttled =
+            ["sarama", "kgo"].map(|library| prospect(Sender { library, ..JAVA }, large, 20, 1).is_throttled);
+        assert_eq!(are_throttled, [true, false]);
+    }
+
+    #[test]
+    fn producer_that_has_once_gathered_records_is_asynchronous() {
+        let sender = Sender { library: "kgo", has_pipelined: false, ..JAVA };
+        let mut profile = ProducerProfile::default();
+        profile.handle_batch(0, sender, SentBatch { records: 2, ..BATCH });
+        assert!((1..50).all(|number| !profile.handle_batch(number * 100, sender, BATCH).is_throttled));
     }
 
     #[test]

@@ -7,8 +7,12 @@ use crate::prices::Prices;
 use crate::savings::{DOLLARS_MIN, rack_bytes, without_replica};
 use crate::{ClientReport, CostReport};
 
-/// What still crosses of a batch in the store, each time: its header, its reference, and its share of requests and responses.
-const STORED_BATCH_BYTES: f64 = 180.0;
+/// What still crosses of a batch in the store, each time: its header, its reference, and its share of requests and responses, all
+/// compressed.
+const STORED_BATCH_BYTES: f64 = 30.0;
+
+/// A smaller batch does not go through the store.
+const BATCH_BYTES_MIN: f64 = 190.0;
 
 /// The time of an upload and two downloads, as with S3.
 const STORE_MS: f64 = 160.0;
@@ -111,6 +115,11 @@ fn unthrottled(bill: &TopicBill) -> f64 {
     bill.counts.produced.all - bill.counts.throttled
 }
 
+/// The average size of the batches that the store would get.
+fn batch_bytes(bill: &TopicBill) -> f64 {
+    unthrottled(bill) / (bill.counts.batches - bill.counts.spared_batches).max(f64::MIN_POSITIVE)
+}
+
 /// The bytes of these topics that each broker would upload as an entry. What it gets from its own zone today tells where the producers are.
 fn entry_rates<'a>(topics: impl Iterator<Item = &'a TopicBill>, cluster: &Cluster) -> Vec<f64> {
     let rates: BTreeMap<_, _> = topics.map(|bill| (bill.topic.name.as_str(), unthrottled(bill))).collect();
@@ -132,7 +141,7 @@ fn entry_rates<'a>(topics: impl Iterator<Item = &'a TopicBill>, cluster: &Cluste
 
 /// The bytes a second that producers and replication would save on busy entries.
 fn saved_bytes(bill: &TopicBill, cluster: &Cluster) -> f64 {
-    if bill.topic.replicas < 2 {
+    if bill.topic.replicas < 2 || batch_bytes(bill) < BATCH_BYTES_MIN {
         return 0.0;
     }
 
@@ -147,7 +156,7 @@ fn saved_bytes(bill: &TopicBill, cluster: &Cluster) -> f64 {
 
 fn reason_against(bill: &TopicBill, terms: Terms) -> String {
     let throttled = share(bill.counts.throttled, bill.counts.produced.all);
-    let batch_bytes = share(bill.counts.produced.all, bill.counts.batches - bill.counts.spared_batches);
+    let batch_bytes = batch_bytes(bill);
 
     if bill.topic.replicas < 2 {
         "It has one replica, so its producers cannot write in their own zone.".to_owned()
@@ -156,13 +165,13 @@ fn reason_against(bill: &TopicBill, terms: Terms) -> String {
         let largest = clients.max_by(|one, other| one.counts.throttled.total_cmp(&other.counts.throttled));
         let example = largest.and_then(|client| client.id.as_deref()).map(|id| format!(", such as {id:?}"));
         format!(
-            "{:.0} % of its bytes are from producers that the store would throttle{}, and would keep the direct route. They wait for each response, or need a higher batch.size.",
+            "{:.0} % of its bytes are from producers that the store would throttle{}, and would keep the direct route. They seem to wait for each response, or need a higher batch.size.",
             100.0 * throttled,
             example.unwrap_or_default()
         )
-    } else if batch_bytes < 2.0 * STORED_BATCH_BYTES {
+    } else if batch_bytes < BATCH_BYTES_MIN {
         format!(
-            "Its batches have {batch_bytes:.0} bytes, and their headers would still cross. Raise linger.ms of its producers."
+            "Its batches have {batch_bytes:.0} bytes, which is too small for the store. Raise linger.ms of its producers."
         )
     } else if terms.carried_share < 0.5 {
         format!(

@@ -12,6 +12,7 @@
 //! The crate does no IO, and takes the time as milliseconds of a steady clock.
 
 mod clients;
+mod leader_clients;
 mod link;
 pub mod messages;
 mod pace;
@@ -19,18 +20,17 @@ mod packed;
 mod queue;
 mod references;
 mod routes;
-mod share_members;
 mod sweep;
 mod tickets;
 
 pub use clients::{ClientRacks, ClientZone};
+pub use leader_clients::LeaderClients;
 pub use link::{Forward, Lane, Link, Shipment};
 pub use pace::Pace;
 pub use packed::{Gap, ObjectId, Packed, Reference, body_of};
 pub use queue::{Arrival, Direct, Limits, Queue, Way};
 pub use references::References;
 pub use routes::{Offer, Routes, Sequence, deadline};
-pub use share_members::ShareMembers;
 pub use sweep::Sweep;
 pub use tickets::Tickets;
 
@@ -40,7 +40,7 @@ pub const CROSS_ZONE: &str = "ottla.cross.zone";
 /// Brokers that forward requests, and take forwarded ones, register with level 1 of this feature. It is never finalized.
 pub const FEATURE: &str = "ottla.zones.version";
 
-/// Only brokers with this feature are named as entries. Those of earlier releases turn some consumers away. It is never finalized.
+/// Only brokers with this feature are named as entries. Those of earlier releases turn some consumers away, and read no compressed bundles. It is never finalized.
 pub const ENTRY_FEATURE: &str = "ottla.zones.entry.version";
 
 /// The brokers' key for topics without [`CROSS_ZONE`].

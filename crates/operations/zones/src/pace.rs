@@ -19,7 +19,10 @@ const FULL_SHARE: f64 = 0.6;
 /// A producer keeps the direct route if it is faster by this factor there.
 const GAIN_MIN: f64 = 1.15;
 
-/// A producer is tested again at once if its rate has grown by this factor, or its records have become this much older.
+/// The same for a producer with slack. Its rate may only have changed by chance, as it does while an application starts.
+const GAIN_WITH_SLACK_MIN: f64 = 2.5;
+
+/// A producer is tested again at once if its rate or its waits have grown by this factor, or its records have become this much older.
 const GROWTH_MIN: f64 = 1.5;
 const DELAY_MIN_MS: i64 = 1000;
 
@@ -27,6 +30,11 @@ const DELAY_MIN_MS: i64 = 1000;
 const HOLD_MIN_MS: i64 = 30_000;
 const HOLD_MAX_MS: i64 = 300_000;
 const HOLD_FACTOR: i64 = 4;
+
+/// A producer that sends this many times more on the direct route will not return to the store. From this rate on, the entry's forwarding
+/// limits it.
+const REDIRECT_GAIN_MIN: f64 = 10.0;
+const REDIRECT_BYTES_PER_MS_MIN: f64 = 8000.0;
 
 /// The requests and responses of one connection.
 #[derive(Debug, Default)]
@@ -40,6 +48,7 @@ pub struct Pace {
     /// Until then, responses may still be those of the direct route.
     settled: i64,
     verdict: Option<Verdict>,
+    is_redirect_due: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -62,6 +71,9 @@ struct Sample {
     longest_wait_ms: i64,
     /// The lowest age of a request's records.
     age_ms: i64,
+    largest_request: usize,
+    /// Whether the producer has spent a place in its window on a small request. It has then had nothing more to send.
+    has_slack: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -69,6 +81,7 @@ struct Measured {
     bytes_per_ms: f64,
     longest_wait_ms: i64,
     age_ms: i64,
+    has_slack: bool,
 }
 
 /// The result of the last test.
@@ -77,7 +90,10 @@ struct Verdict {
     is_throttled: bool,
     hold_ms: i64,
     expires: i64,
+    has_slack: bool,
+    /// The highest that were tested.
     bytes_per_ms: f64,
+    longest_wait_ms: i64,
     /// The lowest age of records since the test, and by how much it may grow without another test.
     age_ms: i64,
     delay_max_ms: i64,
@@ -98,6 +114,7 @@ impl Pace {
             Route::Direct if self.verdict.is_none_or(|verdict| verdict.expires <= now) => {
                 self.take(now, Route::Store);
             }
+            Route::Direct if elapsed_ms >= SAMPLE_MS => self.end_direct_sample(now, elapsed_ms),
             Route::Store | Route::Test(_) | Route::Direct => {}
         }
 
@@ -111,12 +128,19 @@ impl Pace {
         sample.age_ms = if sample.since.is_some() { sample.age_ms.min(age_ms) } else { age_ms };
         sample.since.get_or_insert(now);
         sample.bytes = sample.bytes.saturating_add(bytes);
+        sample.has_slack |= !follows_response && bytes < sample.largest_request / 2;
+        sample.largest_request = sample.largest_request.max(bytes);
         is_direct
     }
 
     /// Notes that the client has got a response.
     pub const fn handle_response(&mut self, now: i64) {
         self.last_response = Some(now);
+    }
+
+    /// Whether the producer has just been so fast that it should send to the leaders itself.
+    pub const fn take_redirect(&mut self) -> bool {
+        std::mem::replace(&mut self.is_redirect_due, false)
     }
 
     /// A producer that pauses, and continues right after a response, has waited for it.
@@ -139,40 +163,55 @@ impl Pace {
     }
 
     fn end_sample(&mut self, now: i64, elapsed_ms: i64) {
-        let Sample { bytes, waited_ms, longest_wait_ms, age_ms, .. } = self.sample;
-        let measured = Measured { bytes_per_ms: bytes as f64 / elapsed_ms as f64, longest_wait_ms, age_ms };
+        let Sample { bytes, waited_ms, longest_wait_ms, age_ms, has_slack, .. } = self.sample;
+        let bytes_per_ms = bytes as f64 / elapsed_ms as f64;
+        let measured = Measured { bytes_per_ms, longest_wait_ms, age_ms, has_slack };
         let is_full = waited_ms as f64 >= FULL_SHARE * elapsed_ms as f64;
 
         let is_in_doubt = self.verdict.as_mut().is_none_or(|verdict| {
             verdict.age_ms = verdict.age_ms.min(age_ms);
-            verdict.expires <= now
-                || measured.bytes_per_ms > GROWTH_MIN * verdict.bytes_per_ms
-                || verdict.is_delayed(measured)
+            verdict.expires <= now || !verdict.covers(measured)
         });
         self.take(now, if is_full && is_in_doubt { Route::Test(measured) } else { Route::Store });
     }
 
+    fn end_direct_sample(&mut self, now: i64, elapsed_ms: i64) {
+        let of_store = self.verdict.map_or(0.0, |verdict| verdict.bytes_per_ms);
+        let bytes_per_ms_min = (REDIRECT_GAIN_MIN * of_store).max(REDIRECT_BYTES_PER_MS_MIN);
+
+        self.is_redirect_due = self.sample.bytes as f64 >= bytes_per_ms_min * elapsed_ms as f64;
+        self.take(now, Route::Direct);
+    }
+
     fn end_test(&mut self, now: i64, store: Measured) {
+        let is_suspect = !store.has_slack
+            || self.verdict.is_some_and(|before| before.is_throttled || before.is_delayed(store));
+        let gain = if is_suspect { GAIN_MIN } else { GAIN_WITH_SLACK_MIN };
         // The producer has first sent what it had gathered during its last wait, which is no gain.
-        let expected_ms = GAIN_MIN * SAMPLE_MS as f64 + store.longest_wait_ms as f64;
+        let expected_ms = gain * SAMPLE_MS as f64 + store.longest_wait_ms as f64;
         let is_throttled = self.sample.bytes as f64 > store.bytes_per_ms * expected_ms;
 
         let repeated = self.verdict.filter(|before| before.is_throttled == is_throttled);
-        let hold_ms = repeated.map_or(HOLD_MIN_MS, |before| (before.hold_ms * HOLD_FACTOR).min(HOLD_MAX_MS));
+        // A producer without slack may be at its limit already, and then nothing shows that it would send more.
+        let hold_ms = repeated
+            .filter(|_| is_throttled || store.has_slack)
+            .map_or(HOLD_MIN_MS, |before| (before.hold_ms * HOLD_FACTOR).min(HOLD_MAX_MS));
         // Timestamps that the application sets may age without a backlog.
         let delay_max_ms = match repeated {
             Some(before) if before.is_delayed(store) => before.delay_max_ms.saturating_mul(HOLD_FACTOR),
             Some(before) => before.delay_max_ms,
             None => DELAY_MIN_MS,
         };
-        // A rate that swings is tested only at a new peak.
-        let peak = repeated.filter(|before| now < before.expires).map_or(0.0, |before| before.bytes_per_ms);
+        // A load that swings is tested only at a new peak.
+        let valid = repeated.filter(|before| now < before.expires);
 
         self.verdict = Some(Verdict {
             is_throttled,
             hold_ms,
             expires: now + hold_ms,
-            bytes_per_ms: store.bytes_per_ms.max(peak),
+            has_slack: store.has_slack && valid.is_none_or(|before| before.has_slack),
+            bytes_per_ms: store.bytes_per_ms.max(valid.map_or(0.0, |before| before.bytes_per_ms)),
+            longest_wait_ms: store.longest_wait_ms.max(valid.map_or(0, |before| before.longest_wait_ms)),
             age_ms: store.age_ms,
             delay_max_ms,
         });
@@ -181,6 +220,14 @@ impl Pace {
 }
 
 impl Verdict {
+    /// Whether the test has had such conditions.
+    fn covers(&self, measured: Measured) -> bool {
+        (measured.has_slack || !self.has_slack)
+            && measured.bytes_per_ms <= GROWTH_MIN * self.bytes_per_ms
+            && measured.longest_wait_ms as f64 <= GROWTH_MIN * self.longest_wait_ms as f64
+            && !self.is_delayed(measured)
+    }
+
     const fn is_delayed(&self, measured: Measured) -> bool {
         measured.age_ms.saturating_sub(self.age_ms) > self.delay_max_ms
     }
@@ -219,6 +266,7 @@ mod tests {
         /// Of the sent bytes.
         direct_share: f64,
         longest_delay_ms: i64,
+        is_redirected: bool,
     }
 
     /// `offered` gives the bytes of each millisecond.
@@ -227,6 +275,7 @@ mod tests {
         let mut backlog = VecDeque::<(i64, usize)>::new();
         let mut in_flight = VecDeque::<i64>::new();
         let mut buffer_closes = 0;
+        let mut is_redirected = false;
         let (mut all, mut sent, mut direct, mut longest_delay_ms) = (0, 0, 0, 0);
 
         for now in 1..=seconds * 1000 {
@@ -255,12 +304,13 @@ mod tests {
                     }
                     in_flight.push_back(buffer_closes + STORE_MS);
                 }
+                is_redirected |= pace.take_redirect();
                 sent += bytes;
                 longest_delay_ms = longest_delay_ms.max(now - oldest);
             }
         }
         let sent_share = sent as f64 / all as f64;
-        Outcome { sent_share, direct_share: direct as f64 / sent as f64, longest_delay_ms }
+        Outcome { sent_share, direct_share: direct as f64 / sent as f64, longest_delay_ms, is_redirected }
     }
 
     #[test]
@@ -268,6 +318,7 @@ mod tests {
         for bytes_per_ms in [900, 2500, 20_000] {
             let outcome = run(JAVA, 60, |_| bytes_per_ms);
             assert!(outcome.sent_share > 0.99 && outcome.longest_delay_ms < 2000, "{outcome:?}");
+            assert_eq!(outcome.is_redirected, bytes_per_ms == 20_000);
         }
     }
 
@@ -300,6 +351,32 @@ mod tests {
             let outcome = run(JAVA, 100, |now| if now < 50_000 { before } else { 2500 });
             assert!(outcome.sent_share > 0.99 && outcome.longest_delay_ms < 4000, "{before}: {outcome:?}");
         }
+    }
+
+    #[test]
+    fn synchronous_producer_near_its_limit_is_tested_regularly() {
+        let unstamped = Producer { has_true_timestamps: false, ..SYNCHRONOUS };
+        let outcome = run(unstamped, 500, |now| {
+            let period_ms = if now < 300_000 { 450 } else { 20 };
+            if now % period_ms == 0 { 1000 } else { 0 }
+        });
+        assert!(outcome.longest_delay_ms < HOLD_MIN_MS + 3000, "{outcome:?}");
+    }
+
+    #[test]
+    fn verdict_from_a_quiet_entry_ends_when_the_waits_grow() {
+        let mut pace = Pace::default();
+        let mut now = 0;
+        let mut exchange = |wait_ms| {
+            let is_direct = pace.handle_request(now, 1000, 0);
+            now += if is_direct { 15 } else { wait_ms };
+            pace.handle_response(now);
+            is_direct
+        };
+
+        (0..300).for_each(|_| _ = exchange(15));
+        assert!(!exchange(15));
+        assert!((0..8).any(|_| exchange(400)));
     }
 
     #[test]

@@ -66,7 +66,10 @@ pub struct Sequence(pub (i64, i16), pub i32);
 struct Route {
     leader: Option<i32>,
     unanswered: VecDeque<Option<Sequence>>,
+    /// Whether a batch is refused or lost, so that new ones must be refused.
     has_failed: bool,
+    /// Whether an admitted one is lost, so that the other admitted ones must not follow it.
+    has_gap: bool,
     /// The first batch that has failed. Until the producer has read that, it sends later ones, which a leader may take as its first.
     lost: Option<Sequence>,
     /// When a batch was first refused for that.
@@ -158,6 +161,11 @@ impl Routes {
         now - first < MOVE_MAX_MS
     }
 
+    /// The same for a request that need not be [admitted](Self::admit) then, since it can overtake no failed batch.
+    pub fn may_skip(&mut self, now: i64) -> bool {
+        self.may_move(now) && self.unsent.is_empty() && !self.is_in_handover(now)
+    }
+
     /// Notes that a batch is refused or lost. Returns whether that begins a handover.
     pub fn handle_refusal(&mut self, now: i64) -> bool {
         let is_first = !self.is_in_handover(now);
@@ -177,10 +185,8 @@ impl Routes {
 
     /// Whether an admitted request for these partitions may still be sent. One with `acks=0` is never sent again.
     pub fn may_forward(&self, partitions: &[PartitionId], has_acks: bool, is_late: bool) -> bool {
-        !(is_late || self.is_closed && has_acks)
-            && partitions
-                .iter()
-                .all(|partition| self.routes.get(partition).is_some_and(|route| !route.has_failed))
+        let is_whole = |partition| self.routes.get(partition).is_some_and(|route| !route.has_gap);
+        !is_late && (!has_acks || !self.is_closed && partitions.iter().all(is_whole))
     }
 
     /// Ends the oldest batch of a partition. `is_lost` says that no leader has answered for it.
@@ -189,6 +195,7 @@ impl Routes {
         let sequence = route.unanswered.pop_front().flatten();
         if is_lost {
             route.fail(sequence);
+            route.has_gap = true;
         }
         if route.unanswered.is_empty() && route.unsent == 0 && !route.has_failed {
             self.routes.remove(&partition);
@@ -259,6 +266,17 @@ mod tests {
         let mut routes = Routes::default();
         assert_eq!([0, 1500, 3000].map(|now| routes.handle_refusal(now)), [true, false, false]);
         assert!(routes.is_in_handover(4000) && !routes.is_in_handover(3000 + HANDOVER_MS));
+    }
+
+    #[test]
+    fn refusal_does_not_stop_the_batches_before_it() {
+        let mut routes = Routes::default();
+        assert!(routes.admit(0, offer(1, 1)) && routes.admit(0, offer(2, 1)));
+        assert!(!routes.admit(0, Offer { leader: None, ..offer(3, 1) }));
+        assert!(routes.may_forward(&[ONE], true, false));
+
+        routes.settle(ONE, true);
+        assert_eq!([true, false].map(|has_acks| routes.may_forward(&[ONE], has_acks, false)), [false, true]);
     }
 
     #[test]

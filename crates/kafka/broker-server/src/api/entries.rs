@@ -51,7 +51,7 @@ impl<'a> Entries<'a> {
         let partitions = &self.broker.partitions;
         let topic = Arc::clone(partitions.topics().by_name(name)?);
         if !topic.state.settings().crosses_by_store
-            || partitions.zones.is_share_member(self.context, self.zone, topic.state.id)
+            || partitions.zones.needs_leaders(self.context, self.zone, topic.state.id)
         {
             return None;
         }
@@ -69,12 +69,16 @@ impl<'a> Entries<'a> {
 }
 
 impl TopicEntries<'_> {
-    /// The broker that this one names as the leader of a partition. It does not name itself while its replica is stale, since its
-    /// metadata may be so, too.
+    /// The broker that this one names as the leader of a partition. It does not name itself while it cannot reach the leader, or its
+    /// replica is stale, since its metadata may be so, too.
     pub(super) fn entry(&self, index: i32, partition: &PartitionRegistration) -> i32 {
+        let broker = self.entries.broker;
         let entry = self.by_metadata(partition);
-        let is_stale = || self.topic.partition(index).is_ok_and(|replica| replica.is_stale());
-        if entry == self.entries.broker.config.node_id && is_stale() { partition.leader } else { entry }
+        let is_unfit = || {
+            broker.health.is_unanswered(partition.leader)
+                || self.topic.partition(index).is_ok_and(|replica| replica.is_stale())
+        };
+        if entry == broker.config.node_id && is_unfit() { partition.leader } else { entry }
     }
 
     /// The true leader of a partition, if this broker stands in for it. A stale replica still forwards requests, since other brokers

@@ -1,6 +1,6 @@
 //! OffsetForLeaderEpoch, versions 2 to 4: returns the end offset of a leader epoch, so that a client can detect that
 //! records which it has read were truncated (KIP-320). Without topics it also carries the [probes](ottla_broker::health) of other brokers,
-//! the [reads of damaged replicas](RepairRequest), [forwarded](super::forwarded) requests, and [members of share groups](ShareMember).
+//! the [reads of damaged replicas](RepairRequest), [forwarded](super::forwarded) requests, and [clients that need true leaders](LeaderClient).
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use ottla_wire::api::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetForLeaderPartition,
     OffsetForLeaderTopicResult,
 };
-use ottla_zones::messages::{self, ShareMember};
+use ottla_zones::messages::{self, LeaderClient};
 
 use super::entries::with_leaders;
 use super::forwarded;
@@ -45,8 +45,11 @@ pub(super) async fn handle(
         && let Some(bundle) = messages::carried(&request.unknown_tagged_fields)
     {
         context.exempt_from_quotas();
-        let unknown_tagged_fields =
-            messages::carrying(&Box::pin(forwarded::answer(broker, context, bundle)).await);
+        let answers = Box::pin(forwarded::answer(broker, context, bundle)).await;
+        let unknown_tagged_fields = match messages::takes_compressed(&request.unknown_tagged_fields) {
+            true => messages::carrying_compressed(&answers),
+            false => messages::carrying(&answers),
+        };
         return OffsetForLeaderEpochResponse {
             unknown_tagged_fields,
             ..OffsetForLeaderEpochResponse::default()
@@ -65,11 +68,11 @@ pub(super) async fn handle(
         };
     }
     if request.topics.is_empty()
-        && let Some(member) = ShareMember::within(&request.unknown_tagged_fields)
+        && let Some(client) = LeaderClient::within(&request.unknown_tagged_fields)
         && is_of_broker()
     {
         context.exempt_from_quotas();
-        broker.partitions.zones.add_share_member(&member);
+        broker.partitions.zones.add_leader_client(&client);
         return OffsetForLeaderEpochResponse::default();
     }
     with_leaders(broker, context, request, |request| std::future::ready(end_offsets(broker, &request))).await

@@ -200,7 +200,7 @@ impl Fetch<'_> {
             partitions.topics().by_id(*id).is_some_and(|topic| topic.state.settings().crosses_by_store)
         });
 
-        Box::pin(partitions.zones.announce_share_member(self.broker, self.context, zone, &topics)).await;
+        Box::pin(partitions.zones.announce_leader_client(self.broker, self.context, zone, &topics)).await;
     }
 
     /// Acquires available records, in the order of the partitions, up to the limits of the request. Also returns what

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use ottla_broker::internode::Peers;
 use ottla_broker::partitions::fetchers::fetcher::{Fetcher, FetcherOptions};
 use ottla_broker::partitions::fetchers::{Change, Inbox};
 use ottla_broker::request::RequestContext;
-use ottla_broker::testing::{NODE, Rig, TOPIC, TOPIC_ID, batch, partition_record};
+use ottla_broker::testing::{NODE, Rig, TOPIC, TOPIC_ID, batch, idempotent_batch, partition_record};
 use ottla_broker::zones::ZonesPublisher;
 use ottla_controller::features::SHARE_VERSION;
 use ottla_controller::image::{MetadataLoader, Provenance};
@@ -184,12 +184,12 @@ impl<'a> Client<'a> {
 
     /// Returns the error and the offset of a batch with so many records.
     fn produce(&self, records: usize) -> impl Future<Output = (i16, i64)> + use<> {
-        self.produce_to(0, records)
+        self.produce_to(0, batch(records))
     }
 
-    fn produce_to(&self, index: i32, records: usize) -> impl Future<Output = (i16, i64)> + use<> {
+    fn produce_to(&self, index: i32, records: Bytes) -> impl Future<Output = (i16, i64)> + use<> {
         let partition_data =
-            vec![PartitionProduceData { index, records: Some(batch(records)), ..Default::default() }];
+            vec![PartitionProduceData { index, records: Some(records), ..Default::default() }];
         let topic_data = vec![TopicProduceData { name: TOPIC.into(), partition_data, ..Default::default() }];
         let sent =
             self.send(9, &ProduceRequest { acks: 1, timeout_ms: 5000, topic_data, ..Default::default() });
@@ -203,10 +203,15 @@ impl<'a> Client<'a> {
 
     /// Returns the error, and whether there are records.
     async fn fetch(&self, version: i16, fetch_offset: i64) -> (i16, bool) {
+        self.fetch_within(version, fetch_offset, 0).await
+    }
+
+    async fn fetch_within(&self, version: i16, fetch_offset: i64, max_wait_ms: i32) -> (i16, bool) {
         let partition = FetchPartition { fetch_offset, partition_max_bytes: 1 << 20, ..Default::default() };
         let topics =
             vec![FetchTopic { topic: TOPIC.into(), partitions: vec![partition], ..Default::default() }];
-        let request = FetchRequest { max_bytes: 1 << 20, topics, ..FetchRequest::default() };
+        let request =
+            FetchRequest { max_wait_ms, min_bytes: 1, max_bytes: 1 << 20, topics, ..FetchRequest::default() };
 
         let ResponseBody::Fetch(response) = self.send(version, &request).await else { unreachable!() };
         let partition = &response.responses[0].partitions[0];
@@ -252,7 +257,7 @@ async fn entry_that_leaves_the_in_sync_replicas_forwards_its_buffer_at_once() {
 #[tokio::test]
 async fn leader_does_not_buffer_for_a_client_that_will_move_to_its_entry() {
     let scene = Scene::new(NEVER_UPLOAD);
-    assert_eq!(Client::of(&scene.leader, SHOP).produce(1).await, (0, 0));
+    assert_eq!(Client::of(&scene.leader, SHOP).produce(1).now_or_never(), Some((0, 0)));
 }
 
 #[tokio::test]
@@ -274,7 +279,7 @@ async fn first_refusal_waits_for_the_requests_that_would_come_before_the_next() 
     scene.apply(vec![elsewhere.into()]);
 
     let client = Client::of(&scene.entry, SHOP);
-    let mut refused = Box::pin(client.produce_to(1, 1));
+    let mut refused = Box::pin(client.produce_to(1, batch(1)));
     let buffered = client.produce(1);
     assert!((&mut refused).now_or_never().is_none());
 
@@ -318,6 +323,19 @@ async fn entry_that_is_cut_off_serves_its_records_and_then_names_the_leader() {
     assert_eq!((client.fetch(11, 3).await, client.leader().await), ((0, false), OTHER));
 }
 
+#[tokio::test(start_paused = true)]
+async fn fetch_that_waits_ends_soon_after_its_entry_has_become_stale() {
+    let scene = Scene::new("replica.fetch.wait.max.ms=0\n");
+    fetch_once(&mut scene.fetcher()).await;
+    let client = Client::of(&scene.entry, SHOP);
+    let began = tokio::time::Instant::now();
+
+    let waiting = client.fetch_within(11, 0, 10_000);
+    let staling = async { scene.entry.clock.advance(Duration::from_secs(4)) };
+    assert_eq!(join(waiting, staling).await.0, (NOT_LEADER, false));
+    assert_eq!(began.elapsed(), Duration::from_millis(500));
+}
+
 #[tokio::test]
 async fn member_of_a_share_group_learns_the_true_leader_from_every_broker() {
     let scene = Scene::new(NEVER_UPLOAD);
@@ -342,6 +360,23 @@ async fn member_of_a_share_group_learns_the_true_leader_from_every_broker() {
 
     assert_eq!(response.responses[0].partitions[0].error_code, NOT_LEADER);
     assert_eq!([leaders(SHOP).await, leaders(consumer).await], [[NODE; 2], [OTHER; 2]]);
+}
+
+#[tokio::test]
+async fn redirected_producer_is_appended_at_once_by_the_leader_alone() {
+    let scene = Scene::new(NEVER_UPLOAD);
+    let [at_leader, at_entry] = [&scene.leader, &scene.entry].map(|rig| Client::of(rig, SHOP));
+    let broker = &scene.entry.broker;
+    let zone = at_entry.context.zone(broker).unwrap();
+    broker
+        .partitions
+        .zones
+        .announce_leader_client(broker, &at_entry.context, zone, &[(TOPIC_ID, false)])
+        .await;
+
+    let results =
+        [at_entry, at_leader].map(|client| client.produce_to(0, idempotent_batch(1, 0, 0)).now_or_never());
+    assert_eq!(results, [Some((NOT_LEADER, -1)), Some((0, 0))]);
 }
 
 #[tokio::test]

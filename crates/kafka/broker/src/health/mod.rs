@@ -48,6 +48,11 @@ impl Health {
         self.unanswered.subscribe()
     }
 
+    /// Whether a broker is among [those](Self::unanswered).
+    pub fn is_unanswered(&self, broker: i32) -> bool {
+        self.unanswered.borrow().contains(&broker)
+    }
+
     /// Answers another broker's probe.
     pub fn answer(&self, prober: i32) -> HealthReport {
         self.peers.lock().handle_heard(prober);

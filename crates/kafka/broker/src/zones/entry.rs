@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use ottla_config::ServerConfig;
+use ottla_wire::KafkaString;
 use ottla_wire::api::produce::ProduceResponse;
 use ottla_zones::messages::Client;
 use ottla_zones::{
@@ -63,6 +64,8 @@ pub struct Submission {
 #[derive(Debug)]
 pub struct Part {
     pub leader: i32,
+    /// Whether the leader reads compressed bundles.
+    pub may_compress: bool,
     /// The [routes](QueuedRequests::routes) must have admitted them.
     pub partitions: Vec<PartitionId>,
     /// A request with only these partitions, without its header.
@@ -96,6 +99,11 @@ impl QueuedRequests {
     pub fn handle_response(&self, now: i64, correlation_id: i32) {
         self.routes.lock().handle_response(now, correlation_id);
         self.pace.lock().handle_response(now);
+    }
+
+    /// See [`Pace::take_redirect`].
+    pub fn take_redirect(&self) -> bool {
+        self.pace.lock().take_redirect()
     }
 
     /// Notes that a response has a refusal, and returns when it may be sent.
@@ -144,6 +152,19 @@ pub fn client_of(context: &RequestContext) -> Client {
 }
 
 impl Zones {
+    /// Whether a request with so many bytes is appended at once. `cause` says why it should be.
+    pub fn skip_queue(&self, context: &RequestContext, cause: Direct, bytes: usize) -> bool {
+        let Some(running) = self.running.get() else { return false };
+        let connection = context.connection.queued.get_or_init(Arc::default);
+
+        let may_skip = connection.bytes() == 0
+            && (cause != Direct::Handover || connection.routes.lock().may_skip(running.now()));
+        if may_skip {
+            count(running, &context.client_id.clone().unwrap_or_default(), Way::Direct(cause), bytes);
+        }
+        may_skip
+    }
+
     /// Queues the parts of a produce request. Returns whether there is room for another one.
     pub fn submit(&self, context: &RequestContext, submission: Submission) -> bool {
         let Some((running, connection)) = self.running.get().zip(context.connection.queued.get()) else {
@@ -173,9 +194,10 @@ impl Zones {
             node_bytes: Arc::clone(&running.queued_bytes),
             _generation: connection.generation.lock().subscribe(),
         });
-        let pending = |Part { leader, partitions, body, batches, answer }| Pending {
+        let pending = |Part { leader, may_compress, partitions, body, batches, answer }| Pending {
             sender: Arc::clone(&sender),
             leader,
+            may_compress,
             partitions,
             body,
             batches: batches.into_iter().map(|batch| (batch, Reference::default())).collect(),
@@ -233,7 +255,8 @@ pub(super) async fn run(
 
         while let Some((parts, way)) = queue.next_ready() {
             for mut part in parts {
-                count(running, &part, way);
+                let bytes = part.batches.iter().map(|(body, _)| body.len()).sum();
+                count(running, &part.sender.client.id, way, bytes);
                 if way != Way::Store {
                     part.batches.clear();
                 }
@@ -261,17 +284,20 @@ fn gather<'a>(object: ObjectId, parts: impl Iterator<Item = &'a mut Pending>) ->
     bytes.freeze()
 }
 
-fn count(running: &Running, part: &Pending, way: Way) {
-    let (mut counts, bytes) =
-        (running.counts.lock(), part.batches.iter().map(|(body, _)| body.len() as u64).sum::<u64>());
+fn count(running: &Running, client: &KafkaString, way: Way, bytes: usize) {
+    let bytes = bytes as u64;
+    let mut counts = running.counts.lock();
     match way {
         Way::Store => counts.uploaded_bytes += bytes,
         Way::Direct(cause) => *counts.direct_bytes.entry(cause).or_default() += bytes,
     }
-    let client = &part.sender.client.id;
-    if way == Way::Direct(Direct::Stalled)
-        && (counts.stalled_bytes.len() < STALLED_CLIENTS_MAX || counts.stalled_bytes.contains_key(client))
-    {
-        *counts.stalled_bytes.entry(client.clone()).or_default() += bytes;
+    if way != Way::Direct(Direct::Stalled) {
+        return;
+    }
+
+    if let Some(stalled) = counts.stalled_bytes.get_mut(client) {
+        *stalled += bytes;
+    } else if counts.stalled_bytes.len() < STALLED_CLIENTS_MAX {
+        counts.stalled_bytes.insert(client.detach(), bytes);
     }
 }

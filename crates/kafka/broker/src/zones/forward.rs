@@ -12,6 +12,7 @@ use futures_util::stream::FuturesUnordered;
 use ottla_wire::api::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
 use ottla_wire::api::produce::ProduceResponse;
 use ottla_wire::api::{ApiKey, ResponseBody};
+use ottla_wire::codec::UnknownTaggedFields;
 use ottla_wire::{ErrorCode, Message};
 use ottla_zones::messages::{self, Answer, Answers, Bundle, Client, ClientAnswers, Forwarded};
 use ottla_zones::{Forward, Lane, Link, Packed, PartitionId, Reference, Shipment};
@@ -25,6 +26,7 @@ use crate::internode::{DELETIONS_CHANNEL, DIRECT_FORWARDS_CHANNEL, FORWARDS_CHAN
 pub(super) struct Pending {
     pub(super) sender: Arc<Sender>,
     pub(super) leader: i32,
+    pub(super) may_compress: bool,
     pub(super) partitions: Vec<PartitionId>,
     pub(super) body: Bytes,
     /// The references count only once the upload has succeeded.
@@ -113,7 +115,7 @@ impl Zones {
         let requests = vec![Forwarded { api_key: api_key.number(), version, body: Packed::new(&body, &[]) }];
         let bundle = Bundle { clients: vec![Client { requests, ..client }], tickets: Vec::new() };
 
-        let mut answers = send(self.running.get()?, leader, channel, &bundle).await?;
+        let mut answers = send(self.running.get()?, leader, channel, messages::carrying(&bundle)).await?;
         Some(answers.clients.pop()?.responses.pop()?.body)
     }
 }
@@ -160,21 +162,21 @@ async fn ship(
         Lane::Store => FORWARDS_CHANNEL,
         Lane::Direct => DIRECT_FORWARDS_CHANNEL,
     };
-    let mut answers = send(running, leader, channel, &bundle(&shipment)).await.unwrap_or_default();
+    let mut answers = send(running, leader, channel, fields_of(&shipment)).await.unwrap_or_default();
 
     if !answers.store_failure.is_empty() {
         if let Some(objects) = &running.objects {
             objects.note_failure(&format!("on broker {leader}: {}", answers.store_failure));
         }
         shipment.clients.iter_mut().flatten().for_each(|part| part.batches.clear());
-        answers = send(running, leader, channel, &bundle(&shipment)).await.unwrap_or_default();
+        answers = send(running, leader, channel, fields_of(&shipment)).await.unwrap_or_default();
     }
     (shipment, answers.clients)
 }
 
-async fn send(running: &Running, leader: i32, channel: u32, bundle: &Bundle) -> Option<Answers> {
+async fn send(running: &Running, leader: i32, channel: u32, bundle: UnknownTaggedFields) -> Option<Answers> {
     let request = OffsetForLeaderEpochRequest {
-        unknown_tagged_fields: messages::carrying(bundle),
+        unknown_tagged_fields: bundle,
         ..OffsetForLeaderEpochRequest::default()
     };
     match running.peers.ask(Peer::Broker(leader), channel, request.into()).await {
@@ -188,7 +190,8 @@ async fn send(running: &Running, leader: i32, channel: u32, bundle: &Bundle) -> 
     }
 }
 
-fn bundle(shipment: &Shipment<Pending>) -> Bundle {
+/// The tagged fields that carry the bundle.
+fn fields_of(shipment: &Shipment<Pending>) -> UnknownTaggedFields {
     let forwarded = |part: &Pending| Forwarded {
         api_key: ApiKey::Produce.number(),
         version: part.sender.version,
@@ -199,8 +202,15 @@ fn bundle(shipment: &Shipment<Pending>) -> Bundle {
         ..parts[0].sender.client.clone()
     };
 
-    Bundle {
+    let bundle = Bundle {
         clients: shipment.clients.iter().map(client).collect(),
         tickets: shipment.tickets.iter().map(|(ticket, _)| *ticket).collect(),
+    };
+
+    let bodies = bundle.clients.iter().flat_map(|client| &client.requests).map(|request| &request.body);
+    let may_compress = shipment.clients.iter().flatten().all(|part| part.may_compress);
+    match may_compress && messages::is_worth_compressing(bodies) {
+        true => messages::carrying_compressed(&bundle),
+        false => messages::carrying(&bundle),
     }
 }

@@ -5,8 +5,8 @@
 
 mod entry;
 mod forward;
+mod leader_clients;
 mod objects;
-mod share_members;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -27,8 +27,8 @@ use ottla_record::Offset;
 use ottla_wire::{KafkaString, Uuid};
 use ottla_zones::messages::Answer;
 use ottla_zones::{
-    CROSS_ZONE, CROSS_ZONE_DEFAULT, ClientRacks, Direct, Packed, PartitionId, Reference, References,
-    ShareMembers, Tickets,
+    CROSS_ZONE, CROSS_ZONE_DEFAULT, ClientRacks, Direct, LeaderClients, Packed, PartitionId, Reference,
+    References, Tickets,
 };
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
@@ -65,8 +65,8 @@ struct Running {
     peers: Arc<dyn Peers>,
     objects: Option<Arc<Objects>>,
     references: Mutex<References>,
-    share_members: Mutex<ShareMembers>,
-    /// Makes the keys of those members.
+    leader_clients: Mutex<LeaderClients>,
+    /// Makes the keys of those clients.
     hasher: RandomState,
     events: mpsc::UnboundedSender<entry::Event>,
     /// Of all requests that have no answer yet.
@@ -227,7 +227,7 @@ impl ZonesPublisher {
                 .ok()
                 .map(Arc::new),
             references: Mutex::default(),
-            share_members: Mutex::default(),
+            leader_clients: Mutex::default(),
             hasher: RandomState::new(),
             events,
             queued_bytes: Arc::default(),

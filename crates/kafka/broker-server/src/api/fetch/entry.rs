@@ -3,12 +3,14 @@
 //! removed records that the leader still has.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use ottla_broker::Broker;
 use ottla_broker::partitions::Partition;
 use ottla_record::Offset;
 use ottla_wire::ErrorCode;
 use ottla_wire::api::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use tokio::time::Instant;
 
 use super::read::{PartitionResult, ReadResults};
 use super::{Fetch, Sender};
@@ -19,6 +21,13 @@ const VERSION: i16 = 5;
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 const CONSUMER: i32 = -1;
+
+/// How often a fetch that waits looks whether its entry has become stale. kafka-go waits for ten seconds by default.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+pub(super) fn is_refusal(result: &PartitionResult) -> bool {
+    result.error == ErrorCode::NotLeaderOrFollower
+}
 
 pub(super) fn try_again() -> PartitionResult {
     PartitionResult::error(ErrorCode::NotLeaderOrFollower)
@@ -36,6 +45,17 @@ pub(super) fn is_out_of_sync(broker: &Broker, partition: &Partition) -> bool {
 }
 
 impl Fetch {
+    /// When a fetch that waits at an entry reads again. Nothing wakes it if the entry falls out of sync.
+    pub(super) fn next_check(&self) -> Option<Instant> {
+        let mut partitions = self.targets.iter().flat_map(|target| &target.partition);
+        let is_at_entry = !self.sender.is_follower()
+            && self.broker.partitions.zones.is_on()
+            && partitions.any(|partition| {
+                partition.leader_epoch().is_none() && partition.topic().settings().crosses_by_store
+            });
+        is_at_entry.then(|| Instant::now() + CHECK_INTERVAL)
+    }
+
     /// The results that only a follower which is up to date may give, by their index.
     pub(super) fn doubtful(&self, reading: &ReadResults) -> Vec<(usize, &Partition)> {
         if !reading.is_urgent || self.context.zone(&self.broker).is_none() {

@@ -39,7 +39,7 @@ use ottla_log::log::FetchIsolation;
 use ottla_record::{LeaderEpoch, Offset};
 use ottla_wire::api::fetch::{FetchPartition, FetchRequest};
 use ottla_wire::{ErrorCode, KafkaString, Uuid};
-use ottla_zones::messages::takes_references;
+use ottla_zones::messages::{PackedPartition, takes_compressed, takes_references};
 
 use self::read::{Limits, PartitionResult, ReadResults, Target, read_all};
 use self::respond::PartitionResponse;
@@ -73,6 +73,7 @@ struct Fetch {
     max_wait: Duration,
     /// Whether it is a follower that takes references to the store in place of bytes.
     takes_references: bool,
+    takes_compressed: bool,
     /// Whether such a follower has just appended. It learns the new high watermark at once, since its consumers would otherwise wait for
     /// the next object.
     awaits_commit: bool,
@@ -199,6 +200,7 @@ impl Fetch {
         };
         let sender = Sender::of(&request, version);
         let takes_references = sender.is_follower() && takes_references(&request.unknown_tagged_fields);
+        let takes_compressed = takes_compressed(&request.unknown_tagged_fields);
         let awaits_commit = takes_references && request.session_epoch > 0 && !request.topics.is_empty();
         context.connection.is_of_follower.store(sender.is_follower(), Ordering::Relaxed);
         let header = FetchHeader {
@@ -235,6 +237,7 @@ impl Fetch {
                 limits,
                 max_wait,
                 takes_references,
+                takes_compressed,
                 awaits_commit,
             }),
         }
@@ -311,7 +314,9 @@ impl Fetch {
                     (None, None) => awaited.done().await,
                 }
             };
-            let is_over = self.wait_until(deadline, done).await;
+            let check = self.next_check().filter(|check| *check < deadline);
+            let has_timed_out = self.wait_until(check.unwrap_or(deadline), done).await;
+            let is_over = has_timed_out && check.is_none();
             has_waited = true;
             drop(awaited);
             let known = self.targets.len();
@@ -319,7 +324,9 @@ impl Fetch {
             let has_lost_partition = self.targets[known..].iter().any(|target| target.partition.is_err());
             latest = at_rest.filter(|_| is_over && !has_changed).unwrap_or_else(|| self.read(false));
             self.mark_deleted(&mut latest);
-            if is_over || has_lost_partition || self.is_satisfied(&latest) {
+
+            let is_turned_away = has_timed_out && latest.results.iter().any(entry::is_refusal);
+            if is_over || is_turned_away || has_lost_partition || self.is_satisfied(&latest) {
                 return self.end_confirmed(latest).await;
             }
         }
@@ -397,7 +404,9 @@ impl Fetch {
 
     /// Ends the request and builds the response.
     fn end(self, reading: ReadResults) -> Reply {
-        let Self { broker, context, session, sender, mut targets, takes_references, .. } = self;
+        let Self {
+            broker, context, session, sender, mut targets, takes_references, takes_compressed, ..
+        } = self;
         for (target, result) in targets.iter().zip(&reading.results) {
             match (&target.partition, u64::from(result.bytes())) {
                 (Ok(partition), bytes @ 1..) if sender.is_follower() => partition.count_sent(bytes),
@@ -417,7 +426,7 @@ impl Fetch {
                     .partitions
                     .zones
                     .pack((topic.id, partition.index), target.wanted.fetch_offset, slice)
-                    .map(Box::new);
+                    .map(|packed| Box::new(PackedPartition::new(packed, takes_compressed)));
             }
         }
 

@@ -175,7 +175,7 @@ struct Available {
     /// Whether waiting cannot add to them.
     is_behind: bool,
     /// Whether the remote store has failed, the log is being repaired, or the replica is stale. The client learns that with the records
-    /// of other partitions, or at the end of its wait, since it would ask again at once.
+    /// of other partitions, or after a wait, since it would ask again at once.
     is_error_delayed: bool,
 }
 

@@ -14,8 +14,7 @@ use ottla_wire::api::ApiKey;
 use ottla_wire::api::fetch::{FetchResponse, NodeEndpoint};
 use ottla_wire::codec::{Layout, Writer, write_tagged};
 use ottla_wire::{ErrorCode, KafkaString, Message, Uuid};
-use ottla_zones::messages::gap_fields;
-use ottla_zones::{Gap, Packed};
+use ottla_zones::messages::PackedPartition;
 
 use super::Sender;
 use super::read::{PartitionResult, Target};
@@ -75,7 +74,7 @@ pub(super) struct PartitionResponse {
     pub(super) aborted_transactions: Option<Vec<AbortedTransaction>>,
     pub(super) slice: Option<LogSlice>,
     /// What a follower gets in place of the slice, if the store has some of its batches.
-    pub(super) packed: Option<Box<Packed>>,
+    pub(super) packed: Option<Box<PackedPartition>>,
     /// Whether the client had all records when it asked.
     pub(super) is_at_end: bool,
     /// The replica that the consumer should read from instead of this one.
@@ -161,7 +160,7 @@ pub(super) fn count_cost(
         return;
     }
     let sent = |partition: &PartitionResponse| match &partition.packed {
-        Some(packed) => packed.bytes.len() + packed.gaps.len() * Gap::BYTES,
+        Some(packed) => packed.bytes(),
         None => partition.slice.as_ref().map_or(0, |slice| slice.len as usize),
     };
     for of_topic in partitions.chunk_by(PartitionResponse::has_topic_of) {
@@ -383,9 +382,9 @@ impl Out {
             writer.put(&partition.preferred_replica.unwrap_or(NO_PREFERRED_REPLICA).to_be_bytes());
         }
         if let Some(packed) = &partition.packed {
-            writer.put_bytes(&packed.bytes, layout);
+            writer.put_bytes(&packed.records, layout);
             // A partition with records neither diverges nor has another leader.
-            return gap_fields(packed.gaps.clone()).write(&mut writer, layout);
+            return packed.fields.write(&mut writer, layout);
         }
         writer.put_len(partition.slice.as_ref().map_or(0, |slice| slice.len as usize), layout);
         drop(writer);

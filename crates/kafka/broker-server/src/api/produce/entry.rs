@@ -1,6 +1,7 @@
 //! Divides a produce request by leader, for the queue of this broker as an [entry](crate::api::entries), and joins the responses.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
@@ -11,12 +12,12 @@ use ottla_broker::security::Access;
 use ottla_broker::zones::{Part, Submission};
 use ottla_residency::Region;
 use ottla_wire::api::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
-use ottla_wire::{ErrorCode, KafkaString, Message};
-use ottla_zones::{Offer, Sequence, body_of};
+use ottla_wire::{ErrorCode, KafkaString, Message, Uuid};
+use ottla_zones::{Direct, ENTRY_FEATURE, Offer, Sequence, body_of};
 use tokio::sync::oneshot;
 
 use super::append::Appended;
-use super::decode::Request;
+use super::decode::{LocatedTopic, Request};
 use super::find::{find_topic, header};
 use super::refusal::Refusal;
 use super::{ACKS_LEADER, ACKS_NONE, respond};
@@ -47,6 +48,80 @@ pub(super) fn must_queue(
         && (context.connection.queued_bytes() > 0
             || named.any(|topic| topic.state.settings().crosses_by_store))
         && Refusal::of(request, body, access).is_none()
+        && !skips_queue(broker, context, request, body)
+}
+
+fn skips_queue(broker: &Broker, context: &RequestContext, request: &Request, body: &[u8]) -> bool {
+    let cause = if is_redirected(broker, context, request, body) {
+        Direct::Stalled
+    } else if is_misplaced_at_leader(broker, context, request, body) {
+        Direct::Handover
+    } else {
+        return false;
+    };
+
+    let bytes = request.partitions.iter().flat_map(|partition| &partition.records).map(Range::len).sum();
+    broker.partitions.zones.skip_queue(context, cause, bytes)
+}
+
+/// The ids of the request's topics that have `ottla.cross.zone=store`.
+fn store_topics(
+    broker: &Broker,
+    context: &RequestContext,
+    request: &Request,
+    body: &[u8],
+    access: Option<&Access>,
+) -> Vec<Uuid> {
+    let topics = broker.partitions.topics();
+    let named =
+        request.topics.iter().flat_map(|at| find_topic(&topics, context.api_version, at, body, access));
+    named.filter(|topic| topic.state.settings().crosses_by_store).map(|topic| topic.state.id).collect()
+}
+
+/// Whether it is from an idempotent producer that was [sent to the leaders](redirect).
+fn is_redirected(broker: &Broker, context: &RequestContext, request: &Request, body: &[u8]) -> bool {
+    let Some(zone) = context.zone(broker) else { return false };
+    let mut headers = request.partitions.iter().map(|partition| header(&body[partition.records.clone()?]));
+    if !headers.all(|header| header.is_some_and(|header| header.has_producer_id())) {
+        return false;
+    }
+
+    let topics = store_topics(broker, context, request, body, None);
+    !topics.is_empty() && topics.iter().all(|id| broker.partitions.zones.needs_leaders(context, zone, *id))
+}
+
+/// Has all brokers name the true leaders to a producer that is too fast for the forwarding. This broker then refuses its next batches
+/// once, which only an idempotent producer is sure to repeat in their order.
+fn redirect(broker: &Arc<Broker>, context: &RequestContext, topics: Vec<Uuid>) {
+    let broker = Arc::clone(broker);
+    let context = context.clone();
+    let topics: Vec<_> = topics.into_iter().map(|id| (id, false)).collect();
+
+    tokio::spawn(async move {
+        if let Some(zone) = context.zone(&broker) {
+            broker.partitions.zones.announce_leader_client(&broker, &context, zone, &topics).await;
+        }
+    });
+}
+
+/// A producer without idempotence may move from the leader to its entry at any time, and its next batches would overtake even one that
+/// only waits for a bundle. So the leader appends its batches at once.
+fn is_misplaced_at_leader(broker: &Broker, context: &RequestContext, request: &Request, body: &[u8]) -> bool {
+    let image = broker.metadata.peek();
+    let Some(entries) = Entries::of(broker, context, &image) else { return false };
+    let topics = broker.partitions.topics();
+
+    let is_misplaced = |at: &LocatedTopic| {
+        let Ok(topic) = find_topic(&topics, context.api_version, at, body, None) else { return false };
+        let Some(entries) = entries.for_topic(&topic.state.name) else { return false };
+        request.partitions[at.partitions.clone()].iter().all(|partition| {
+            let header = partition.records.clone().and_then(|records| header(&body[records]));
+            header.is_some_and(|header| !header.has_producer_id())
+                && topic.partition(partition.index).is_ok_and(|replica| replica.leader_epoch().is_some())
+                && entries.is_elsewhere(partition.index)
+        })
+    };
+    request.topics.iter().all(is_misplaced)
 }
 
 /// A request, divided by leader.
@@ -152,6 +227,11 @@ pub(super) fn start(
         parts,
     };
     let has_room = submission.parts.is_empty() || broker.partitions.zones.submit(&context, submission);
+    if has_sequences && context.connection.queued.get().is_some_and(|queued| queued.take_redirect()) {
+        redirect(broker, &context, store_topics(broker, &context, request, body, access));
+    }
+    // The next request can skip the queue only when that is empty.
+    let may_continue = has_room && !is_redirected(broker, &context, request, body);
 
     let (broker, acks) = (Arc::clone(broker), request.acks);
     let reply = Box::pin(async move {
@@ -172,7 +252,7 @@ pub(super) fn start(
         }
         respond::reply(&broker, &context, acks, results)
     });
-    if has_room { Started::Waiting(reply) } else { Started::Alone(reply) }
+    if may_continue { Started::Waiting(reply) } else { Started::Alone(reply) }
 }
 
 fn part(
@@ -239,5 +319,9 @@ fn part(
         })
         .collect();
     let partitions = shares.iter().map(|share| (share.topic.state.id, share.index)).collect();
-    Part { leader, partitions, body: bytes.freeze(), batches, answer }
+    let may_compress = image
+        .cluster()
+        .broker(leader)
+        .is_some_and(|leader| leader.supported_features.contains_key(ENTRY_FEATURE));
+    Part { leader, may_compress, partitions, body: bytes.freeze(), batches, answer }
 }

@@ -296,7 +296,8 @@ impl Fetcher {
                 follower,
                 turn,
                 is_in_sync: false,
-                is_current: false,
+                // A partition that stays in the session over a new epoch is in no response until it has news.
+                is_current: true,
                 is_anchored: false,
                 resumes: now,
                 awaits_flush,

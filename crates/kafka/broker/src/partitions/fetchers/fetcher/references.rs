@@ -3,8 +3,7 @@
 use ottla_record::Timestamp;
 use ottla_wire::api::fetch::FetchResponse;
 use ottla_wire::codec::UnknownTaggedFields;
-use ottla_zones::Packed;
-use ottla_zones::messages::{gap_fields, gaps_within};
+use ottla_zones::messages::{PackedPartition, reference_request};
 
 use super::{Fetcher, Partitions};
 
@@ -20,16 +19,17 @@ impl Fetcher {
     pub(super) fn reference_fields(&self, partitions: &Partitions, now: Timestamp) -> UnknownTaggedFields {
         let takes_references =
             self.references_from.is_some_and(|from| from <= now) && partitions.zones.has_store();
-        if takes_references { gap_fields(Vec::new()) } else { UnknownTaggedFields::default() }
+        if takes_references { reference_request() } else { UnknownTaggedFields::default() }
     }
 
     /// Makes the records of a response whole. A partition for which that fails loses them, so that the next request asks for them again.
     pub(super) async fn fill_gaps(&mut self, partitions: &Partitions, response: &mut FetchResponse) {
         let (mut places, mut packed) = (Vec::new(), Vec::new());
         for data in response.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
-            if let Some(gaps) = gaps_within(&data.unknown_tagged_fields) {
-                let bytes = data.records.take().unwrap_or_default();
-                packed.push(gaps.map(|gaps| Packed { bytes, gaps }).unwrap_or_default());
+            if PackedPartition::is_within(&data.unknown_tagged_fields) {
+                let records = data.records.take().unwrap_or_default();
+                let fields = std::mem::take(&mut data.unknown_tagged_fields);
+                packed.push(PackedPartition { records, fields }.into_packed().unwrap_or_default());
                 places.push(data);
             }
         }
