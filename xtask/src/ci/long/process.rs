@@ -83,6 +83,11 @@ impl Workspace {
         ]);
         self.add_program(&mut command, &shard.program)?;
         command.args(shard.arguments(seed)).envs(shard.variables.iter().cloned()).current_dir(shell::root());
+        if shard.program == "bench" {
+            // These are options of its subcommand, and so must follow that.
+            command.arg("--ottla").arg(self.dir.join("bin/ottla"));
+            command.arg("--work").arg(shell::target_dir().join("bench-zones"));
+        }
         command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
 
         let started = Instant::now();
@@ -94,6 +99,7 @@ impl Workspace {
         let program = |name: &str| self.dir.join("bin").join(name);
         match name {
             "sim" => command.arg(program("ottla-sim")),
+            "bench" => command.arg(program("ottla-bench")),
             "check" => command.arg(program("xtask")).args(["check", "--ottla"]).arg(program("ottla")),
             "chaos" | "company" | "conformance" | "differential" | "oracle" => {
                 command.arg(program(&format!("ottla-{name}"))).arg("--ottla").arg(program("ottla"));
