@@ -244,7 +244,7 @@ mod tests {
             total                                  466.11
 
             What each change alone would save:
-              ottla.cross.zone: 336.69, for clicks
+              ottla.cross.zone: 338.65, for clicks
                 Set ottla.cross.zone=store on the topics. The brokers need ottla.remote.storage and ottla.client.racks. Records reach consumers about 285 ms later.
                 7.6 MiB/s would no longer cross between zones.
               client.rack: nothing

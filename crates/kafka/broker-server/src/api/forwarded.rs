@@ -113,8 +113,8 @@ fn start(
 #[cfg(test)]
 mod tests {
     use ottla_broker::testing::{Rig, TOPIC, batch};
-    use ottla_wire::Message;
-    use ottla_wire::api::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+    use ottla_wire::api::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
+    use ottla_wire::{ErrorCode, Message};
     use ottla_zones::Packed;
 
     use super::*;
@@ -127,6 +127,25 @@ mod tests {
         let request =
             Forwarded { api_key: ApiKey::Produce.number(), version: 9, body: Packed::new(&body, &[]) };
         Client { requests: vec![request], ..Client::default() }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn leader_that_is_cut_off_does_not_wait_for_the_whole_timeout() {
+        let rig = Rig::new();
+        rig.create_replicated_topic();
+        rig.broker.health.isolate();
+        let client = producer(-1);
+        let body = BytesMut::from(&client.requests[0].body.bytes[..]);
+        let began = Instant::now();
+
+        let context = rig.context(ApiKey::OffsetForLeaderEpoch, 4);
+        let answer = serve(&rig.broker, &context, &client, vec![(body, Vec::new())]).await.remove(0);
+        let response = ProduceResponse::decode(answer.body, 9).unwrap();
+        assert_eq!(
+            response.responses[0].partition_responses[0].error_code,
+            ErrorCode::RequestTimedOut.number()
+        );
+        assert_eq!(began.elapsed(), Duration::from_secs(3));
     }
 
     #[tokio::test(start_paused = true)]

@@ -3,6 +3,7 @@
 //! Only offsets of existing partitions are stored. From version 10 on, requests name topics by id.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_broker::Broker;
 use ottla_broker::request::RequestContext;
@@ -18,6 +19,9 @@ use super::by_topic::ByTopic;
 
 /// First version that names topics by id.
 const TOPIC_ID_VERSION: i16 = 10;
+
+/// For so long an entry that is cut off tries to store a commit. sarama neither fetches nor asks for metadata meanwhile.
+const ISOLATED_PATIENCE: Duration = Duration::from_millis(500);
 
 /// The responses for offsets that are not stored, by topic id and name.
 type Refused = ByTopic<(Uuid, KafkaString), OffsetCommitResponseTopic>;
@@ -38,13 +42,19 @@ pub(super) async fn handle(
     if request.topics.is_empty() {
         return OffsetCommitResponse { topics: refused.into_topics(), ..OffsetCommitResponse::default() };
     }
+    let may_be_entry = context.zone(broker).is_some();
     let (context, group) = (context.clone(), request.group_id.clone());
     let stored = {
         let asked = request.clone();
         let commit = broker.groups.call_gathered(&group, move |groups, now, token| {
             groups.handle_offset_commit(now, context.of_group(), &asked, token)
         });
-        match commit.await {
+        let committed = tokio::select! {
+            biased;
+            committed = commit => committed,
+            () = broker.health.isolated(ISOLATED_PATIENCE), if may_be_entry => Err(ErrorCode::CoordinatorNotAvailable),
+        };
+        match committed {
             Ok(Response::OffsetCommit(stored)) => stored,
             Ok(_) => refuse(&request, ErrorCode::UnknownServerError),
             Err(error) => refuse(&request, error),

@@ -18,7 +18,7 @@ use ottla_wire::api::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use crate::broker::Broker;
 use crate::internode::{AskError, PROBES_CHANNEL, Peer, Peers};
@@ -36,6 +36,7 @@ pub struct Health {
     peers: Mutex<WatchedPeers>,
     observation: Mutex<Observation>,
     unanswered: watch::Sender<BTreeSet<i32>>,
+    is_isolated: watch::Sender<bool>,
 }
 
 impl Health {
@@ -53,6 +54,18 @@ impl Health {
         self.unanswered.borrow().contains(&broker)
     }
 
+    /// Ends after `patience`, as soon as most other brokers do not answer. A request that waits for replicas then waits in vain, and
+    /// holds up the later ones of its connection.
+    pub async fn isolated(&self, patience: Duration) {
+        sleep(patience).await;
+        let _ = self.is_isolated.subscribe().wait_for(|is_isolated| *is_isolated).await;
+    }
+
+    #[cfg(any(test, feature = "testing"))]
+    pub fn isolate(&self) {
+        self.is_isolated.send_replace(true);
+    }
+
     /// Answers another broker's probe.
     pub fn answer(&self, prober: i32) -> HealthReport {
         self.peers.lock().handle_heard(prober);
@@ -62,6 +75,7 @@ impl Health {
     fn observe(&self, observer: i32, ticks: u32, has_stalled_disk: bool) -> Observation {
         let peers = self.peers.lock();
         let (silent, unanswered) = (peers.silent(ticks), peers.unanswered(ticks));
+        self.is_isolated.send_replace(peers.is_isolated(ticks));
         drop(peers);
         if *self.unanswered.borrow() != unanswered {
             self.unanswered.send_replace(unanswered);

@@ -93,7 +93,13 @@ impl WatchedPeers {
         self.0.iter().filter(|(_, peer)| peer.unanswered >= Some(ticks)).map(|(&id, _)| id).collect()
     }
 
-    /// Those, and the brokers whose probes have stopped. So both ends see a link that connects in one direction only.
+    /// Whether most of the other brokers have not answered. A single one may have failed itself.
+    pub(super) fn is_isolated(&self, ticks: u32) -> bool {
+        let unanswered = self.unanswered(ticks).len();
+        unanswered >= 2 && 2 * unanswered > self.0.len()
+    }
+
+    /// The unanswered ones, and the brokers whose probes have stopped. So both ends see a link that connects in one direction only.
     pub(super) fn silent(&self, ticks: u32) -> Vec<i32> {
         let is_silent = |peer: &Peer| peer.unanswered.max(peer.unheard) >= Some(ticks);
         self.0.iter().filter(|(_, peer)| is_silent(peer)).map(|(&id, _)| id).collect()
@@ -128,6 +134,18 @@ mod tests {
         assert_eq!(peers.silent(5), [3], "broker 4 has never answered");
         run(&mut peers, &active, 1, &[2, 3]);
         assert_eq!(peers.silent(5), [0; 0]);
+    }
+
+    #[test]
+    fn broker_is_isolated_without_most_others() {
+        let is_isolated = |count, answering: &[i32]| {
+            let mut peers = WatchedPeers::default();
+            run(&mut peers, &brokers(count), 1, &[2, 3, 4, 5, 6]);
+            run(&mut peers, &brokers(count), 5, answering);
+            peers.is_isolated(5)
+        };
+        assert!(is_isolated(3, &[]) && is_isolated(6, &[4]));
+        assert!(!is_isolated(2, &[]) && !is_isolated(3, &[2]) && !is_isolated(6, &[2, 3, 4]));
     }
 
     #[test]

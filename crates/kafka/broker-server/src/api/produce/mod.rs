@@ -21,10 +21,12 @@ mod respond;
 mod tests;
 mod verify;
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use futures_util::future::select;
 use ottla_broker::Broker;
 use ottla_broker::contracts::Freshness;
 use ottla_broker::partitions::{Registration, Wanted, flush_all};
@@ -41,6 +43,9 @@ use super::{Reply, RequestError, Started};
 
 /// The client id of Kafka's own admin client, which may write to internal topics.
 const ADMIN_CLIENT_ID: &str = "__admin_client";
+
+/// For so long a leader that is cut off lets a forwarded request wait. The client's batches for other leaders wait behind it.
+const ISOLATED_PATIENCE: Duration = Duration::from_secs(3);
 
 const ACKS_ALL: i16 = -1;
 const ACKS_NONE: i16 = 0;
@@ -153,7 +158,13 @@ async fn end(
     let deadline = Instant::now() + timeout;
     flush(broker, &mut appended).await;
     if request.acks == ACKS_ALL {
-        wait_for_replicas(&mut appended, deadline).await;
+        let waited = timeout_at(deadline, wait_for_replicas(&mut appended));
+        if context.connection.origin.is_entry() {
+            select(pin!(waited), Box::pin(broker.health.isolated(ISOLATED_PATIENCE))).await;
+        } else {
+            let _ = waited.await;
+        }
+        fail_unacknowledged(&mut appended);
     }
     respond::reply(broker, context, request.acks, appended)
 }
@@ -185,22 +196,22 @@ async fn flush(broker: &Arc<Broker>, appended: &mut [Appended]) {
     }
 }
 
-/// Waits until all in-sync replicas have the batches, or until the deadline.
-async fn wait_for_replicas(appended: &mut [Appended], deadline: Instant) {
-    let waited = timeout_at(deadline, async {
-        // The response needs all of them, so one at a time is enough, and followers copy them together.
-        for appended in appended.iter_mut().rev() {
-            while appended.is_pending()
-                && let Some((partition, wait)) = &appended.required
-            {
-                let mut registration = Registration::for_high_watermarks(1);
-                registration.add(partition, Wanted::HighWatermark(wait.offset));
-                registration.done().await;
-            }
+/// Waits until all in-sync replicas have the batches.
+async fn wait_for_replicas(appended: &mut [Appended]) {
+    // The response needs all of them, so one at a time is enough, and followers copy them together.
+    for appended in appended.iter_mut().rev() {
+        while appended.is_pending()
+            && let Some((partition, wait)) = &appended.required
+        {
+            let mut registration = Registration::for_high_watermarks(1);
+            registration.add(partition, Wanted::HighWatermark(wait.offset));
+            registration.done().await;
         }
-    });
-    // A partition that is still pending after this has timed out.
-    let _ = waited.await;
+    }
+}
+
+/// A partition that is still pending has timed out.
+fn fail_unacknowledged(appended: &mut [Appended]) {
     for appended in appended {
         let is_offline = |appended: &Appended| {
             appended.required.as_ref().is_some_and(|(partition, _)| !partition.is_online())
