@@ -160,7 +160,7 @@ impl Site<'_> {
             .with_context(|| format!("kcat reads {:?} records", count()))
     }
 
-    /// The id `shop` gives a consumer or an administrator entries, too.
+    /// The id `shop` gives an administrator entries, too. Nothing in the id `worker` tells that it is a member of a share group.
     fn use_java(&self) -> anyhow::Result<()> {
         let (properties, offsets) =
             (self.bed.work().join("shop.properties"), self.bed.work().join("offsets.json"));
@@ -188,7 +188,7 @@ impl Site<'_> {
         ensure!(consumed.lines().count() == RECORDS, "the consumer has {} records", consumed.lines().count());
         self.tool("configs --alter --entity-type groups --entity-name jobs --add-config share.auto.offset.reset=earliest")?;
         let shared = java(&format!(
-            "org.apache.kafka.tools.consumer.ConsoleShareConsumer --topic java --group jobs --max-messages {RECORDS} --timeout-ms 60000"
+            "org.apache.kafka.tools.consumer.ConsoleShareConsumer --topic java --group jobs --max-messages {RECORDS} --timeout-ms 60000 --command-property client.id=worker"
         ))?;
         ensure!(shared.lines().count() == RECORDS, "the share group has {} records", shared.lines().count());
         let deleted =
