@@ -6,7 +6,7 @@ use ottla_wire::KafkaString;
 
 use crate::report::{Amounts, Counts, Requests};
 use crate::savings::{Remedy, Saving};
-use crate::{CostReport, Prices, TopicReport};
+use crate::{CostReport, Prices, TopicReport, store_saving};
 
 /// What a bill is made from.
 #[derive(Debug, Default)]
@@ -197,7 +197,8 @@ impl Bill {
                 .map(|report| report.seconds)
                 .reduce(f64::min)
                 .unwrap_or_default(),
-            notes: notes(cluster, &topics, &total, &clients),
+            notes: [notes(cluster, &topics, &total, &clients), store_saving::notes(&topics, cluster, prices)]
+                .concat(),
             clients,
             total,
             topics,
@@ -298,7 +299,7 @@ fn notes(cluster: &Cluster, topics: &[TopicBill], total: &TopicBill, clients: &[
     };
     notes.extend(topics.iter().filter(goes_directly).take(5).map(|bill| {
         format!(
-            "{} has ottla.cross.zone=store, but only {:.0} % of it went through the store. The key is new, its brokers are quiet, or the store would throttle its producers, which the metric ottla_cross_zone_stalled_bytes names. If that stays so, the mode does not pay for this topic.",
+            "{} has ottla.cross.zone=store, but only {:.0} % of it went through the store. Producers need up to six minutes, or a restart, to find their entries. Otherwise its brokers are quiet, or the store would throttle its producers, which the metric ottla_cross_zone_stalled_bytes names. If that stays so, the mode does not pay for this topic.",
             bill.topic.name,
             100.0 * share(bill.counts.carried, bill.counts.produced.all)
         )
@@ -321,8 +322,11 @@ mod tests {
             ..Counts::default()
         };
         let consumer = Counts { consumed: Flow { all: rate, far: 0.0, unplaced: rate }, ..Counts::default() };
-        let clients = [("shop", producer), ("billing", consumer)]
-            .map(|(id, counts)| ClientReport { id: Some(id.into()), counts });
+        let clients = [("shop", producer), ("billing", consumer)].map(|(id, counts)| ClientReport {
+            id: Some(id.into()),
+            counts,
+            is_tool: false,
+        });
         let topic = TopicReport {
             name: "clicks".into(),
             can_be_tiered: true,
@@ -422,6 +426,36 @@ mod tests {
         assert!(reason(1e8, |counts| counts.batches = counts.produced.all / 150.0).contains("150 bytes"));
         assert!(reason(1e6, |_| {}).contains("400 kB/s"));
         assert!(reason(1.3e6, |_| {}).starts_with("The requests"));
+    }
+
+    #[test]
+    fn tool_is_neither_promised_an_entry_nor_left_unexplained() {
+        let mut cluster = cluster(1e8);
+        cluster.reports.values_mut().for_each(|report| report.topics[0].clients[1].is_tool = true);
+        assert_eq!((store_prospect(&cluster).bytes / 1e6).round(), 266.0);
+
+        cluster.reports.values_mut().for_each(|report| report.topics[0].crosses_by_store = true);
+        let notes = Bill::new(&cluster, Prices::default(), None).notes;
+        assert!(
+            notes.iter().any(|note| note.starts_with("The client \"billing\" reads clicks")),
+            "{notes:?}"
+        );
+    }
+
+    #[test]
+    fn store_that_costs_more_than_it_saves_is_named() {
+        let mut cluster = cluster(3e6);
+        change_producers(&mut cluster, |counts| counts.carried = counts.produced.all);
+        for report in cluster.reports.values_mut() {
+            report.of_zones.puts = 4.0;
+            report.topics[0].crosses_by_store = true;
+        }
+
+        let is_named = |prices: &str| {
+            let notes = Bill::new(&cluster, prices.parse().unwrap(), None).notes;
+            notes.iter().any(|note| note.contains("Set ottla.cross.zone=direct"))
+        };
+        assert_eq!(["", "zones=0.002"].map(is_named), [false, true]);
     }
 
     #[test]

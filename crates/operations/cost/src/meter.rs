@@ -168,7 +168,11 @@ impl Meter {
         let seconds = self.windows.seconds(period, now);
         let named = self.clients.iter().map(|(id, counter)| (Some((**id).into()), counter));
         let all = named.chain(self.others.as_deref().map(|others| (None, others)));
-        let clients = all.map(|(id, counter)| ClientReport { id, counts: counter.rate(period, seconds) });
+        let clients = all.map(|(id, counter)| ClientReport {
+            id,
+            counts: counter.rate(period, seconds),
+            is_tool: false,
+        });
         (
             self.replicated.rate(period, seconds),
             clients.filter(|client| client.counts != Counts::default()).collect(),

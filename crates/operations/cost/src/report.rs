@@ -75,6 +75,9 @@ pub struct ClientReport {
     pub id: Option<KafkaString>,
     /// Their traffic.
     pub counts: Counts,
+    /// Whether this id gets no entries with `ottla.cross.zone=store`.
+    #[field(versions = "1+", ignorable)]
+    pub is_tool: bool,
 }
 
 /// The traffic of clients.
@@ -203,8 +206,10 @@ mod tests {
     #[test]
     fn earlier_release_gets_the_version_that_it_knows() {
         let counts = Counts { batches: 3.0, throttled: 2.0, ..Counts::default() };
-        let topic =
-            TopicReport { clients: vec![ClientReport { id: None, counts }], ..TopicReport::default() };
+        let topic = TopicReport {
+            clients: vec![ClientReport { id: None, counts, is_tool: false }],
+            ..TopicReport::default()
+        };
         let report = CostReport { topics: vec![topic], ..CostReport::default() };
         let answered = |asked: &UnknownTaggedFields| {
             let mut fields = UnknownTaggedFields::default();

@@ -14,6 +14,15 @@ const STORED_BATCH_BYTES: f64 = 30.0;
 /// A smaller batch does not go through the store.
 const BATCH_BYTES_MIN: f64 = 190.0;
 
+/// The requests may cost this share of the traffic that they save. The prediction is too coarse for a smaller gain.
+const REQUESTS_SHARE_MAX: f64 = 0.8;
+
+/// More than the listings of a broker cost that uploads nothing.
+const IDLE_DOLLARS: f64 = 1.0;
+
+/// The most clients that the notes name.
+const NOTED_TOOLS_MAX: usize = 3;
+
 /// The time of an upload and two downloads, as with S3.
 const STORE_MS: f64 = 160.0;
 
@@ -54,11 +63,13 @@ pub(crate) fn predict<'a>(
     let mut saved = Vec::new();
     for bill in candidates {
         let bytes = saved_bytes(bill, cluster) * terms.carried_share;
-        let dollars = prices.of_crossing(bytes) - unthrottled(bill) * terms.byte_price;
+        let requests = unthrottled(bill) * terms.byte_price;
+        let dollars = prices.of_crossing(bytes) - requests;
 
-        if dollars >= DOLLARS_MIN {
+        if dollars >= DOLLARS_MIN && requests <= REQUESTS_SHARE_MAX * prices.of_crossing(bytes) {
             // With this key, consumers need no `client.rack`.
-            let of_consumers = rack_bytes(bill, cluster);
+            let of_tools = tools_of(bill).map(|tool| tool.counts.consumed.crossing(cluster.all_zones()));
+            let of_consumers = (rack_bytes(bill, cluster) - of_tools.sum::<f64>()).max(0.0);
             prospect.bytes += bytes + of_consumers;
             saved.push((dollars + prices.of_crossing(of_consumers), &bill.topic.name));
         } else if bill.producers.dollars + bill.replication.dollars >= DOLLARS_MIN {
@@ -66,6 +77,42 @@ pub(crate) fn predict<'a>(
         }
     }
     (saved, prospect)
+}
+
+fn tools_of(bill: &TopicBill) -> impl Iterator<Item = &ClientReport> {
+    bill.report.clients.iter().filter(|client| client.is_tool)
+}
+
+/// What keeps the topics that use the store from saving money.
+pub(crate) fn notes(topics: &[TopicBill], cluster: &Cluster, prices: Prices) -> Vec<String> {
+    let stored = || topics.iter().filter(|bill| bill.report.crosses_by_store);
+    let zones = cluster.all_zones();
+
+    let mut tools = BTreeMap::<_, f64>::new();
+    for bill in stored() {
+        for tool in tools_of(bill) {
+            let key = (tool.id.as_deref().unwrap_or_default(), &bill.topic.name);
+            *tools.entry(key).or_default() += prices.of_crossing(tool.counts.consumed.crossing(zones));
+        }
+    }
+    let costly = tools.into_iter().filter(|(_, dollars)| *dollars >= DOLLARS_MIN).take(NOTED_TOOLS_MAX);
+    let mut notes: Vec<_> = costly
+        .map(|((id, topic), _)| {
+            format!("The client {id:?} reads {topic} from other zones, since an id that contains admin or begins with ottla has no zone. Give it another client.id.")
+        })
+        .collect();
+
+    // Directly, a byte would cross to each follower, and from the producers in the other zones.
+    let crossings = |bill: &TopicBill| bill.topic.replicas as f64 - 1.0 / zones.max(1) as f64;
+    let saved = prices.of_crossing(stored().map(|bill| bill.counts.carried * crossings(bill)).sum());
+    let requests: f64 =
+        stored().filter(|bill| bill.topic.store_bytes.is_none()).map(|bill| bill.requests.dollars).sum();
+    if requests - saved >= IDLE_DOLLARS * cluster.reports.len() as f64 {
+        notes.push(format!(
+            "The requests for ottla.cross.zone=store cost {requests:.0} dollars, and save {saved:.0} of producers and replication. Set ottla.cross.zone=direct on these topics, and client.rack on their consumers."
+        ));
+    }
+    notes
 }
 
 /// What the topics would meet if they took the store together.
@@ -179,6 +226,6 @@ fn reason_against(bill: &TopicBill, terms: Terms) -> String {
             terms.rate_min / 1000.0
         )
     } else {
-        "The requests to the store would cost as much as the traffic that they save.".to_owned()
+        "The requests to the store would cost about as much as the traffic that they save.".to_owned()
     }
 }

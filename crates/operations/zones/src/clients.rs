@@ -80,6 +80,12 @@ impl ClientRacks {
     }
 }
 
+/// Whether a client with this id sees true leaders, wherever it runs.
+pub fn is_tool(client_id: &str) -> bool {
+    client_id.contains("admin")
+        || client_id.starts_with("ottla") && !MARKERS.iter().any(|marker| client_id.contains(marker))
+}
+
 /// The longest of the racks that follows a marker. Kafka Streams and Connect append words such as `-producer` to an id.
 fn named_in<'a, 'r>(client_id: &'a str, racks: impl Iterator<Item = &'r str>) -> Option<&'a str> {
     let (_, rest) = MARKERS.iter().find_map(|marker| client_id.split_once(marker))?;
@@ -144,6 +150,7 @@ mod tests {
     fn only_tools_see_true_leaders() {
         let ids = ["consumer-jobs-1", "consumer-loans-producer", "adminclient-1", "ottla-mirror"];
         assert_eq!(ids.map(|id| entry(id, "10.2.0.1")), [Some(2), Some(2), None, None]);
+        assert_eq!(ids.map(is_tool), [false, false, true, true]);
     }
 
     #[test]

@@ -23,7 +23,7 @@ mod routes;
 mod sweep;
 mod tickets;
 
-pub use clients::{ClientRacks, ClientZone};
+pub use clients::{ClientRacks, ClientZone, is_tool};
 pub use leader_clients::LeaderClients;
 pub use link::{Forward, Lane, Link, Shipment};
 pub use pace::Pace;

@@ -35,6 +35,9 @@ pub trait Forward {
 
     /// Whether it can still be sent without overtaking another request, or following its own repetition.
     fn may_go(&self, now: i64) -> bool;
+
+    /// Whether it should now go to another leader.
+    fn has_moved(&self) -> bool;
 }
 
 /// The content of a bundle.
@@ -53,6 +56,7 @@ pub struct Shipment<T> {
 pub struct Link<T> {
     bytes_max: usize,
     waiting: Vec<T>,
+    moved: Vec<T>,
     /// The connections with requests in a bundle, or with a ticket.
     busy: BTreeSet<u64>,
     /// By lane, whether a bundle is on its way.
@@ -72,6 +76,7 @@ impl<T: Forward> Link<T> {
         Self {
             bytes_max,
             waiting: Vec::new(),
+            moved: Vec::new(),
             busy: BTreeSet::new(),
             is_sending: [false; 2],
             tickets: Vec::new(),
@@ -82,6 +87,23 @@ impl<T: Forward> Link<T> {
     /// Adds a request.
     pub fn add(&mut self, request: T) {
         self.waiting.push(request);
+    }
+
+    /// The requests that [`next_shipment`](Self::next_shipment) has found to belong to other leaders. No earlier request of their
+    /// connections is on its way to this one.
+    pub fn take_moved(&mut self) -> Vec<T> {
+        std::mem::take(&mut self.moved)
+    }
+
+    /// Keeps the requests of a connection back, while the caller decides about some that were answered.
+    pub fn hold(&mut self, connection: u64) {
+        self.busy.insert(connection);
+    }
+
+    /// Ends that. `again` are sent before its other requests.
+    pub fn resume(&mut self, connection: u64, again: Vec<T>) {
+        self.busy.remove(&connection);
+        self.waiting.splice(..0, again);
     }
 
     /// When [`next_shipment`](Self::next_shipment) has one without another request or answer.
@@ -160,9 +182,16 @@ impl<T: Forward> Link<T> {
                 continue;
             }
 
-            let follows_reference = lane == Lane::Store && by_connection.contains_key(&connection);
+            let is_first = !by_connection.contains_key(&connection);
+            let has_moved = request.has_moved();
+            if has_moved && is_first {
+                self.moved.push(request);
+                continue;
+            }
+
+            let follows_reference = lane == Lane::Store && !is_first;
             let has_room = bytes == 0 || bytes + request.bytes() <= self.bytes_max;
-            if has_room && (request.lane() == lane || follows_reference) {
+            if has_room && !has_moved && (request.lane() == lane || follows_reference) {
                 bytes += request.bytes();
                 by_connection.entry(connection).or_default().push(request);
             } else {
@@ -205,6 +234,10 @@ mod tests {
 
         fn may_go(&self, _: i64) -> bool {
             !self.0.ends_with('!')
+        }
+
+        fn has_moved(&self) -> bool {
+            self.0.ends_with('>')
         }
     }
 
@@ -294,6 +327,21 @@ mod tests {
 
         let next = link.next_shipment(DEADLINE + 1, Lane::Direct).unwrap();
         assert_eq!((names(&next), next.tickets.len()), (vec!["a2"], 0));
+    }
+
+    #[test]
+    fn request_moves_only_after_those_before_it_are_answered() {
+        let mut link = link(&["a1", "a2>", "b1>"]);
+        let first = link.next_shipment(0, Lane::Direct).unwrap();
+        assert_eq!((names(&first), link.take_moved()), (vec!["a1"], vec![Request("b1>")]));
+
+        link.handle_answers(1, first, vec![responses(1)]);
+        link.hold(Request("a").connection());
+        assert!(link.next_shipment(1, Lane::Direct).is_none() && link.take_moved().is_empty());
+
+        link.resume(Request("a").connection(), vec![Request("a1>")]);
+        assert!(link.next_shipment(2, Lane::Direct).is_none());
+        assert_eq!(link.take_moved(), [Request("a1>"), Request("a2>")]);
     }
 
     #[test]

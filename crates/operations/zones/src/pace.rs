@@ -138,6 +138,13 @@ impl Pace {
         self.last_response = Some(now);
     }
 
+    /// Discards the running measurement, since a change of a leader or of the entry has disturbed it.
+    pub fn interrupt(&mut self, now: i64) {
+        let route = if matches!(self.route, Route::Direct) { Route::Direct } else { Route::Store };
+        self.take(now, route);
+        self.settled = now + SETTLING_MS;
+    }
+
     /// Whether the producer has just been so fast that it should send to the leaders itself.
     pub const fn take_redirect(&mut self) -> bool {
         std::mem::replace(&mut self.is_redirect_due, false)
@@ -383,6 +390,20 @@ mod tests {
     fn producer_returns_to_the_store_when_its_load_falls() {
         let outcome = run(JAVA, 600, |now| if now < 5000 { 2500 } else { 100 });
         assert!(outcome.direct_share < 0.25, "{outcome:?}");
+    }
+
+    #[test]
+    fn interrupted_test_gives_no_verdict() {
+        let mut pace = Pace::default();
+        let began = (0..10).map(|cycle| cycle * 400).find(|now| {
+            pace.handle_response(*now);
+            pace.handle_request(*now, 1000, 0)
+        });
+
+        let now = began.unwrap();
+        pace.handle_request(now + 900, 1_000_000, 0);
+        pace.interrupt(now + 900);
+        assert!(!pace.handle_request(now + 1100, 1000, 0));
     }
 
     #[test]

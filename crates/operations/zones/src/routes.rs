@@ -116,7 +116,7 @@ impl Route {
 }
 
 impl Routes {
-    /// Whether a new batch may go to its leader. If so, it must be [settled](Self::settle).
+    /// Whether a new batch may go to the [leader of its route](Self::leader). If so, it must be [settled](Self::settle).
     pub fn admit(&mut self, now: i64, offer: Offer) -> bool {
         let Offer { request, partition, leader, sequence } = offer;
         let route = self.routes.entry(partition).or_default();
@@ -130,13 +130,19 @@ impl Routes {
         if route.unanswered.is_empty() {
             *route = Route { leader, unsent: route.unsent, ..Route::default() };
         }
-        if route.has_failed || leader.is_none() || route.leader != leader {
+        if route.has_failed || leader.is_none() || route.leader != leader && sequence.is_some() {
             route.fail(sequence);
             return false;
         }
 
         route.unanswered.push_back(sequence);
         true
+    }
+
+    /// The leader to whose link an admitted batch goes. While earlier batches are there, one without sequences follows them, also if the
+    /// partition has another leader by now.
+    pub fn leader(&self, partition: PartitionId) -> Option<i32> {
+        self.routes.get(&partition)?.leader
     }
 
     /// Notes that the client has been sent the response to its oldest produce request.
@@ -222,12 +228,23 @@ mod tests {
     #[test]
     fn batch_does_not_overtake_one_for_the_former_leader() {
         let mut routes = Routes::default();
-        assert!(routes.admit(0, offer(1, 1)) && !routes.admit(0, offer(2, 2)));
-        assert!(routes.admit(0, Offer { partition: (Uuid::ZERO, 2), ..offer(2, 2) }));
+        let second = Offer { leader: Some(2), ..numbered(0, 10) };
+        assert!(routes.admit(0, numbered(0, 0)) && !routes.admit(0, second));
+        assert!(routes.admit(0, Offer { partition: (Uuid::ZERO, 2), ..second }));
 
         routes.settle(ONE, false);
-        [1, 2].into_iter().for_each(|request| routes.handle_response(0, request));
-        assert!(routes.admit(100, offer(3, 2)));
+        assert!(routes.admit(0, second));
+    }
+
+    #[test]
+    fn batch_without_sequence_follows_those_for_the_former_leader() {
+        let mut routes = Routes::default();
+        assert!(routes.admit(0, offer(1, 1)) && routes.admit(0, offer(2, 2)));
+        assert_eq!(routes.leader(ONE), Some(1));
+
+        (0..2).for_each(|_| routes.settle(ONE, false));
+        assert!(routes.admit(0, offer(3, 2)));
+        assert_eq!(routes.leader(ONE), Some(2));
     }
 
     #[test]

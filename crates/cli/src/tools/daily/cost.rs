@@ -216,7 +216,7 @@ mod tests {
             batches: 100.0,
             ..Counts::default()
         };
-        let clients = vec![ClientReport { id: Some("shop\x1b[2J".into()), counts }];
+        let clients = vec![ClientReport { id: Some("shop\x1b[2J".into()), counts, is_tool: false }];
         let topics =
             vec![TopicReport { name: "clicks".into(), replicated: 6e6, clients, ..TopicReport::default() }];
         let cluster = Cluster {

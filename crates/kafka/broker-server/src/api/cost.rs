@@ -11,7 +11,7 @@ use ottla_cost::{CostReport, Period, Requests, Sender, SentBatch, TopicReport, Z
 use ottla_log::config::Tiering;
 use ottla_record::{BatchHeader, Batches, Codec, Compression, Compressor, HEADER_SIZE, Offset};
 use ottla_security::{AclOperation, ResourceType};
-use ottla_zones::{Gap, PartitionId, Reference};
+use ottla_zones::{Gap, PartitionId, Reference, is_tool};
 
 /// Compression is tried for so many topics, those with the most bytes that lack it.
 const TRIED_TOPICS_MAX: usize = 100;
@@ -141,7 +141,8 @@ pub(super) fn report(broker: &Arc<Broker>, context: &RequestContext, is_of_minut
     let (mut topics, mut uses_store, mut visible, mut hidden) = (Vec::new(), false, [0.0; 2], [0.0; 2]);
     for topic in all.iter() {
         let (name, settings) = (&topic.state.name, topic.state.settings());
-        let (replicated, clients) = topic.state.meter.lock().rates(period, now);
+        let (replicated, mut clients) = topic.state.meter.lock().rates(period, now);
+        clients.iter_mut().for_each(|client| client.is_tool = client.id.as_deref().is_some_and(is_tool));
         uses_store |= settings.crosses_by_store;
         let is_visible = access
             .as_ref()

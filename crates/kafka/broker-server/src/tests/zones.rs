@@ -9,6 +9,7 @@ use futures_util::future::{join, join_all};
 use ottla_broker::internode::Peers;
 use ottla_broker::partitions::fetchers::fetcher::{Fetcher, FetcherOptions};
 use ottla_broker::partitions::fetchers::{Change, Inbox};
+use ottla_broker::partitions::{Registration, Wanted};
 use ottla_broker::request::RequestContext;
 use ottla_broker::testing::{NODE, Rig, TOPIC, TOPIC_ID, batch, idempotent_batch, partition_record};
 use ottla_broker::zones::ZonesPublisher;
@@ -83,6 +84,10 @@ fn in_sync(isr: &[i32]) -> MetadataRecord {
         ..Default::default()
     }
     .into()
+}
+
+fn election(leader: i32) -> MetadataRecord {
+    PartitionChangeRecord { partition_id: 0, topic_id: TOPIC_ID, leader, ..Default::default() }.into()
 }
 
 impl Scene {
@@ -188,11 +193,19 @@ impl<'a> Client<'a> {
     }
 
     fn produce_to(&self, index: i32, records: Bytes) -> impl Future<Output = (i16, i64)> + use<> {
+        self.produce_with(1, index, records)
+    }
+
+    fn produce_with(
+        &self,
+        acks: i16,
+        index: i32,
+        records: Bytes,
+    ) -> impl Future<Output = (i16, i64)> + use<> {
         let partition_data =
             vec![PartitionProduceData { index, records: Some(records), ..Default::default() }];
         let topic_data = vec![TopicProduceData { name: TOPIC.into(), partition_data, ..Default::default() }];
-        let sent =
-            self.send(9, &ProduceRequest { acks: 1, timeout_ms: 5000, topic_data, ..Default::default() });
+        let sent = self.send(9, &ProduceRequest { acks, timeout_ms: 5000, topic_data, ..Default::default() });
 
         async move {
             let ResponseBody::Produce(response) = sent.await else { unreachable!() };
@@ -252,6 +265,35 @@ async fn entry_that_leaves_the_in_sync_replicas_forwards_its_buffer_at_once() {
     assert_eq!(join_all(buffered).await, [(0, 0), (0, 3)]);
     assert_eq!(Client::of(&scene.entry, SHOP).produce(1).await.0, NOT_LEADER);
     assert_eq!(scene.objects(), 0);
+}
+
+#[tokio::test]
+async fn buffered_batches_follow_their_partition_to_the_next_leader() {
+    let mut scene = Scene::new(NEVER_UPLOAD);
+    let client = Client::of(&scene.entry, SHOP);
+    let buffered = [3, 2].map(|records| client.produce(records));
+
+    scene.apply(vec![election(OTHER)]);
+    assert_eq!(join_all(buffered).await, [(0, 0), (0, 3)]);
+    assert_eq!(scene.entry.partition(0).with_log(|log| log.log_end_offset()), Offset(5));
+}
+
+#[tokio::test]
+async fn batch_that_the_former_leader_has_appended_is_stored_once() {
+    for is_copied in [false, true] {
+        let mut scene = Scene::new(UPLOAD_AT_ONCE);
+        let sent = Client::of(&scene.entry, SHOP).produce_with(-1, 0, batch(3));
+        let mut appended = Registration::for_bytes(1);
+        appended.add(&scene.leader.partition(0), Wanted::Appended { seen: Offset(0) });
+        appended.done().await;
+        if is_copied {
+            fetch_once(&mut scene.fetcher()).await;
+        }
+
+        scene.apply(vec![election(OTHER), in_sync(&[OTHER])]);
+        assert_eq!(sent.await, (0, 0));
+        assert_eq!(scene.entry.partition(0).with_log(|log| log.log_end_offset()), Offset(3), "{is_copied}");
+    }
 }
 
 #[tokio::test]

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use ottla_config::ServerConfig;
 use ottla_wire::KafkaString;
 use ottla_wire::api::produce::ProduceResponse;
 use ottla_zones::messages::Client;
@@ -21,6 +20,7 @@ use tokio::time::{sleep, timeout};
 
 use super::forward::{self, Pending, Sender};
 use super::{Running, Zones};
+use crate::broker::Broker;
 use crate::request::RequestContext;
 
 /// With so many bytes in the queue, or with `queued.max.request.bytes`, each connection waits for its answers before it starts another request.
@@ -64,8 +64,8 @@ pub struct Submission {
 #[derive(Debug)]
 pub struct Part {
     pub leader: i32,
-    /// Whether the leader reads compressed bundles.
-    pub may_compress: bool,
+    /// Whether it has one batch, without sequences. It then follows its partition to another leader.
+    pub is_movable: bool,
     /// The [routes](QueuedRequests::routes) must have admitted them.
     pub partitions: Vec<PartitionId>,
     /// A request with only these partitions, without its header.
@@ -79,6 +79,8 @@ pub struct Part {
 /// A message for the queue.
 pub(super) enum Event {
     Request(Arrival, Vec<Pending>),
+    /// A part that has left the queue belongs to another leader now.
+    Moved(Box<Pending>),
     /// The clients of these partitions may move to another broker.
     Handover(BTreeSet<PartitionId>),
     /// All clients will.
@@ -166,7 +168,7 @@ impl Zones {
     }
 
     /// Queues the parts of a produce request. Returns whether there is room for another one.
-    pub fn submit(&self, context: &RequestContext, submission: Submission) -> bool {
+    pub fn submit(&self, broker: &Broker, context: &RequestContext, submission: Submission) -> bool {
         let Some((running, connection)) = self.running.get().zip(context.connection.queued.get()) else {
             return true;
         };
@@ -186,6 +188,7 @@ impl Zones {
         let arrival = Arrival { connection: connection.id(), bytes, has_sequences, direct };
 
         let sender = Arc::new(Sender {
+            metadata: Arc::clone(&broker.metadata),
             client: client_of(context),
             version: context.api_version,
             deadline: deadline(now, timeout_ms),
@@ -194,10 +197,12 @@ impl Zones {
             node_bytes: Arc::clone(&running.queued_bytes),
             _generation: connection.generation.lock().subscribe(),
         });
-        let pending = |Part { leader, may_compress, partitions, body, batches, answer }| Pending {
+        let pending = |Part { leader, is_movable, partitions, body, batches, answer }| Pending {
             sender: Arc::clone(&sender),
             leader,
-            may_compress,
+            leader_epoch: None,
+            is_movable,
+            refused_at: None,
             partitions,
             body,
             batches: batches.into_iter().map(|batch| (batch, Reference::default())).collect(),
@@ -214,9 +219,10 @@ impl Zones {
 /// Runs the queue. Never ends.
 pub(super) async fn run(
     running: &Arc<Running>,
-    config: &ServerConfig,
+    broker: &Arc<Broker>,
     mut inbox: mpsc::UnboundedReceiver<Event>,
 ) {
+    let config = &broker.config;
     let keys = &config.keys.platform;
     let mut queue = Queue::new(Limits {
         interval_ms: keys.cross_zone_interval_ms.into(),
@@ -226,6 +232,20 @@ pub(super) async fn run(
     let bundle_bytes = BUNDLE_BYTES_MAX.min(config.keys.network.socket_request_max_bytes as usize / 2);
     let mut uploads = JoinSet::new();
     let mut links = BTreeMap::new();
+    let mut send = |part: Pending| {
+        let link = links.entry(part.leader).or_insert_with(|| {
+            let (link, parts) = mpsc::unbounded_channel();
+            tokio::spawn(forward::run(
+                Arc::clone(running),
+                Arc::clone(broker),
+                part.leader,
+                bundle_bytes,
+                parts,
+            ));
+            link
+        });
+        let _ = link.send(part);
+    };
 
     loop {
         let wait = queue.next_due().map(|due| running.time_until(due));
@@ -241,6 +261,7 @@ pub(super) async fn run(
         queue.set_store_works(running.objects.as_ref().is_some_and(|objects| objects.works()));
         match event {
             Some(Event::Request(arrival, parts)) => queue.add(running.now(), arrival, parts),
+            Some(Event::Moved(part)) => send(*part),
             Some(Event::Handover(moved)) => queue.hand_over(|parts| {
                 parts.iter().flat_map(|part| &part.partitions).any(|partition| moved.contains(partition))
             }),
@@ -257,16 +278,13 @@ pub(super) async fn run(
             for mut part in parts {
                 let bytes = part.batches.iter().map(|(body, _)| body.len()).sum();
                 count(running, &part.sender.client.id, way, bytes);
+                if way == Way::Direct(Direct::Handover) {
+                    part.sender.connection.pace.lock().interrupt(running.now());
+                }
                 if way != Way::Store {
                     part.batches.clear();
                 }
-
-                let link = links.entry(part.leader).or_insert_with(|| {
-                    let (link, parts) = mpsc::unbounded_channel();
-                    tokio::spawn(forward::run(Arc::clone(running), part.leader, bundle_bytes, parts));
-                    link
-                });
-                let _ = link.send(part);
+                send(part);
             }
         }
     }

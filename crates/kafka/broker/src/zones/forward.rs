@@ -1,32 +1,41 @@
 //! Sends the requests of an entry to their leaders, in the bundles that a [`Link`] chooses. A leader that is this broker gets them in the
 //! same way.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use ottla_quorum::metadata::cache::MetadataCache;
+use ottla_record::LeaderEpoch;
 use ottla_wire::api::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
 use ottla_wire::api::produce::ProduceResponse;
 use ottla_wire::api::{ApiKey, ResponseBody};
 use ottla_wire::codec::UnknownTaggedFields;
 use ottla_wire::{ErrorCode, Message};
 use ottla_zones::messages::{self, Answer, Answers, Bundle, Client, ClientAnswers, Forwarded};
-use ottla_zones::{Forward, Lane, Link, Packed, PartitionId, Reference, Shipment};
+use ottla_zones::{ENTRY_FEATURE, Forward, Lane, Link, Packed, PartitionId, Reference, Shipment};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
-use super::{QueuedRequests, Running, Zones};
+use super::entry::Event;
+use super::{QueuedRequests, Running, Zones, takeover};
+use crate::broker::Broker;
 use crate::internode::{DELETIONS_CHANNEL, DIRECT_FORWARDS_CHANNEL, FORWARDS_CHANNEL, LOOKUPS_CHANNEL, Peer};
 
 /// What a produce request has for one leader, until it is answered or lost.
 pub(super) struct Pending {
     pub(super) sender: Arc<Sender>,
     pub(super) leader: i32,
-    pub(super) may_compress: bool,
+    /// The epoch in which that broker led the partition when a movable part was sent to it.
+    pub(super) leader_epoch: Option<LeaderEpoch>,
+    /// See [`Part::is_movable`](super::Part::is_movable).
+    pub(super) is_movable: bool,
+    pub(super) refused_at: Option<Instant>,
     pub(super) partitions: Vec<PartitionId>,
     pub(super) body: Bytes,
     /// The references count only once the upload has succeeded.
@@ -39,6 +48,7 @@ pub(super) struct Pending {
 
 /// What the parts of a request share.
 pub(super) struct Sender {
+    pub(super) metadata: Arc<MetadataCache>,
     pub(super) client: Client,
     pub(super) version: i16,
     pub(super) deadline: i64,
@@ -70,11 +80,22 @@ impl Forward for Pending {
         let Sender { connection, deadline, has_acks, .. } = &*self.sender;
         connection.routes.lock().may_forward(&self.partitions, *has_acks, now > *deadline)
     }
+
+    fn has_moved(&self) -> bool {
+        self.current_leader().is_some_and(|(leader, _)| leader != self.leader)
+    }
 }
 
 impl Pending {
-    fn end(mut self, response: Answer) {
-        let Ok(decoded) = ProduceResponse::decode(response.body, self.sender.version) else { return };
+    /// The leader of a movable part by the metadata, with its epoch.
+    fn current_leader(&self) -> Option<(i32, LeaderEpoch)> {
+        let &(topic, index) = self.partitions.first().filter(|_| self.is_movable)?;
+        let image = self.sender.metadata.peek();
+        let partition = image.topics().partition(topic, index).filter(|partition| partition.leader >= 0)?;
+        Some((partition.leader, partition.leader_epoch))
+    }
+
+    pub(super) fn end(mut self, decoded: ProduceResponse) {
         let Some(answer) = self.answer.take() else { return };
 
         // The leader answers in the order of the request.
@@ -123,12 +144,14 @@ impl Zones {
 /// Sends the parts for one leader, until the queue ends.
 pub(super) async fn run(
     running: Arc<Running>,
+    broker: Arc<Broker>,
     leader: i32,
     bytes_max: usize,
     mut arriving: mpsc::UnboundedReceiver<Pending>,
 ) {
     let mut link = Link::new(bytes_max);
     let mut on_their_way = FuturesUnordered::new();
+    let mut resolving = FuturesUnordered::new();
     loop {
         std::iter::from_fn(|| arriving.try_recv().ok()).for_each(|part| link.add(part));
         for lane in Lane::ALL {
@@ -137,12 +160,21 @@ pub(super) async fn run(
             }
         }
 
+        for mut part in link.take_moved() {
+            part.leader = part.current_leader().map_or(leader, |(leader, _)| leader);
+            let _ = running.events.send(Event::Moved(Box::new(part)));
+        }
+
         let wait = link.next_due().map(|due| running.time_until(due));
         tokio::select! {
             Some((shipment, answers)) = on_their_way.next() => {
                 let answered = link.handle_answers(running.now(), shipment, answers);
-                answered.into_iter().for_each(|(part, response)| part.end(response));
+                for (connection, refused) in end_unless_refused(answered) {
+                    link.hold(connection);
+                    resolving.push(takeover::resolve(&broker, refused).map(move |again| (connection, again)));
+                }
             }
+            Some((connection, again)) = resolving.next() => link.resume(connection, again),
             part = arriving.recv() => match part {
                 Some(part) => link.add(part),
                 None => return,
@@ -150,6 +182,19 @@ pub(super) async fn run(
             () = sleep(wait.unwrap_or(Duration::ZERO)), if wait.is_some() => {}
         }
     }
+}
+
+/// Passes the responses on. Returns by connection the movable parts that the leader has refused.
+fn end_unless_refused(answered: Vec<(Pending, Answer)>) -> BTreeMap<u64, Vec<(Pending, ProduceResponse)>> {
+    let mut refused = BTreeMap::<_, Vec<_>>::new();
+    for (part, answer) in answered {
+        let Ok(mut response) = ProduceResponse::decode(answer.body, part.sender.version) else { continue };
+        match takeover::is_refused(&part, &mut response) {
+            true => refused.entry(part.connection()).or_default().push((part, response)),
+            false => part.end(response),
+        }
+    }
+    refused
 }
 
 /// Sends a bundle, and again with all its bytes if the leader cannot download them.
@@ -162,6 +207,11 @@ async fn ship(
         Lane::Store => FORWARDS_CHANNEL,
         Lane::Direct => DIRECT_FORWARDS_CHANNEL,
     };
+    for part in shipment.clients.iter_mut().flatten() {
+        part.leader_epoch =
+            part.current_leader().filter(|(current, _)| *current == leader).map(|(_, epoch)| epoch);
+    }
+
     let mut answers = send(running, leader, channel, fields_of(&shipment)).await.unwrap_or_default();
 
     if !answers.store_failure.is_empty() {
@@ -208,7 +258,13 @@ fn fields_of(shipment: &Shipment<Pending>) -> UnknownTaggedFields {
     };
 
     let bodies = bundle.clients.iter().flat_map(|client| &client.requests).map(|request| &request.body);
-    let may_compress = shipment.clients.iter().flatten().all(|part| part.may_compress);
+    let may_compress = shipment.clients.iter().flatten().next().is_some_and(|part| {
+        let image = part.sender.metadata.peek();
+        image
+            .cluster()
+            .broker(part.leader)
+            .is_some_and(|leader| leader.supported_features.contains_key(ENTRY_FEATURE))
+    });
     match may_compress && messages::is_worth_compressing(bodies) {
         true => messages::carrying_compressed(&bundle),
         false => messages::carrying(&bundle),

@@ -7,6 +7,7 @@ mod entry;
 mod forward;
 mod leader_clients;
 mod objects;
+mod takeover;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -132,6 +133,11 @@ impl Zones {
             .for_each(|_| thread::sleep(Duration::from_millis(LOOK_MS.into())));
     }
 
+    /// Whether the node has begun to [drain](Self::drain).
+    pub fn is_stopping(&self) -> bool {
+        self.running.get().is_some_and(|running| running.is_stopping.load(Ordering::Relaxed))
+    }
+
     /// Whether a topic has the key, or has had it since the node's start.
     pub fn is_on(&self) -> bool {
         self.running.get().is_some()
@@ -243,7 +249,7 @@ impl ZonesPublisher {
         let work = move || {
             runtime.block_on(async {
                 tokio::select! {
-                    () = entry::run(&running, &broker.config, inbox) => {}
+                    () = entry::run(&running, &broker, inbox) => {}
                     () = objects::tend(&running, &broker) => {}
                     _ = stopped => {}
                 }

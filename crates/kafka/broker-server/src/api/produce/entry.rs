@@ -13,7 +13,7 @@ use ottla_broker::zones::{Part, Submission};
 use ottla_residency::Region;
 use ottla_wire::api::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
 use ottla_wire::{ErrorCode, KafkaString, Message, Uuid};
-use ottla_zones::{Direct, ENTRY_FEATURE, Offer, Sequence, body_of};
+use ottla_zones::{Direct, Offer, Sequence, body_of};
 use tokio::sync::oneshot;
 
 use super::append::Appended;
@@ -46,9 +46,18 @@ pub(super) fn must_queue(
         request.topics.iter().filter_map(|at| find_topic(&topics, context.api_version, at, body, None).ok());
     !context.connection.origin.is_entry()
         && (context.connection.queued_bytes() > 0
+            || keeps_client(broker, context, request)
             || named.any(|topic| topic.state.settings().crosses_by_store))
         && Refusal::of(request, body, access).is_none()
         && !skips_queue(broker, context, request, body)
+}
+
+/// Whether this broker goes on forwarding batches without sequences, although it may be the client's entry no longer. A producer with
+/// `acks=0` would lose the refused ones. A node that stops closes the connection, after which the producer repeats all in their order.
+fn keeps_client(broker: &Broker, context: &RequestContext, request: &Request) -> bool {
+    (request.acks == ACKS_NONE || broker.partitions.zones.is_stopping())
+        && context.connection.queued.get().is_some()
+        && context.zone(broker).is_some()
 }
 
 fn skips_queue(broker: &Broker, context: &RequestContext, request: &Request, body: &[u8]) -> bool {
@@ -129,7 +138,10 @@ fn is_misplaced_at_leader(broker: &Broker, context: &RequestContext, request: &R
 struct Divided<'a> {
     /// For each partition a refusal, until the leader's response replaces it.
     results: Vec<Appended>,
-    by_leader: BTreeMap<i32, Vec<Share<'a>>>,
+    /// A batch without sequences is a part of its own, which its place among the results sets apart, so that it can move alone.
+    by_leader: BTreeMap<(i32, Option<usize>), Vec<Share<'a>>>,
+    /// Whether a batch follows earlier ones to a former leader.
+    has_detour: bool,
     has_sequences: bool,
     is_misplaced: bool,
     /// Of the batches for leaders.
@@ -145,6 +157,7 @@ fn divide<'a>(
 ) -> Divided<'a> {
     let image = broker.metadata.image();
     let entries = Entries::of(broker, context, &image);
+    let is_kept = keeps_client(broker, context, request);
     let queued = context.connection.queued.get_or_init(Arc::default);
     let now = broker.clock.monotonic().as_millis() as i64;
     let mut divided = Divided::default();
@@ -176,17 +189,31 @@ fn divide<'a>(
                 Some(_) => Some(broker.config.node_id),
                 None => entries.as_ref().and_then(|entries| entries.leader_behind(index)),
             };
+            // This broker may also be about to lead.
+            let named = image.topics().partition(topic.state.id, index).map(|partition| partition.leader);
+            let may_take = |named: &i32| sequence.is_none() && (is_kept || *named == broker.config.node_id);
+            let leader = leader.or_else(|| named.filter(|named| *named >= 0 && may_take(named)));
 
             let partition = (topic.state.id, index);
             let offer = Offer { request: context.correlation_id, partition, leader, sequence };
-            let is_admitted = queued.routes.lock().admit(now, offer);
-            let Some(leader) = leader.filter(|_| is_admitted) else { continue };
+            let mut routes = queued.routes.lock();
+            let Some(leader) = routes.admit(now, offer).then(|| routes.leader(partition)).flatten() else {
+                continue;
+            };
+            drop(routes);
 
+            divided.has_detour |= offer.leader != Some(leader);
             divided.is_misplaced |=
                 sequence.is_none() && entries.as_ref().is_some_and(|entries| entries.is_elsewhere(index));
             let timestamp = header.map(|header| header.base_timestamp.0);
             divided.oldest_timestamp = divided.oldest_timestamp.into_iter().chain(timestamp).min();
-            divided.by_leader.entry(leader).or_default().push(Share { result, topic, index, records });
+            let own_part = sequence.is_none().then_some(result);
+            divided.by_leader.entry((leader, own_part)).or_default().push(Share {
+                result,
+                topic,
+                index,
+                records,
+            });
         }
     }
     divided
@@ -200,14 +227,21 @@ pub(super) fn start(
     access: Option<&Access>,
 ) -> Started {
     let topics = broker.partitions.topics();
-    let Divided { mut results, by_leader, has_sequences, is_misplaced, oldest_timestamp } =
+    let Divided { mut results, by_leader, has_detour, has_sequences, is_misplaced, oldest_timestamp } =
         divide(broker, &context, &topics, (request, body), access);
 
     let mut parts = Vec::new();
     let mut answers = Vec::new();
-    for (leader, shares) in by_leader {
+    for ((leader, own_part), shares) in by_leader {
         let (answer, answered) = oneshot::channel();
-        parts.push(part(broker, leader, &shares, (request, body), context.api_version, answer));
+        parts.push(part(
+            broker,
+            (leader, own_part.is_some()),
+            &shares,
+            (request, body),
+            context.api_version,
+            answer,
+        ));
 
         // A response names a topic as the request does: by its id, or else by its name.
         let key = |Appended { topic, topic_id, response, .. }: &Appended| {
@@ -226,12 +260,13 @@ pub(super) fn start(
         age_ms: oldest_timestamp.map_or(0, |oldest| broker.now().0.saturating_sub(oldest)),
         parts,
     };
-    let has_room = submission.parts.is_empty() || broker.partitions.zones.submit(&context, submission);
+    let has_room =
+        submission.parts.is_empty() || broker.partitions.zones.submit(broker, &context, submission);
     if has_sequences && context.connection.queued.get().is_some_and(|queued| queued.take_redirect()) {
         redirect(broker, &context, store_topics(broker, &context, request, body, access));
     }
-    // The next request can skip the queue only when that is empty.
-    let may_continue = has_room && !is_redirected(broker, &context, request, body);
+    // The next request can take the shorter way only when the queue is empty.
+    let may_continue = has_room && !has_detour && !is_redirected(broker, &context, request, body);
 
     let (broker, acks) = (Arc::clone(broker), request.acks);
     let reply = Box::pin(async move {
@@ -257,7 +292,7 @@ pub(super) fn start(
 
 fn part(
     broker: &Broker,
-    leader: i32,
+    (leader, is_movable): (i32, bool),
     shares: &[Share<'_>],
     (request, body): (&Request, &Bytes),
     version: i16,
@@ -319,9 +354,5 @@ fn part(
         })
         .collect();
     let partitions = shares.iter().map(|share| (share.topic.state.id, share.index)).collect();
-    let may_compress = image
-        .cluster()
-        .broker(leader)
-        .is_some_and(|leader| leader.supported_features.contains_key(ENTRY_FEATURE));
-    Part { leader, may_compress, partitions, body: bytes.freeze(), batches, answer }
+    Part { leader, is_movable, partitions, body: bytes.freeze(), batches, answer }
 }
