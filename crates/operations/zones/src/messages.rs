@@ -4,7 +4,7 @@
 //! [takes references](takes_references), and a partition in the response may then have [gaps](PackedPartition).
 
 use bytes::Bytes;
-use ottla_record::{Codec, Compression, Compressor, Decompressor};
+use ottla_record::{Codec, Compression, Compressor, Decompressor, LeaderEpoch};
 use ottla_wire::codec::UnknownTaggedFields;
 use ottla_wire::{KafkaString, Message, Struct, Uuid};
 
@@ -19,6 +19,9 @@ const LEADER_CLIENT_TAG: u32 = TAG + 1;
 
 /// The tag of a field that is compressed with zstd.
 const COMPRESSED_TAG: u32 = TAG + 2;
+
+/// The tag of the epoch in which a batch was appended.
+const APPEND_EPOCH_TAG: u32 = TAG + 3;
 
 const COMPRESSED_GAPS_MIN: usize = 4;
 const COMPRESSED_BYTES_PER_GAP_MAX: usize = 512;
@@ -152,6 +155,18 @@ pub fn is_worth_compressing<'a>(all: impl IntoIterator<Item = &'a Packed>) -> bo
         .fold((0, 0), |(bytes, gaps), packed| (bytes + packed.bytes.len(), gaps + packed.gaps.len()));
     gaps >= COMPRESSED_GAPS_MIN
         && bytes <= (gaps * COMPRESSED_BYTES_PER_GAP_MAX).min(DECOMPRESSED_BYTES_MAX / 4)
+}
+
+/// The tagged fields of a partition in a produce response, by which a former leader names the epoch in which it has appended the batch.
+pub fn append_epoch_fields(epoch: LeaderEpoch) -> UnknownTaggedFields {
+    let mut fields = UnknownTaggedFields::default();
+    fields.insert(APPEND_EPOCH_TAG, Bytes::copy_from_slice(&epoch.0.to_be_bytes()));
+    fields
+}
+
+/// The epoch in [such fields](append_epoch_fields).
+pub fn append_epoch_within(fields: &UnknownTaggedFields) -> Option<LeaderEpoch> {
+    Some(LeaderEpoch(i32::from_be_bytes(*fields.get(APPEND_EPOCH_TAG)?.first_chunk()?)))
 }
 
 /// The tagged fields of a Fetch that takes references.

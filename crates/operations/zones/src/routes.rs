@@ -65,6 +65,8 @@ pub struct Sequence(pub (i64, i16), pub i32);
 #[derive(Debug, Default)]
 struct Route {
     leader: Option<i32>,
+    /// The next leader, if batches have moved to it.
+    moved_to: Option<i32>,
     unanswered: VecDeque<Option<Sequence>>,
     /// Whether a batch is refused or lost, so that new ones must be refused.
     has_failed: bool,
@@ -143,6 +145,18 @@ impl Routes {
     /// partition has another leader by now.
     pub fn leader(&self, partition: PartitionId) -> Option<i32> {
         self.routes.get(&partition)?.leader
+    }
+
+    /// Notes that an admitted batch has moved to the next leader.
+    pub fn handle_move(&mut self, partition: PartitionId, leader: i32) {
+        if let Some(route) = self.routes.get_mut(&partition) {
+            route.moved_to.get_or_insert(leader);
+        }
+    }
+
+    /// Whether an admitted batch may go to this leader. After a second change, it would overtake those that have followed the first.
+    pub fn may_follow(&self, partition: PartitionId, leader: i32) -> bool {
+        self.routes.get(&partition).and_then(|route| route.moved_to).is_none_or(|next| next == leader)
     }
 
     /// Notes that the client has been sent the response to its oldest produce request.
@@ -242,8 +256,11 @@ mod tests {
         assert!(routes.admit(0, offer(1, 1)) && routes.admit(0, offer(2, 2)));
         assert_eq!(routes.leader(ONE), Some(1));
 
+        routes.handle_move(ONE, 2);
+        assert_eq!([1, 2, 3].map(|leader| routes.may_follow(ONE, leader)), [false, true, false]);
+
         (0..2).for_each(|_| routes.settle(ONE, false));
-        assert!(routes.admit(0, offer(3, 2)));
+        assert!(routes.admit(0, offer(3, 2)) && routes.may_follow(ONE, 3));
         assert_eq!(routes.leader(ONE), Some(2));
     }
 

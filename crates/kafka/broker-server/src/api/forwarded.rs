@@ -10,7 +10,9 @@ use ottla_broker::Broker;
 use ottla_broker::request::{Connection, RequestContext};
 use ottla_broker::zones::Unpacked;
 use ottla_security::Principal;
-use ottla_wire::api::ApiKey;
+use ottla_wire::api::produce::{ProduceRequest, ProduceResponse};
+use ottla_wire::api::{ApiKey, ResponseBody};
+use ottla_wire::{ErrorCode, Message};
 use ottla_zones::messages::{Answer, Answers, Bundle, Client, ClientAnswers, Forwarded};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
@@ -71,8 +73,14 @@ async fn serve(
     bodies: Vec<Unpacked>,
 ) -> Vec<Answer> {
     let mut replies: Vec<ReplyFuture> = Vec::new();
+    let mut refusals = Vec::new();
     for (request, body) in client.requests.iter().zip(bodies) {
-        replies.push(match start(broker, carrier, client, request, body) {
+        let started = match same_refusal(&refusals, request, &body.0) {
+            Some(refusal) => Some(Started::Done(Reply::message(refusal))),
+            None => start(broker, carrier, client, request, body)
+                .inspect(|started| refusals.extend(refusal_in(started))),
+        };
+        replies.push(match started {
             Some(Started::Waiting(reply)) => reply,
             Some(Started::Alone(reply)) => Box::pin(std::future::ready(reply.await)),
             Some(Started::Done(reply)) => Box::pin(std::future::ready(reply)),
@@ -86,6 +94,39 @@ async fn serve(
         Answer { body: if is_encoded { body.freeze() } else { Bytes::new() } }
     };
     join_all(replies).await.into_iter().zip(&client.requests).map(encoded).collect()
+}
+
+/// The response to a produce request with one partition, if this broker does not lead that.
+fn refusal_in(started: &Started) -> Option<ProduceResponse> {
+    let Started::Done(Reply::Message(body)) = started else { return None };
+    let body: &ResponseBody = body;
+    let ResponseBody::Produce(response) = body else { return None };
+
+    let [topic] = &response.responses[..] else { return None };
+    let [partition] = &topic.partition_responses[..] else { return None };
+    let is_refused =
+        partition.error_code == ErrorCode::NotLeaderOrFollower.number() && partition.base_offset < 0;
+    is_refused.then(|| response.clone())
+}
+
+/// This broker may become the leader between two requests of a bundle. The entry sends the refused batch again, and the later one must not
+/// be appended before it.
+fn same_refusal(refusals: &[ProduceResponse], request: &Forwarded, body: &[u8]) -> Option<ProduceResponse> {
+    refusals.first()?;
+    let decoded = ProduceRequest::decode(Bytes::copy_from_slice(body), request.version).ok()?;
+    let [topic] = &decoded.topic_data[..] else { return None };
+    let [partition] = &topic.partition_data[..] else { return None };
+
+    let is_same = |refusal: &&ProduceResponse| {
+        let refused = &refusal.responses[0];
+        let is_same_topic = if topic.topic_id.is_zero() {
+            refused.name == topic.name
+        } else {
+            refused.topic_id == topic.topic_id
+        };
+        is_same_topic && refused.partition_responses[0].index == partition.index
+    };
+    refusals.iter().find(is_same).cloned()
 }
 
 fn start(
@@ -113,8 +154,7 @@ fn start(
 #[cfg(test)]
 mod tests {
     use ottla_broker::testing::{Rig, TOPIC, batch};
-    use ottla_wire::api::produce::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
-    use ottla_wire::{ErrorCode, Message};
+    use ottla_wire::api::produce::{PartitionProduceData, TopicProduceData};
     use ottla_zones::Packed;
 
     use super::*;
@@ -146,6 +186,23 @@ mod tests {
             ErrorCode::RequestTimedOut.number()
         );
         assert_eq!(began.elapsed(), Duration::from_secs(3));
+    }
+
+    #[test]
+    fn refusal_holds_for_the_rest_of_a_bundle() {
+        let rig = Rig::new();
+        rig.lead_elsewhere();
+        let client = producer(1);
+        let request = &client.requests[0];
+        let body = BytesMut::from(&request.body.bytes[..]);
+
+        let context = rig.context(ApiKey::OffsetForLeaderEpoch, 4);
+        let started = start(&rig.broker, &context, &client, request, (body.clone(), Vec::new())).unwrap();
+        let mut refusal = refusal_in(&started).unwrap();
+        assert_eq!(same_refusal(&[refusal.clone()], request, &body), Some(refusal.clone()));
+
+        refusal.responses[0].partition_responses[0].index = 1;
+        assert_eq!(same_refusal(&[refusal], request, &body), None);
     }
 
     #[tokio::test(start_paused = true)]

@@ -200,7 +200,7 @@ impl Zones {
         let pending = |Part { leader, is_movable, partitions, body, batches, answer }| Pending {
             sender: Arc::clone(&sender),
             leader,
-            leader_epoch: None,
+            absent_in: None,
             is_movable,
             refused_at: None,
             partitions,

@@ -31,8 +31,8 @@ use crate::internode::{DELETIONS_CHANNEL, DIRECT_FORWARDS_CHANNEL, FORWARDS_CHAN
 pub(super) struct Pending {
     pub(super) sender: Arc<Sender>,
     pub(super) leader: i32,
-    /// The epoch in which that broker led the partition when a movable part was sent to it.
-    pub(super) leader_epoch: Option<LeaderEpoch>,
+    /// The epoch whose leader lacks the batch that a former one has appended. A later leader may have it again.
+    pub(super) absent_in: Option<LeaderEpoch>,
     /// See [`Part::is_movable`](super::Part::is_movable).
     pub(super) is_movable: bool,
     pub(super) refused_at: Option<Instant>,
@@ -78,7 +78,14 @@ impl Forward for Pending {
 
     fn may_go(&self, now: i64) -> bool {
         let Sender { connection, deadline, has_acks, .. } = &*self.sender;
-        connection.routes.lock().may_forward(&self.partitions, *has_acks, now > *deadline)
+        let routes = connection.routes.lock();
+        let may_follow = |(leader, epoch)| {
+            routes.may_follow(self.partitions[0], leader)
+                && self.absent_in.is_none_or(|absent| absent == epoch)
+        };
+
+        routes.may_forward(&self.partitions, *has_acks, now > *deadline)
+            && self.current_leader().map_or_else(|| self.absent_in.is_none(), may_follow)
     }
 
     fn has_moved(&self) -> bool {
@@ -162,6 +169,7 @@ pub(super) async fn run(
 
         for mut part in link.take_moved() {
             part.leader = part.current_leader().map_or(leader, |(leader, _)| leader);
+            part.sender.connection.routes.lock().handle_move(part.partitions[0], part.leader);
             let _ = running.events.send(Event::Moved(Box::new(part)));
         }
 
@@ -207,11 +215,6 @@ async fn ship(
         Lane::Store => FORWARDS_CHANNEL,
         Lane::Direct => DIRECT_FORWARDS_CHANNEL,
     };
-    for part in shipment.clients.iter_mut().flatten() {
-        part.leader_epoch =
-            part.current_leader().filter(|(current, _)| *current == leader).map(|(_, epoch)| epoch);
-    }
-
     let mut answers = send(running, leader, channel, fields_of(&shipment)).await.unwrap_or_default();
 
     if !answers.store_failure.is_empty() {

@@ -12,6 +12,7 @@ use ottla_wire::api::offset_for_leader_epoch::{
 };
 use ottla_wire::api::produce::{PartitionProduceResponse, ProduceResponse};
 use ottla_wire::{ErrorCode, Message};
+use ottla_zones::messages::append_epoch_within;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::forward::Pending;
@@ -24,10 +25,12 @@ const PAUSE: Duration = Duration::from_millis(10);
 
 const VERSION: i16 = 4;
 
-/// What has become of a batch that a former leader has appended.
+/// What has become of a batch that a broker has refused.
 enum Fate {
+    Unwritten,
     Committed,
-    Truncated,
+    /// The leader of this epoch lacks it.
+    AbsentIn(LeaderEpoch),
 }
 
 fn partition_of(response: &mut ProduceResponse) -> Option<&mut PartitionProduceResponse> {
@@ -51,26 +54,33 @@ pub(super) async fn resolve(broker: &Broker, refused: Vec<(Pending, ProduceRespo
         let deadline = *part.refused_at.get_or_insert(began) + PATIENCE;
         let Some(partition) = partition_of(&mut response) else { continue };
 
-        let fate = match partition.base_offset {
-            ..0 => Some(Fate::Truncated),
-            offset => timeout_at(deadline, fate_of(broker, &part, Offset(offset))).await.ok().flatten(),
+        let epoch = append_epoch_within(&std::mem::take(&mut partition.unknown_tagged_fields));
+        let fate = match (partition.base_offset, epoch) {
+            (..0, _) => Some(Fate::Unwritten),
+            (offset, Some(epoch)) => {
+                timeout_at(deadline, fate_of(broker, &part, Offset(offset), epoch)).await.ok().flatten()
+            }
+            (_, None) => None,
         };
         match fate {
-            Some(Fate::Truncated) if Instant::now() < deadline => again.push(part),
+            Some(Fate::Unwritten) if Instant::now() < deadline => again.push(part),
+            Some(Fate::AbsentIn(epoch)) => {
+                part.absent_in.get_or_insert(epoch);
+                again.push(part);
+            }
             Some(Fate::Committed) => {
                 partition.error_code = ErrorCode::None.number();
                 partition.current_leader = Default::default();
                 part.end(response);
             }
-            Some(Fate::Truncated) | None => part.end(response),
+            Some(Fate::Unwritten) | None => part.end(response),
         }
     }
     again
 }
 
 /// Waits until this broker's own replica, or the next leader, tells. An offset and an epoch name one batch.
-async fn fate_of(broker: &Broker, part: &Pending, offset: Offset) -> Option<Fate> {
-    let epoch = part.leader_epoch?;
+async fn fate_of(broker: &Broker, part: &Pending, offset: Offset, epoch: LeaderEpoch) -> Option<Fate> {
     let (topic, index) = part.partitions[0];
     let replica = broker.partitions.topics().by_id(topic)?.partition(index).ok()?.clone();
 
@@ -83,9 +93,9 @@ async fn fate_of(broker: &Broker, part: &Pending, offset: Offset) -> Option<Fate
             return Some(Fate::Committed);
         }
 
-        if !is_kept && let Some(end) = end_of_epoch(broker, part, epoch).await {
+        if !is_kept && let Some((current, end)) = end_of_epoch(broker, part, epoch).await {
             if end <= offset {
-                return Some(Fate::Truncated);
+                return Some(Fate::AbsentIn(current));
             }
             is_kept = true;
         }
@@ -93,8 +103,8 @@ async fn fate_of(broker: &Broker, part: &Pending, offset: Offset) -> Option<Fate
     }
 }
 
-/// Where the leader of a later epoch has the end of this one.
-async fn end_of_epoch(broker: &Broker, part: &Pending, epoch: LeaderEpoch) -> Option<Offset> {
+/// A later epoch, and where its leader has the end of this one.
+async fn end_of_epoch(broker: &Broker, part: &Pending, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
     let (id, index) = part.partitions[0];
     let image = broker.metadata.image();
     let topic = image.topics().topic(id)?;
@@ -114,5 +124,6 @@ async fn end_of_epoch(broker: &Broker, part: &Pending, epoch: LeaderEpoch) -> Op
         broker.partitions.zones.ask(current.leader, client, ApiKey::OffsetForLeaderEpoch, VERSION, request);
     let response = OffsetForLeaderEpochResponse::decode(asked.await?, VERSION).ok()?;
     let answer = response.topics.first()?.partitions.first()?;
-    (answer.error_code == 0 && answer.end_offset >= 0).then_some(Offset(answer.end_offset))
+    (answer.error_code == 0 && answer.end_offset >= 0)
+        .then_some((current.leader_epoch, Offset(answer.end_offset)))
 }

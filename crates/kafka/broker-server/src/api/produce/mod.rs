@@ -34,6 +34,7 @@ use ottla_broker::request::RequestContext;
 use ottla_broker::security::Access;
 use ottla_replica::{Acknowledgement, Wait};
 use ottla_wire::ErrorCode;
+use ottla_zones::messages::append_epoch_fields;
 use tokio::time::{Instant, timeout_at};
 
 use self::append::{AppendContext, Appended};
@@ -46,6 +47,9 @@ const ADMIN_CLIENT_ID: &str = "__admin_client";
 
 /// For so long a leader that is cut off lets a forwarded request wait. The client's batches for other leaders wait behind it.
 const ISOLATED_PATIENCE: Duration = Duration::from_secs(3);
+
+/// The first version with tagged fields.
+const TAGGED_VERSION_MIN: i16 = 9;
 
 const ACKS_ALL: i16 = -1;
 const ACKS_NONE: i16 = 0;
@@ -165,6 +169,9 @@ async fn end(
             let _ = waited.await;
         }
         fail_unacknowledged(&mut appended);
+        if context.connection.origin.is_entry() && context.api_version >= TAGGED_VERSION_MIN {
+            name_append_epochs(&mut appended);
+        }
     }
     respond::reply(broker, context, request.acks, appended)
 }
@@ -206,6 +213,17 @@ async fn wait_for_replicas(appended: &mut [Appended]) {
             let mut registration = Registration::for_high_watermarks(1);
             registration.add(partition, Wanted::HighWatermark(wait.offset));
             registration.done().await;
+        }
+    }
+}
+
+/// By its offset and its epoch, an entry finds out whether a batch has survived this broker's leadership.
+fn name_append_epochs(appended: &mut [Appended]) {
+    for Appended { response, required, .. } in appended {
+        if let Some((_, wait)) = required
+            && response.error_code == ErrorCode::NotLeaderOrFollower.number()
+        {
+            response.unknown_tagged_fields = append_epoch_fields(wait.leader_epoch);
         }
     }
 }
