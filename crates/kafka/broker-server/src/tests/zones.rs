@@ -42,7 +42,7 @@ const NOT_LEADER: i16 = ErrorCode::NotLeaderOrFollower.number();
 /// Each request becomes an object at once.
 const UPLOAD_AT_ONCE: &str = "ottla.cross.zone.buffer.bytes=1\n";
 
-/// No buffer closes, since the clock stands still.
+/// No buffer closes, since the simulated clock does not advance.
 const NEVER_UPLOAD: &str = "";
 
 struct Scene {
