@@ -46,11 +46,8 @@ impl ClientRacks {
         racks: impl Iterator<Item = &'r str>,
     ) -> Option<ClientZone<'a>> {
         let named = named_in(client_id, racks);
-
-        // Tools should show true leaders, and some of ours must read from the very broker that they ask.
-        let name = named
-            .or_else(|| self.rack_of(address).filter(|_| !client_id.starts_with("ottla")))
-            .filter(|_| !client_id.contains("admin"))?;
+        let name = named.or_else(|| self.rack_of(address));
+        let name = name.filter(|_| !sees_true_leaders(client_id, named.is_some()))?;
         Some(ClientZone { name, is_in_id: named.is_some() })
     }
 
@@ -82,8 +79,12 @@ impl ClientRacks {
 
 /// Whether a client with this id sees true leaders, wherever it runs.
 pub fn is_tool(client_id: &str) -> bool {
-    client_id.contains("admin")
-        || client_id.starts_with("ottla") && !MARKERS.iter().any(|marker| client_id.contains(marker))
+    sees_true_leaders(client_id, MARKERS.iter().any(|marker| client_id.contains(marker)))
+}
+
+/// Tools should show true leaders, and some of ours must read from the very broker that they ask.
+fn sees_true_leaders(client_id: &str, names_zone: bool) -> bool {
+    client_id.contains("admin") || client_id.starts_with("ottla") && !names_zone
 }
 
 /// The longest of the racks that follows a marker. Kafka Streams and Connect append words such as `-producer` to an id.
