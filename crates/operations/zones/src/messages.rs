@@ -3,7 +3,7 @@
 //! A [`Bundle`] and its [`Answers`] travel in an OffsetForLeaderEpoch without topics. A follower's Fetch says that it
 //! [takes references](takes_references), and a partition in the response may then have [gaps](PackedPartition).
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use ottla_record::{Codec, Compression, Compressor, Decompressor, LeaderEpoch};
 use ottla_wire::codec::UnknownTaggedFields;
 use ottla_wire::{KafkaString, Message, Struct, Uuid};
@@ -115,7 +115,13 @@ impl LeaderClient {
 
 /// The tagged fields of a message that carries a [`Bundle`] or its [`Answers`].
 pub fn carrying(message: &impl Message) -> UnknownTaggedFields {
-    UnknownTaggedFields::carrying(TAG, message).unwrap_or_default()
+    // A buffer that grows would copy the records of a bundle several times.
+    let mut bytes = BytesMut::with_capacity(message.encoded_len(0).unwrap_or_default());
+    let mut fields = UnknownTaggedFields::default();
+    if message.encode(0, &mut bytes).is_ok() {
+        fields.insert(TAG, bytes.freeze());
+    }
+    fields
 }
 
 /// The same in compressed form, which only a broker with [`ENTRY_FEATURE`](crate::ENTRY_FEATURE) can read. The headers of a producer's

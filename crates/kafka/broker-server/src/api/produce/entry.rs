@@ -325,7 +325,7 @@ fn part(
         ..ProduceRequest::default()
     };
     // What was decoded in a version can be encoded in it. Otherwise the leader would not understand the request.
-    let mut bytes = BytesMut::new();
+    let mut bytes = BytesMut::with_capacity(forwarded.encoded_len(version).unwrap_or_default());
     let _ = forwarded.encode(version, &mut bytes);
     let located = Request::locate(&bytes, version).map(|request| request.partitions).unwrap_or_default();
     let image = broker.metadata.peek();
