@@ -33,7 +33,7 @@ const HOLD_FACTOR: i64 = 4;
 
 /// A producer that sends this many times more on the direct route will not return to the store. From this rate on, the entry's forwarding
 /// limits it.
-const REDIRECT_GAIN_MIN: f64 = 10.0;
+const REDIRECT_GAIN_MIN: f64 = 3.0;
 const REDIRECT_BYTES_PER_MS_MIN: f64 = 8000.0;
 
 /// The requests and responses of one connection.
@@ -327,6 +327,12 @@ mod tests {
             assert!(outcome.sent_share > 0.99 && outcome.longest_delay_ms < 2000, "{outcome:?}");
             assert_eq!(outcome.is_redirected, bytes_per_ms == 20_000);
         }
+    }
+
+    #[test]
+    fn producer_with_large_requests_is_redirected_only_far_above_the_rate_of_the_store() {
+        let is_redirected = |bytes_per_ms| run(FRANZ_GO, 60, |_| bytes_per_ms).is_redirected;
+        assert_eq!([10_000, 80_000].map(is_redirected), [false, true]);
     }
 
     #[test]
