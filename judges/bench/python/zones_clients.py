@@ -29,6 +29,7 @@ PATIENCE_SECONDS = 30
 EXTRA_STALL_SECONDS_MAX = 10
 # With less of the store topic's bytes in the store, a fault would test the direct way twice.
 UPLOADED_SHARE_MIN = 0.4
+UPLOADS_SECONDS_MAX = 90
 
 # These strings have the same hash in Java, so the two groups of a library have the same coordinator, and a fault hits both or none.
 GROUP_ENDINGS = {"direct": "Aa", "store": "BB"}
@@ -108,8 +109,11 @@ def all_progress(started: list[Client]) -> bool:
 
 
 def await_uploads(cluster: Cluster) -> float:
-    """A broker avoids the store for some seconds after an upload has timed out, as it may while the clients start."""
-    deadline = time.time() + PATIENCE_SECONDS
+    """A broker avoids the store for some seconds after an upload has timed out, as it may while the clients start.
+
+    A store that has just started is also slow enough to throttle producers, which then keep the direct route for 30 s.
+    """
+    deadline = time.time() + UPLOADS_SECONDS_MAX
     while (share := uploaded_share(cluster)) < UPLOADED_SHARE_MIN and time.time() < deadline:
         pass
     return share
