@@ -12,6 +12,7 @@ mod gzip;
 mod journal;
 mod json_schema;
 mod lz4;
+mod manifest;
 mod message;
 mod metadata;
 mod mirror;
@@ -47,6 +48,7 @@ pub const TARGETS: &[Target] = &[
     gzip::TARGET,
     json_schema::TARGET,
     lz4::TARGET,
+    manifest::TARGET,
     message::TARGET,
     metadata::TARGET,
     mirror::TARGET,

@@ -39,6 +39,8 @@ const PURE: &[&str] = &[
     "txn",
     "share",
     "telemetry",
+    "manifest",
+    "spelling",
 ];
 
 /// What these crates must not use, and the alternative.
