@@ -10,6 +10,7 @@
 //! - `catalog` has `pg_catalog` and `information_schema`.
 //! - `relations` has the statements about declared sources and plain views, and `INSERT`.
 //! - [`views`] keeps the result of a query up to date, in the tasks of streaming SQL.
+//! - [`declarations`] reads and compares the statements of `ottla export`, `diff` and `apply`.
 //! - [`postgres`] is the listener for PostgreSQL's clients.
 
 mod answer;
@@ -17,6 +18,7 @@ mod barrier;
 mod cancellation;
 mod catalog;
 mod cells;
+pub mod declarations;
 mod dialect;
 mod engine;
 mod error;

@@ -1,5 +1,6 @@
 //! Gives the binder the tables and values that a question needs, and starts its plan.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, AsArray, RecordBatch, StringArray};
@@ -23,10 +24,11 @@ use crate::execution::Runner;
 use crate::functions::Context;
 use crate::models::ModelCall;
 use crate::notices::Notices;
+use crate::relations::source::SourceSpec;
 use crate::relations::statement::RelationStatement;
 use crate::settings::Settings;
 use crate::statement::{Question, TYPE_LOOKUP};
-use crate::topics::{Cluster, Extras, Moment, View};
+use crate::topics::{Cluster, Extras, Moment, View, sources};
 use crate::views::client::ViewClient;
 use crate::views::lookup_plan::lookup_plan;
 use crate::views::selection::count_reads;
@@ -49,6 +51,8 @@ pub(crate) struct Planner {
     pub(crate) context: Context,
     pub(crate) known: Known,
     pub(crate) cancellation: Cancellation,
+    /// The sources and topics that a [deployment](crate::declarations) has yet to create, in lowercase. They count as empty.
+    pub(crate) planned: BTreeSet<String>,
 }
 
 /// A question that runs.
@@ -102,6 +106,7 @@ impl Planner {
             context,
             known: Known::default(),
             cancellation: Cancellation::default(),
+            planned: BTreeSet::new(),
         }
     }
 
@@ -283,6 +288,14 @@ impl Planner {
         statement: &Statement,
         parameters: &[Parameter],
     ) -> Result<(Arc<dyn TableProvider>, TableFacts)> {
+        if let TableName::Source(name, _) | TableName::Topic(name, _) = name
+            && self.planned.contains(&name.to_lowercase())
+        {
+            let source = self.known.relations.iter().find(|relation| relation.name == *name);
+            let spec = source.map(|source| SourceSpec::parse(&source.text)).transpose()?;
+            return sources::without_records(&spec.unwrap_or_default(), &self.context);
+        }
+
         let extras = extras(name, question, &self.known.relations);
         match name {
             TableName::Source(name, records) => self.moment.table(name, records.view(), extras).await,

@@ -205,7 +205,7 @@ impl Statement {
         statements.filter(|tokens| !tokens.iter().all(is_space)).map(Self::of).collect()
     }
 
-    fn of(tokens: &[Token]) -> Result<Self> {
+    pub(crate) fn of(tokens: &[Token]) -> Result<Self> {
         let texts: Vec<String> = tokens.iter().filter(|token| !is_space(token)).map(plain).collect();
         let words: Vec<&str> = texts.iter().map(String::as_str).collect();
         let named = |name: &str| (name != "all").then(|| name.to_owned());
@@ -412,7 +412,7 @@ fn fetch_count(direction: &[&str]) -> Result<Option<usize>> {
     }
 }
 
-fn is_space(token: &Token) -> bool {
+pub(crate) fn is_space(token: &Token) -> bool {
     matches!(token, Token::Whitespace(_))
 }
 
@@ -421,7 +421,7 @@ fn word(token: &Token) -> Option<&str> {
 }
 
 /// The token without its quotes, or in lower case if it has none.
-fn plain(token: &Token) -> String {
+pub(crate) fn plain(token: &Token) -> String {
     match token {
         Token::Word(word) if word.quote_style.is_some() => word.value.replace("\"\"", "\""),
         Token::SingleQuotedString(text) => text.replace("''", "'"),

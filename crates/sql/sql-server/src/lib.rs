@@ -6,6 +6,7 @@
 //! - `rights` decides what a caller may do.
 //! - [`shell`] is a client of the API.
 
+pub mod declarations;
 mod properties;
 mod rights;
 pub mod server;

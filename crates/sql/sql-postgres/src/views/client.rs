@@ -29,6 +29,8 @@ pub(crate) struct ViewDescription {
     pub(crate) tasks: i32,
     /// The id of the query that has this shape. Servers of earlier releases do not tell it.
     pub(crate) build: Option<String>,
+    /// Whether another build will take over once it has caught up.
+    pub(crate) is_being_replaced: bool,
     pub(crate) indexes: Indexes,
     /// Whether its rows have no key and never change. The stores do not have such rows.
     pub(crate) only_appends: bool,
@@ -138,6 +140,7 @@ impl ViewClient<'_> {
                 .ok_or_else(|| QueryError::new(code::INTERNAL, format!("the view {name} has no columns")))?,
             tasks: answer["tasks"].as_i64().unwrap_or(1) as i32,
             build: answer["build"].as_str().map(str::to_owned),
+            is_being_replaced: answer["isBeingReplaced"] == true,
             indexes: indexes_of(&answer),
             only_appends: answer["onlyAppends"] == true,
             definition: Definition::from_json(&answer["definition"]),

@@ -7,8 +7,9 @@ use ottla_service::Principal;
 use ottla_sql::formats::Column;
 use ottla_sql::functions;
 use ottla_sql::models::Definition;
-use ottla_sql::parser::StatementError;
-use ottla_sql::parser::ast::{Emit, Explained, Listing, Name, SourceKind, Statement};
+use ottla_sql::parser::ast::{ColumnRole, Emit, Explained, Listing, Name, SourceKind, Statement};
+use ottla_sql::parser::rewrite::with_columns;
+use ottla_sql::parser::{StatementError, parse};
 use ottla_sql::plan::{
     Catalogue, KeyWindow, PersistentQuery, Pull, Settings, Source, is_summary, plan_create_as, plan_insert,
     plan_pull, plan_transient,
@@ -70,7 +71,10 @@ pub(super) async fn listing(
         Listing::Types => {
             let catalogue = engine.catalogue.lock();
             let types = catalogue.types.iter().map(|(name, sql_type)| (name.clone(), schema(sql_type)));
-            entity("type_list", "types", Value::Object(types.collect()))
+            let mut answer = entity("type_list", "types", Value::Object(types.collect()));
+            answer["typeTexts"] =
+                catalogue.types.iter().map(|(name, sql_type)| (name, sql_type.to_string())).collect();
+            answer
         }
         Listing::Models => {
             let mut definitions: Vec<_> = engine.catalogue.lock().models.values().cloned().collect();
@@ -320,10 +324,33 @@ fn source_description(
         "topic": source.topic, "partitions": partitions, "replication": replicas, "statement": statement,
         "queryOffsetSummaries": [], "sourceConstraints": dependents,
         "clusterStatistics": [], "clusterErrorStats": [],
-        "owner": origin.map(|origin| origin.owner.principal.as_str()),
+        "owner": origin.map(|origin| origin.owner.principal.as_str()), "declaration": declaration(source, statement),
         "historyMs": source.history, "vectors": vectors, "guessed": source.is_guessed(),
         "guessedTimes": source.value.spelling.iter().flat_map(|spelling| spelling.fields_by_value()).collect::<Vec<_>>(),
     })
+}
+
+/// The statement with today's columns, if these were inferred from records or `ALTER` has added some.
+fn declaration(source: &Source, statement: &str) -> Option<String> {
+    let Some(Statement::CreateSource(create)) = parse(statement).ok()?.pop() else { return None };
+
+    let key_role = if source.kind == SourceKind::Table { " PRIMARY KEY" } else { " KEY" };
+    let header_role = |key: &Option<String>| {
+        key.as_ref()
+            .map_or_else(|| " HEADERS".to_owned(), |key| format!(" HEADER('{}')", key.replace('\'', "''")))
+    };
+    let keys = source.key.columns.iter().map(|column| (column, key_role.to_owned()));
+    let values = source.value.columns.iter().map(|column| (column, String::new()));
+    let headers = source.headers.iter().map(|(column, key)| (column, header_role(key)));
+    let text = |(column, role): (&Column, String)| {
+        format!("`{}` {}{role}", column.name.replace('`', "``"), column.sql_type)
+    };
+    let columns: Vec<String> = keys.chain(values).chain(headers).map(text).collect();
+
+    // Without columns of its own, a statement takes those of a registered schema.
+    let is_altered = create.columns.iter().any(|column| column.role == ColumnRole::Value)
+        && columns.len() > create.columns.len();
+    (source.is_guessed() || is_altered).then(|| with_columns(statement, &columns.join(", ")))
 }
 
 pub(super) async fn model(engine: &Engine, name: &Name, text: &str) -> Result<Value, StatementError> {
@@ -647,7 +674,7 @@ mod tests {
     fn query_description_fields() {
         let catalogue = catalogue();
         for text in ["SELECT * FROM s EMIT CHANGES;", "CREATE STREAM u AS SELECT id, n FROM s;"] {
-            let statement = ottla_sql::parser::parse(text).unwrap().pop().unwrap();
+            let statement = parse(text).unwrap().pop().unwrap();
             let description = explain_statement(&catalogue, &statement, text).unwrap();
             check_fields(
                 &description,

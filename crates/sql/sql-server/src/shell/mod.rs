@@ -151,6 +151,24 @@ impl Session {
     }
 
     async fn statement(&self, text: &str, out: &mut dyn Write) -> Result<(), ShellError> {
+        for entity in self.entities(text).await? {
+            out.write_all(answers::text(&entity, self.width).as_bytes())?;
+        }
+        Ok(())
+    }
+
+    /// Uses these properties, as after `SET`.
+    #[must_use]
+    pub fn with_properties(self, properties: BTreeMap<String, String>) -> Self {
+        Self { properties, ..self }
+    }
+
+    /// Runs statements that are no queries, and returns the server's answers.
+    ///
+    /// # Errors
+    ///
+    /// A statement has failed.
+    pub async fn entities(&self, text: &str) -> Result<Vec<Value>, ShellError> {
         let body =
             json!({ "ksql": text, "streamsProperties": self.properties, "sessionVariables": self.variables });
         let body = body.to_string();
@@ -159,11 +177,7 @@ impl Session {
         if answer.status != 200 {
             return Err(refused(answer.status, &text));
         }
-        let value: Value = serde_json::from_str(&text).unwrap_or_default();
-        for entity in value.as_array().into_iter().flatten() {
-            out.write_all(answers::text(entity, self.width).as_bytes())?;
-        }
-        Ok(())
+        Ok(serde_json::from_str(&text).unwrap_or_default())
     }
 
     async fn post_query(&self, text: &str) -> Result<HttpStream, ShellError> {

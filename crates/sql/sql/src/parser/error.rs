@@ -31,6 +31,11 @@ impl StatementError {
         let column = String::from_utf8_lossy(&before[start..]).chars().count() + 1;
         format!("line {line}:{column}: {}", self.message)
     }
+
+    /// Its line in a text whose lines end in a line feed.
+    pub fn line_in(&self, text: &str) -> usize {
+        text.bytes().take(self.at).filter(|byte| *byte == b'\n').count() + 1
+    }
 }
 
 /// Quotes a piece of a statement for a message, and shortens it if it is long.

@@ -9,6 +9,7 @@ pub mod expression;
 mod expression_parser;
 mod lexer;
 mod queries;
+pub mod rewrite;
 mod signature;
 mod statements;
 #[cfg(test)]
@@ -36,6 +37,13 @@ pub struct Parsed {
     pub text: String,
     /// Byte offset of `text` in the whole text.
     pub(crate) start: usize,
+}
+
+impl Parsed {
+    /// The line of the whole text in which it begins.
+    pub fn line_in(&self, text: &str) -> usize {
+        StatementError::new(self.start, "").line_in(text)
+    }
 }
 
 /// Parses all statements of a text. Positions in them and in errors count from the start of the whole text.

@@ -28,6 +28,7 @@ mod supervisor;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use ottla_service::Principal;
 use serde_json::{Value, json};
 
 pub(super) use self::catalogue::{Build, View, ViewCommand, Views};
@@ -151,6 +152,7 @@ async fn list(engine: &Engine, rights: &Rights, has_states: bool) -> Value {
         let mut item = json!({
             "name": definition.name,
             "owner": build.origin.owner.principal.name(),
+            "team": Principal::group_name(build.origin.owner.principal.as_str()),
             "key": definition.shape.key.as_ref().map(|key| key.join(", ")),
             "partitions": build.job.tasks,
             "sources": definition.topics().into_iter().filter(|topic| rights.may_describe(topic)).collect::<Vec<_>>().join(", "),
@@ -237,6 +239,7 @@ async fn describe(engine: &Engine, rights: &Rights, view: &View) -> Result<Value
         "definition": rights.sees_statement(&build.origin).then(|| definition.to_json()),
         "warnings": warnings(engine, rights, view).await,
         "build": build.id,
+        "isBeingReplaced": view.latest().id != build.id,
         "onlyAppends": build.job.circuit().await.is_ok_and(|circuit| !circuit.keeps_rows()),
         "indexes": view.indexes_json(),
     }))

@@ -70,6 +70,7 @@ pub(super) fn list(engine: &Engine, rights: &Rights) -> Value {
     let item = |declared: &Declared| {
         let mut item = declared.relation.to_json();
         item["owner"] = declared.owner.principal.name().into();
+        item["team"] = ottla_service::Principal::group_name(declared.owner.principal.as_str()).into();
         item
     };
     engine.views.relations.lock().values().filter(|declared| declared.is_visible(rights)).map(item).collect()
