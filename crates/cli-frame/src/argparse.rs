@@ -11,6 +11,7 @@ use thiserror::Error;
 
 use super::arguments::Arguments;
 use super::option_spec::{Argument, HELP, Kind, OptionSpec, VERSION};
+use super::profiles::{PROFILE, accepts_profile};
 use super::tool::{Command, Exclusive, Operand};
 
 /// A command line that cannot be parsed, in argparse4j's words.
@@ -231,6 +232,10 @@ fn parse_letters(
 
 fn find_long(level: Level, argument: &str, given: &str) -> Result<OptionSpec, ParseError> {
     let name = given.trim_start_matches('-');
+    if name == PROFILE.name && accepts_profile(level.options) {
+        return Ok(PROFILE);
+    }
+
     let known = || level.options.iter().copied().chain([HELP]);
     if let Some(spec) = known().find(|spec| spec.name == name) {
         return Ok(spec);

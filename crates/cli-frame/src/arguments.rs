@@ -19,7 +19,7 @@ pub enum ValueError {
 /// A parsed command line.
 ///
 /// A value is converted only when the tool reads it, so that an invalid one does no harm where it is not used.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Arguments {
     given: Vec<Given>,
     words: Vec<String>,
@@ -28,7 +28,7 @@ pub struct Arguments {
     is_of_script: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Given {
     name: &'static str,
     value: Option<String>,
@@ -41,6 +41,21 @@ impl Arguments {
 
     pub(super) fn give(&mut self, spec: &OptionSpec, value: Option<String>) {
         self.given.push(Given { name: spec.name, value });
+    }
+
+    /// The same command line with this option in place of its own uses of it. A tool thus calls the code of another one.
+    #[must_use]
+    pub fn with(mut self, spec: &OptionSpec, value: Option<&str>) -> Self {
+        self.take_back(spec);
+        self.give(spec, value.map(str::to_owned));
+        self
+    }
+
+    /// The same command line without this option.
+    #[must_use]
+    pub fn without(mut self, spec: &OptionSpec) -> Self {
+        self.take_back(spec);
+        self
     }
 
     /// Removes all values of the option.

@@ -6,12 +6,14 @@ use anyhow::Context;
 use tokio::runtime::Builder;
 
 use super::arguments::Arguments;
+use super::connection::COMMAND_CONFIG;
 use super::console::Console;
 use super::help::{KAFKA_VERSION, OTTLA_VERSION, write_help};
 use super::option_spec::{HELP, OptionSpec, VERSION};
-use super::similar::most_similar;
+use super::profiles::{PROFILE, accepts_profile};
 use super::tool::{Command, Run, Stop, Syntax, Tool};
 use super::{argparse, jopt_simple, warnings};
+use crate::most_similar;
 
 /// The exit status of the process.
 #[derive(Clone, Copy)]
@@ -112,6 +114,18 @@ fn parse_and_run(call: &Call, arguments: &[String], console: &mut Console<'_>) -
     if call.is_script {
         arguments.mark_as_of_script();
     }
+
+    let (Syntax::Options(options) | Syntax::Operands { options, .. } | Syntax::Commands { options, .. }) =
+        call.tool.syntax;
+    // The options of `profile` describe a profile, and use none.
+    if call.tool.name != PROFILE.name
+        && (accepts_profile(options) || command.is_some_and(|own| accepts_profile(own.options)))
+    {
+        arguments.select_profile(call.tool.name, console)?;
+    }
+    if arguments.has(&COMMAND_CONFIG) && arguments.profile().is_some() {
+        block_on(arguments.check_cluster_of_profile())?;
+    }
     execute(call.tool, &arguments, console)
 }
 
@@ -166,14 +180,20 @@ fn execute(tool: &Tool, arguments: &Arguments, console: &mut Console<'_>) -> Res
             if matches!(tool.run, Run::Async(_)) {
                 warnings::show();
             }
-            let runtime = Builder::new_current_thread().enable_all().build();
-            let runtime = runtime.context("cannot start the runtime for the network")?;
-            let ended = runtime.block_on(run(arguments, console));
-            // Does not wait for a thread that still reads standard input.
-            runtime.shutdown_background();
-            ended
+            block_on(run(arguments, console))
         }
     }
+}
+
+/// Does work over the network on a runtime of one thread.
+pub fn block_on<T>(work: impl Future<Output = Result<T, Stop>>) -> Result<T, Stop> {
+    let runtime = Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.context("cannot start the runtime for the network")?;
+    let ended = runtime.block_on(work);
+
+    // Does not wait for a thread that still reads standard input.
+    runtime.shutdown_background();
+    ended
 }
 
 #[cfg(test)]

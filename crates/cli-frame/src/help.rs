@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 
 use super::option_spec::{Argument, HELP, Kind, OptionSpec, VERSION};
+use super::profiles::{PROFILE, accepts_profile};
 use super::tool::{Command, Exclusive, Syntax, Tool};
 
 const LINE_WIDTH: usize = 80;
@@ -104,7 +105,8 @@ pub fn command_line(tool: &Tool) -> String {
 /// The options with their short names; `--help` and `--version` come first.
 fn write_flags(out: &mut dyn Write, options: &[OptionSpec]) -> io::Result<()> {
     let help = ("  -h, --help".to_owned(), "Print this help.".to_owned());
-    let rows = options.iter().map(|option| (format!("  {}", flags(option)), right(option)));
+    let options = options.iter().chain(accepts_profile(options).then_some(&PROFILE));
+    let rows = options.map(|option| (format!("  {}", flags(option)), right(option)));
     write_table(out, &[help].into_iter().chain(rows).collect::<Vec<_>>())
 }
 
@@ -120,7 +122,9 @@ struct Level {
 }
 
 fn write_options(out: &mut dyn Write, options: &[OptionSpec]) -> io::Result<()> {
-    let mut options: Vec<OptionSpec> = options.iter().copied().chain([HELP, VERSION]).collect();
+    let profile = accepts_profile(options).then_some(PROFILE);
+    let mut options: Vec<OptionSpec> =
+        options.iter().copied().chain([HELP, VERSION]).chain(profile).collect();
     options.sort_by_key(|option| option.name);
     let heading = match options.iter().any(|option| option.is_required) {
         true => ("Option (* = required)".to_owned(), "Description".to_owned()),

@@ -7,6 +7,7 @@
 
 use super::arguments::Arguments;
 use super::option_spec::{Argument, HELP, Kind, OptionSpec, VERSION};
+use super::profiles::{PROFILE, accepts_profile};
 use thiserror::Error;
 
 /// A command line that cannot be parsed, in jopt-simple's words.
@@ -99,7 +100,7 @@ fn recognize<'a>(
         Some((name, value)) => (name, Some(value.to_owned())),
         None => (token, None),
     };
-    let mut known = specs.iter().chain(&[HELP, VERSION]);
+    let mut known = specs.iter().chain(&[HELP, VERSION]).chain(accepts_profile(specs).then_some(&PROFILE));
     let found = known.find(|spec| spec.name == name).or_else(|| {
         // Short names that Kafka's tool lacks, so that all our tools know the same ones.
         let letter = name.parse::<char>().ok().filter(|_| !is_long)?;

@@ -74,6 +74,24 @@ impl Service {
         identity: ("/", "/kafka_cluster_id"),
     };
 
+    pub const CONSOLE: Self = Self {
+        name: "console",
+        title: "console",
+        key: "ottla.console.url",
+        port: 8080,
+        identity: ("/api/cluster", "/id"),
+    };
+
+    /// Its name in `ottla.NAME.listener`.
+    pub const fn name(self) -> &'static str {
+        self.name
+    }
+
+    /// The key of its address in a file of client properties.
+    pub const fn key(self) -> &'static str {
+        self.key
+    }
+
     /// The address that the properties name.
     pub fn named_in(self, properties: &ClientProperties) -> Option<&str> {
         filled(properties, self.key)
@@ -201,10 +219,16 @@ impl Arguments {
 
         // The file may be that of another cluster than `--bootstrap-server` names. Only a registry can serve several clusters.
         let is_of_file = given.is_none() && service.named_in(properties).is_some();
-        let is_guess =
-            self.has(&BOOTSTRAP_SERVER) || filled(properties, Service::DISCOVERY_KEY) == Some("true");
+        let is_guess = self.has(&BOOTSTRAP_SERVER)
+            || self.profile().is_some()
+            || filled(properties, Service::DISCOVERY_KEY) == Some("true");
         if is_of_file && is_guess && service != Service::REGISTRY {
             client = service.with_discovery(client, properties, config_of(properties)?);
+        }
+        if let Some(id) = filled(properties, crate::profiles::CLUSTER_ID)
+            .filter(|_| given.is_some() && service != Service::REGISTRY)
+        {
+            client = service.restricted_to(id.to_owned(), client);
         }
         Ok(client.with_team(self.value(&crate::TEAM)?))
     }

@@ -7,7 +7,7 @@ use tracing_subscriber::fmt;
 
 /// Prints warnings of clients to standard error from now on, as Kafka's tools do, for example that a node does not
 /// answer.
-pub(super) fn show() {
+pub fn show() {
     let subscriber =
         fmt().with_writer(io::stderr).with_target(false).with_ansi(false).with_max_level(LevelFilter::WARN);
     // Another tool in this process may have done so before.

@@ -8,7 +8,9 @@ use std::io::BufRead;
 
 use anyhow::Context;
 use ottla_cli_frame::java::exception_text;
-use ottla_cli_frame::{Arguments, Console, Run, Stop, Syntax, Tool, admin_client_of_either};
+use ottla_cli_frame::{
+    Arguments, Console, JSON, Run, Stop, Syntax, Tool, admin_client_of_either, write_json,
+};
 use ottla_client::Admin;
 use ottla_security::{AccessFilter, AccessRule, Principal};
 
@@ -128,6 +130,15 @@ async fn list(admin: &Admin, arguments: &Arguments, console: &mut Console<'_>) -
         found_rules.extend(found(admin, &resource.filter()).await?);
     }
     let principals = rules::principals(arguments, &PRINCIPAL)?;
+    if arguments.has(&JSON) {
+        let is_meant = |rule: &&AccessRule| {
+            principals.is_empty() || principals.iter().any(|principal| rule.principal == principal.as_str())
+        };
+        return Ok(write_json(
+            console,
+            &found_rules.iter().filter(is_meant).map(AccessRule::to_json).collect(),
+        )?);
+    }
     if principals.is_empty() {
         return Ok(write(console, &by_resource(&found_rules, |_| true))?);
     }

@@ -73,6 +73,7 @@ pub(super) const ALL: &[OptionSpec] = &[
     BOOTSTRAP_CONTROLLER,
     BOOTSTRAP_SERVER,
     TIMEOUT,
+    ottla_cli_frame::JSON.available_if(&["list"]),
     CLUSTER,
     COMMAND_CONFIG,
     CONSUMER,

@@ -6,8 +6,10 @@ mod options;
 #[cfg(test)]
 mod tests;
 
-use ottla_cli_frame::{Arguments, Console, Run, Stop, Syntax, Tool, admin_client};
+use ottla_cli_frame::{Arguments, Console, JSON, Run, Stop, Syntax, Tool, admin_client, write_json};
 use ottla_client::Admin;
+use ottla_client::admin::{DescribeTopicsOptions, TopicDescription, TopicSelector};
+use serde_json::{Value, json};
 
 use self::options::{ALL, Action, BOOTSTRAP_SERVER, COMMAND_CONFIG, EXCLUDE_INTERNAL, TOPIC};
 use super::topic_filter::TopicFilter;
@@ -53,7 +55,28 @@ async fn act(
 
 async fn list(admin: &Admin, arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let names = matching_topics(admin, arguments).await?;
+    if arguments.has(&JSON) {
+        return Ok(write_json(console, &sizes(admin, &names).await?)?);
+    }
     Ok(writeln!(console.out(), "{}", names.join("\n"))?)
+}
+
+/// The partitions and replicas of these topics, except for those that were deleted meanwhile.
+async fn sizes(admin: &Admin, names: &[String]) -> Result<Value, Stop> {
+    let selectors: Vec<_> = names.iter().map(|name| TopicSelector::Name(name.as_str().into())).collect();
+    let described = match selectors.is_empty() {
+        true => Default::default(),
+        false => admin.describe_topics(&selectors, DescribeTopicsOptions::default()).await?,
+    };
+
+    let item = |topic: TopicDescription| {
+        let replicas = topic.partitions.first().map(|partition| partition.replicas.len());
+        json!({
+            "name": topic.name.as_str(), "id": topic.id.to_string(), "internal": topic.is_internal, "partitions": topic.partitions.len(),
+            "replicationFactor": replicas,
+        })
+    };
+    Ok(described.into_values().flatten().map(item).collect())
 }
 
 /// The names of the topics that the command line selects, sorted.

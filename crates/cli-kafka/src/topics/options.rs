@@ -85,6 +85,7 @@ pub(super) const ALL: &[OptionSpec] = &[
     AT_MIN_ISR,
     BOOTSTRAP_SERVER,
     TIMEOUT,
+    ottla_cli_frame::JSON.available_if(&["list"]),
     COMMAND_CONFIG,
     CONFIG,
     CREATE,

@@ -133,7 +133,7 @@ impl ServiceClient {
     }
 
     /// The client whose address and login requests use. After a failure, the next request searches again.
-    async fn locate(&self, limit: Duration) -> io::Result<&Self> {
+    pub async fn locate(&self, limit: Duration) -> io::Result<&Self> {
         let Some(locator) = &self.locator else { return Ok(self) };
 
         let guess = || Self { team: None, locator: None, located: Arc::default(), ..self.clone() };
