@@ -7,10 +7,11 @@ import { ask } from "./dialog.js";
 import { button, concern, fill, h, heading, Part, place, refresh, select } from "./dom.js";
 import { duration, number, plural } from "./format.js";
 import { state } from "./groups.js";
+import { groupTitle } from "./names.js";
 import { askForReset } from "./reset.js";
 import { Table } from "./table.js";
 
-/** @typedef {{topic: string, partition: number, committed: number | null, start: number, end: number | null, lag: number | null, waitingMs: number | null, member: string | null}} Row */
+/** @typedef {{topic: string, partition: number, committed: number | null, start: number, end: number | null, lag: number | null, waitingMs: number | null, member?: string | null, members?: number}} Row a queue has `members` */
 /** @typedef {{id: string, instance: string | null, client: string, host: string, partitions: number}} Member */
 
 export class GroupPage extends Part {
@@ -18,6 +19,8 @@ export class GroupPage extends Part {
   constructor(name) {
     super();
     this.name = name;
+    /** The tool for groups of its type. */
+    this.tool = "consumer-groups";
   }
 
   start() {
@@ -45,6 +48,7 @@ export class GroupPage extends Part {
     };
     const load = async () => {
       const group = await get(["groups", this.name], {}, this.leaving.signal);
+      this.tool = group.type === "share" ? "share-groups" : "consumer-groups";
       const lag = group.partitions.reduce(
         (/** @type {number} */ sum, /** @type {Row} */ row) => sum + (row.lag ?? 0),
         0,
@@ -89,13 +93,13 @@ export class GroupPage extends Part {
       await draw();
     };
     const reset = async () => {
-      if (await askForReset(this.name, [...new Set(partitions.rows.map((row) => row.topic))]))
+      if (await askForReset(this.name, [...new Set(partitions.rows.map((row) => row.topic))], this.tool))
         await this.attempt(load);
     };
     fill(
       this,
       heading(
-        this.name,
+        groupTitle(this.name),
         button("Reset offsets", reset),
         button("Delete", () => this.delete(), { class: "danger" }),
       ),
@@ -117,7 +121,7 @@ export class GroupPage extends Part {
       body: [
         h("p", null, "This deletes the committed offsets of the group. Groups with members cannot be deleted."),
       ],
-      command: () => ottla("consumer-groups", "--delete", "--group", this.name),
+      command: () => ottla(this.tool, "--delete", "--group", this.name),
       action: "Delete",
       isDangerous: true,
       run: async () => void (await change("DELETE", ["groups", this.name])),
@@ -171,7 +175,9 @@ function partitionTable() {
         cell: (row) =>
           row.member
             ? h("span", { class: "cell member", title: row.member }, row.member)
-            : h("span", { class: "warn" }, "none"),
+            : row.members
+              ? plural(row.members, "member")
+              : h("span", { class: "warn" }, "none"),
       },
     ],
     { label: "lag by partition", empty: "The group has no partitions and no committed offsets." },

@@ -3,6 +3,7 @@
 import { address, lines } from "./api.js";
 import { failure, fill, h, heading, Part, place, refresh } from "./dom.js";
 import { number } from "./format.js";
+import { groupTitle } from "./names.js";
 import { Table } from "./table.js";
 
 /** @typedef {{id: string, state: string, type: string, isInternal: boolean, lag?: number | null}} Group */
@@ -14,11 +15,11 @@ export class GroupsPage extends Part {
       [
         {
           title: "Group",
-          cell: (group) => h("a", { href: place(["groups", group.id]) }, group.id),
-          value: (group) => group.id,
+          cell: (group) => h("a", { href: place(["groups", group.id]), title: group.id }, groupTitle(group.id)),
+          value: (group) => groupTitle(group.id),
         },
         { title: "State", cell: (group) => state(group.state), value: (group) => group.state },
-        { title: "Type", cell: (group) => group.type || "–", value: (group) => group.type },
+        { title: "Type", cell: (group) => (group.type === "share" ? "share (queue)" : group.type || "–"), value: (group) => group.type },
         {
           title: "Lag",
           cell: (group) => (group.lag === undefined ? "…" : number(group.lag)),
@@ -27,7 +28,8 @@ export class GroupsPage extends Part {
         },
       ],
       {
-        find: (group) => group.id,
+        id: (group) => group.id,
+        find: (group) => `${groupTitle(group.id)} ${group.id}`,
         label: "groups",
         empty: "There are no groups. One appears as soon as a consumer with a group.id joins.",
       },

@@ -15,8 +15,9 @@ const PAUSE_MS = 200;
 /**
  * @param {string} group
  * @param {string[]} topics the topics of the group
+ * @param {string} tool the command for groups of its type
  */
-export function askForReset(group, topics) {
+export function askForReset(group, topics, tool) {
   const topic = select(
     [["", "All topics of the group"], ...topics.map((name) => /** @type {[string, string]} */ ([name, name]))],
     "",
@@ -127,7 +128,7 @@ export function askForReset(group, topics) {
       };
       const words = [how[/** @type {keyof typeof how} */ (kind)]];
       if (value) words.push(kind === "time" ? new Date(Number(value)).toISOString().replace("Z", "") : value);
-      return ottla("consumer-groups", "--group", group, "--reset-offsets", ...scope, ...words, "--execute");
+      return ottla(tool, "--group", group, "--reset-offsets", ...scope, ...words, "--execute");
     },
     isReady,
     action: "Reset",

@@ -6,6 +6,7 @@ import { button, failure, fill, h, Part, place, refresh } from "./dom.js";
 import { chart } from "./chart.js";
 import { bytes, number, time } from "./format.js";
 import { state } from "./groups.js";
+import { groupTitle } from "./names.js";
 import { periodList, trafficCharts } from "./overview.js";
 import { Table } from "./table.js";
 
@@ -26,7 +27,7 @@ export class TopicUse extends Part {
       [
         {
           title: "Group",
-          cell: (group) => h("a", { href: place(["groups", group.id]) }, group.id),
+          cell: (group) => h("a", { href: place(["groups", group.id]), title: group.id }, groupTitle(group.id)),
           value: (group) => group.id,
         },
         { title: "State", cell: (group) => state(group.state), value: (group) => group.state },

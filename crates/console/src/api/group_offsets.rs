@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::groups::{committed, describe};
 use super::reader::{Offsets, offsets, partitions};
-use super::{Answer, Context, reply, text};
+use super::{Answer, Context, queues, reply, text};
 use crate::core::reset::{Bounds, Target};
 use crate::server::error::ApiError;
 
@@ -36,7 +36,10 @@ impl Choice {
     }
 
     async fn plan(&self, admin: &Admin, group: &KafkaString) -> Result<Vec<Planned>, ApiError> {
-        let committed = committed(admin, group).await?;
+        let committed = match is_queue(admin, group).await {
+            true => start_offsets(admin, group).await?,
+            false => committed(admin, group).await?,
+        };
         let chosen: Vec<TopicPartition> = match &self.topic {
             Some(topic) => partitions(admin, topic, None).await?,
             None => committed.keys().cloned().collect(),
@@ -58,6 +61,15 @@ impl Choice {
         };
         Ok(chosen.into_iter().filter_map(planned).collect())
     }
+}
+
+async fn is_queue(admin: &Admin, group: &KafkaString) -> bool {
+    describe(admin, group).await.is_ok_and(|description| queues::is_queue(&description))
+}
+
+async fn start_offsets(admin: &Admin, queue: &KafkaString) -> Result<Offsets, ApiError> {
+    let states = admin.list_share_group_offsets(queue).await?.into_iter();
+    Ok(states.filter_map(|(partition, state)| Some((partition, state.ok()??.start_offset))).collect())
 }
 
 /// The new offsets for a reset: `?to=earliest&topic=orders`. Without a topic, the reset affects all topics with committed offsets.
@@ -97,11 +109,18 @@ pub(super) async fn set(context: &Context, group: &str, request: &Request) -> An
     if offsets.is_empty() {
         return Err(ApiError::bad_request("there are no offsets to reset"));
     }
-    let offsets: BTreeMap<TopicPartition, OffsetAndMetadata> = offsets
-        .into_iter()
-        .map(|(partition, offset)| (partition, OffsetAndMetadata::new(Offset(offset))))
-        .collect();
-    let results = context.access.admin.alter_group_offsets(&KafkaString::from(group), &offsets).await?;
+
+    let admin = &context.access.admin;
+    let id = KafkaString::from(group);
+    let results = if is_queue(admin, &id).await {
+        admin.alter_share_group_offsets(&id, &offsets).await?
+    } else {
+        let offsets: BTreeMap<TopicPartition, OffsetAndMetadata> = offsets
+            .into_iter()
+            .map(|(partition, offset)| (partition, OffsetAndMetadata::new(Offset(offset))))
+            .collect();
+        admin.alter_group_offsets(&id, &offsets).await?
+    };
     for (partition, result) in results {
         result.map_err(|error| match error.code() {
             ErrorCode::UnknownMemberId | ErrorCode::NonEmptyGroup | ErrorCode::RebalanceInProgress => {

@@ -5,18 +5,18 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use ottla_client::admin::{GroupDescription, GroupFilter, GroupListing, GroupMember, OffsetSpec};
 use ottla_client::{Admin, ClientError, TopicPartition};
 use ottla_io::now_ms;
-use ottla_wire::KafkaString;
+use ottla_wire::{ErrorCode, KafkaString};
 use serde_json::{Value, json};
 
 use super::reader::{self, Offsets};
-use super::{Answer, Context, reply};
+use super::{Answer, Context, queues, reply};
 use crate::core::concern::{Concern, names};
 use crate::core::dead_letter::is_for_dead_letters;
 use crate::core::health::ClusterView;
 use crate::core::history::History;
 use crate::core::lag::{PartitionLag, causes, deleted, known_lag, known_offsets};
 use crate::server::error::ApiError;
-use crate::server::group_view::{CHUNK, committed as committed_by, partition_lags, skip_empty_tails};
+use crate::server::group_view::{CHUNK, partition_lags, positions, skip_empty_tails};
 use crate::server::lines::respond;
 use crate::server::view::survey;
 
@@ -37,10 +37,9 @@ pub(super) async fn list(context: &Context) -> Answer {
                 .filter(|group| group.state == "Empty")
                 .map(|group| group.group_id.clone())
                 .collect();
-            let ids: Vec<KafkaString> = groups.into_iter().map(|group| group.group_id).collect();
             let mut ends = HashMap::new();
-            for chunk in ids.chunks(CHUNK) {
-                for (group, offsets) in committed_by(&admin, chunk, &mut ends).await {
+            for chunk in groups.chunks(CHUNK) {
+                for (group, offsets) in positions(&admin, chunk, &mut ends).await {
                     let lag = offsets.and_then(|offsets| lag(&offsets, empty.contains(&group), &ends));
                     lines.put(&json!({"lag": {"group": group.as_str(), "lag": lag}})).await?;
                 }
@@ -73,15 +72,24 @@ pub(super) async fn committed(admin: &Admin, group: &KafkaString) -> Result<Offs
 
 /// Describes a group.
 pub(super) async fn describe(admin: &Admin, group: &KafkaString) -> Result<GroupDescription, ApiError> {
-    let mut described = admin.describe_groups(std::slice::from_ref(group), false).await;
+    let ids = std::slice::from_ref(group);
+    let mut described = admin.describe_groups(ids, false).await.remove(group);
+    if matches!(&described, Some(Err(error)) if error.code() == ErrorCode::GroupIdNotFound) {
+        described = admin.describe_share_groups(ids).await.remove(group).filter(Result::is_ok).or(described);
+    }
+
     let missing = || ApiError::not_found(format!("there is no group {group}"));
-    Ok(described.remove(group).ok_or_else(missing)??)
+    Ok(described.ok_or_else(missing)??)
 }
 
 pub(super) async fn show(context: &Context, group: &str) -> Answer {
     let admin = &survey(&context.access.admin).await?;
     let id = KafkaString::from(group);
     let description = describe(admin, &id).await?;
+    if queues::is_queue(&description) {
+        return Box::pin(queues::show(admin, &description)).await;
+    }
+
     let committed = committed(admin, &id).await?;
     let assigned = description.members.iter().flat_map(|member| &member.assignment);
     let partitions: BTreeSet<TopicPartition> = committed.keys().chain(assigned).cloned().collect();
@@ -150,7 +158,7 @@ fn row(partition: &TopicPartition, lag: &PartitionLag, history: &History, now_ms
     })
 }
 
-fn member(member: &GroupMember) -> Value {
+pub(super) fn member(member: &GroupMember) -> Value {
     json!({
         "id": member.member_id.as_str(),
         "instance": member.instance_id.as_ref().map(KafkaString::as_str),

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use ottla_client::admin::DescribeClusterOptions;
 use ottla_io::now_ms;
 use serde_json::{Value, json};
 
-use super::{Answer, Context, connectors, reply, sql};
+use super::{Answer, Context, connectors, queues, reply, sql};
 use crate::core::concern::Concern;
 use crate::core::health::{ClusterView, DiskSummary, TopicSummary};
 use crate::core::query_health;
@@ -31,6 +32,8 @@ pub(super) async fn show(context: &Context) -> Answer {
     if view.topics.iter().any(|topic| is_command_topic(&topic.name)) {
         groups.concerns.extend(query_concerns(context).await);
     }
+    groups.concerns.extend(queues::concerns(context).await);
+
     let mut overview = describe(&view, &groups, now_ms());
     // Without an answer the page requests the node's graphs, and shows why that fails.
     overview["mayDescribeCluster"] = may_describe.unwrap_or(true).into();
@@ -113,4 +116,10 @@ fn nodes(view: &ClusterView, now_ms: i64) -> Vec<Value> {
     let controllers = controllers
         .map(|voter| json!({"id": voter.id, "isBroker": false, "controller": controller(voter.id)}));
     brokers.chain(controllers).collect()
+}
+
+/// The id of the cluster, by which a tool recognizes its console.
+pub(super) async fn identity(context: &Context) -> Answer {
+    let cluster = context.access.admin.describe_cluster(DescribeClusterOptions::default()).await?;
+    Ok(reply(&json!({"id": cluster.cluster_id})))
 }

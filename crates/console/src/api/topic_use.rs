@@ -6,14 +6,14 @@ use ottla_client::admin::{ConfigResource, ConfigResourceType, GroupFilter};
 use ottla_client::{Admin, TopicPartition};
 use ottla_contract::{Breach, BreachReport};
 use ottla_security::{AccessFilter, AccessRule, PatternFilter, ResourceType};
-use ottla_wire::KafkaString;
+use ottla_wire::ErrorCode;
 use serde_json::{Value, json};
 
 use super::reader::Offsets;
 use super::storage::settings;
 use super::{Answer, Context, reply};
 use crate::core::lag::known_lag;
-use crate::server::group_view::{CHUNK, committed};
+use crate::server::group_view::{CHUNK, positions};
 use crate::server::view::survey;
 
 /// The groups with committed offsets for the topic, each with its lag there, and the ACLs that apply to the topic.
@@ -32,11 +32,10 @@ pub(super) async fn show(context: &Context, topic: &str) -> Answer {
     let mut failures: Vec<String> = errors.iter().map(ToString::to_string).collect();
     let states: HashMap<&str, &str> =
         listed.iter().map(|group| (group.group_id.as_str(), group.state.as_str())).collect();
-    let ids: Vec<KafkaString> = listed.iter().map(|group| group.group_id.clone()).collect();
     let mut ends = HashMap::new();
     let mut groups = Vec::new();
-    for chunk in ids.chunks(CHUNK) {
-        for (group, offsets) in committed(admin, chunk, &mut ends).await {
+    for chunk in listed.chunks(CHUNK) {
+        for (group, offsets) in positions(admin, chunk, &mut ends).await {
             let of_topic = |(partition, _): &(TopicPartition, i64)| partition.topic.as_str() == topic;
             let offsets: Offsets = offsets.into_iter().flatten().filter(of_topic).collect();
             if !offsets.is_empty() {
@@ -48,7 +47,8 @@ pub(super) async fn show(context: &Context, topic: &str) -> Answer {
     }
     let acls: Vec<Value> = match acls {
         Ok(acls) => acls.iter().map(AccessRule::to_json).collect(),
-        // A cluster without an authorizer, or a user who may not see ACLs.
+        Err(error) if error.code() == ErrorCode::SecurityDisabled => Vec::new(),
+        // The user may not see ACLs.
         Err(error) => {
             failures.push(format!("ACLs: {error}"));
             Vec::new()

@@ -1,6 +1,6 @@
 //! Dead letters: where a record came from, and why it could not be processed.
 //!
-//! Kafka Connect, Kafka Streams and Spring write this to the record's headers, each with its own names.
+//! Kafka Connect, Kafka Streams, share groups and Spring write this to the record's headers, each with its own names.
 
 use ottla_record::Header;
 
@@ -26,7 +26,11 @@ struct Scheme {
     reason: &'static str,
 }
 
-const SCHEMES: [Scheme; 3] = [
+const OF_QUEUES: &str = "__dlq.errors.";
+
+const SCHEMES: [Scheme; 4] = [
+    // Share groups (KIP-1191).
+    Scheme { prefix: OF_QUEUES, topic: "topic", partition: "partition", offset: "offset", reason: "message" },
     // Kafka Connect.
     Scheme {
         prefix: "__connect.errors.",
@@ -81,6 +85,11 @@ pub(crate) fn origin<'a>(
     })
 }
 
+/// Whether a share group has written the letter. It then lacks the record's headers, and by default also its key and value.
+pub(crate) fn is_of_queue(headers: &[(&[u8], Option<&[u8]>)]) -> bool {
+    headers.iter().any(|(name, _)| name.starts_with(OF_QUEUES.as_bytes()))
+}
+
 /// The headers that the record had before the failure, which it gets when it is sent back.
 pub(crate) fn original_headers<'a>(
     headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
@@ -120,6 +129,18 @@ mod tests {
         let expected = Origin { topic: "orders".to_owned(), partition: Some(2), offset: Some(17), reason };
         assert_eq!(origin(headers.into_iter()), Some(expected));
         assert!(is_added(headers[1].0) && !is_added(headers[0].0));
+    }
+
+    #[test]
+    fn headers_of_a_share_group() {
+        let headers: [Header; 3] = [
+            (b"__dlq.errors.topic", Some(b"jobs")),
+            (b"__dlq.errors.offset", Some(b"17")),
+            (b"__dlq.errors.message", Some(b"Offset rejected by client.")),
+        ];
+        let found = origin(headers.into_iter()).unwrap();
+        assert_eq!((found.topic.as_str(), found.offset), ("jobs", Some(17)));
+        assert!(is_of_queue(&headers) && original_headers(headers.into_iter()).is_empty());
     }
 
     #[test]

@@ -26,6 +26,7 @@ pub(crate) mod partition_health;
 pub(crate) mod placement;
 pub(crate) mod progress;
 pub(crate) mod query_health;
+pub(crate) mod queue_health;
 pub(crate) mod range;
 pub(crate) mod reset;
 pub(crate) mod roles;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use futures_util::future::join_all;
 use ottla_client::admin::{GroupDescription, GroupFilter, GroupListing, IsolationLevel, OffsetSpec};
 use ottla_client::{Admin, ClientError, TopicPartition};
 use ottla_wire::KafkaString;
@@ -10,15 +11,18 @@ use parking_lot::Mutex;
 
 use super::view::survey;
 use super::visibility::Visibility;
-use crate::EmptyTails;
 use crate::core::concern::Concern;
 use crate::core::group_health::{GroupSample, LaggingGroup, StuckWarning, TopicLag};
 use crate::core::group_health::{concerns, is_growing};
 use crate::core::history::{History, Number};
 use crate::core::lag::{PartitionLag, Reader, known_lag, known_offsets, records_behind, stuck};
+use crate::{EmptyTails, QueuePartition, is_queue};
 
 /// Groups whose offsets are fetched with one call.
 pub(crate) const CHUNK: usize = 1000;
+
+/// Each share group needs requests of its own.
+const QUEUES_AT_ONCE: usize = 32;
 
 /// Offsets by partition.
 pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;
@@ -66,9 +70,8 @@ pub(crate) async fn look(admin: &Admin, history: &Mutex<History>, now_ms: i64) -
     let mut ends = HashMap::new();
     let mut behind: Vec<(KafkaString, Offsets, LaggingGroup)> = Vec::new();
     for chunk in groups.chunks(CHUNK) {
-        let ids: Vec<KafkaString> = chunk.iter().map(|group| group.group_id.clone()).collect();
         let offsets: HashMap<KafkaString, Option<Offsets>> =
-            committed(admin, &ids, &mut ends).await.into_iter().collect();
+            positions(admin, chunk, &mut ends).await.into_iter().collect();
         for group in chunk {
             let Some(Some(offsets)) = offsets.get(&group.group_id) else { continue };
             let id = group.group_id.as_str();
@@ -163,6 +166,34 @@ fn unlisted(error: &ClientError) -> KafkaString {
 
 fn is_empty(group: &GroupListing) -> bool {
     matches!(group.state.as_str(), "Empty" | "Dead")
+}
+
+/// The [`committed`] offsets of groups of all types. Those of a share group stand for its lag.
+pub(crate) async fn positions(
+    admin: &Admin,
+    groups: &[GroupListing],
+    ends: &mut HashMap<TopicPartition, i64>,
+) -> Vec<(KafkaString, Option<Offsets>)> {
+    let ids = |of_queues: bool| -> Vec<KafkaString> {
+        let chosen = groups.iter().filter(|group| is_queue(group) == of_queues);
+        chosen.map(|group| group.group_id.clone()).collect()
+    };
+    let mut all = committed(admin, &ids(false), ends).await;
+
+    for queues in ids(true).chunks(QUEUES_AT_ONCE) {
+        let found = join_all(queues.iter().map(|queue| QueuePartition::of_group(admin, queue))).await;
+        for (queue, partitions) in queues.iter().zip(found) {
+            let position = |(partition, state): (TopicPartition, QueuePartition)| {
+                let end = state.end.map(|end| *ends.entry(partition.clone()).or_insert(end));
+                Some((partition, state.equivalent_offset(end)?))
+            };
+            all.push((
+                queue.clone(),
+                partitions.ok().map(|all| all.into_iter().filter_map(position).collect()),
+            ));
+        }
+    }
+    all
 }
 
 /// The committed offsets of these groups; none if they cannot be fetched. Adds missing end offsets of their partitions to `ends`.

@@ -1,4 +1,4 @@
-//! `lag`: shows the lag of consumer groups.
+//! `lag`: shows the lag of consumer groups and share groups.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -6,28 +6,30 @@ use std::time::Duration;
 
 use ottla_cli_frame::membership::some_of;
 use ottla_cli_frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Operand, OptionSpec, Run, Service, Stop,
-    Syntax, TIMEOUT, Tool, most_similar, write_columns,
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, JSON, Operand, OptionSpec, Run, Service,
+    Stop, Syntax, TIMEOUT, Tool, most_similar, write_columns, write_json,
 };
 use ottla_cli_kafka::consumer_groups::{GroupRows, OffsetRow, consumer_groups, offsets_of};
-use ottla_client::admin::{DescribeClusterOptions, GroupListing, Results};
+use ottla_client::admin::{DescribeClusterOptions, GroupDescription, GroupListing, Results};
 use ottla_client::{Admin, ClientError, Target};
 use ottla_connect::rest::Rest;
 use ottla_console::EmptyTails;
 use ottla_wire::api::metadata::{MetadataRequest, MetadataRequestTopic};
 use ottla_wire::{ErrorCode, KafkaString};
+use serde_json::{Value, json};
 
+use super::queue_lag;
 use crate::tools::node::disk::size;
 use crate::tools::platform::connector::retained_logs;
 
 pub(crate) const TOOL: Tool = Tool {
     name: "lag",
     script: None,
-    summary: "Show the lag of consumer groups.",
-    description: "Shows the lag of consumer groups, the largest first, or of each partition of one group. Below the groups are connectors for which a database keeps its log. Without a committed offset, the lag counts from the first record. A partition has no lag if only markers of transactions and aborted records are left to read. A lag is - while a leader or coordinator does not answer.",
+    summary: "Show the lag of consumer groups and queues.",
+    description: "Shows the lag of consumer groups and share groups, the largest first, or of each partition of one group. Below the groups are connectors for which a database keeps its log. Without a committed offset, the lag counts from the first record. The lag of a share group is the number of records that it has not settled. A partition has no lag if only markers of transactions and aborted records are left to read. A lag is - while a leader or coordinator does not answer.",
     syntax: Syntax::Operands {
         operands: &[Operand::optional("GROUP")],
-        options: &[BOOTSTRAP_SERVER, WORKER, TIMEOUT, COMMAND_CONFIG],
+        options: &[JSON, BOOTSTRAP_SERVER, WORKER, TIMEOUT, COMMAND_CONFIG],
         examples: &[
             ("ottla lag", "All groups."),
             ("ottla lag billing", "Each partition that the group billing reads."),
@@ -51,19 +53,20 @@ const UNKNOWN: &str = "-";
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let (admin, limit) = arguments.reporting_admin().await?;
     let admin = admin.survey(limit).await?;
-    let (groups, errors) = consumer_groups(&admin).await?;
+    let (groups, errors) = reading_groups(&admin).await?;
+    let is_json = arguments.has(&JSON);
     let mut gaps: Vec<String> = errors.iter().map(ToString::to_string).collect();
     gaps.extend(missing_coordinators(&admin).await);
     let known: Vec<KafkaString> = groups.iter().map(|group| group.group_id.clone()).collect();
     match arguments.words().first() {
         // If the list is incomplete, only the group's coordinator can tell.
         Some(id) if !gaps.is_empty() || known.iter().any(|group| group.as_str() == id) => {
-            of_group(&admin, id, console).await
+            of_group(&admin, id, is_json, console).await
         }
         Some(id) => Err(Stop::Message(absence(id, &known, is_hidden(&admin, id).await))),
         None => {
-            if !groups.is_empty() {
-                of_all(&admin, &groups, console).await?;
+            if !groups.is_empty() || is_json {
+                of_all(&admin, &groups, is_json, console).await?;
             } else if gaps.is_empty() {
                 writeln!(console.err()?, "There are no consumer groups.")?;
             }
@@ -71,12 +74,20 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
                 console.note_failure();
                 writeln!(console.err()?, "Groups may be missing here: {gap}")?;
             }
-            match worker(arguments)? {
+            match worker(arguments)?.filter(|_| !is_json) {
                 Some(worker) => of_databases(&admin, &worker, console).await,
                 None => Ok(()),
             }
         }
     }
+}
+
+/// The consumer groups and share groups, with the errors of the brokers that list none.
+pub(crate) async fn reading_groups(admin: &Admin) -> Result<(Vec<GroupListing>, Vec<ClientError>), Stop> {
+    let (consumers, queues) = tokio::join!(consumer_groups(admin), queue_lag::queues(admin));
+    let (mut groups, errors) = consumers?;
+    groups.extend(queues);
+    Ok((groups, errors))
 }
 
 /// Says how many partitions with the offsets of groups have no leader. No broker lists their groups.
@@ -92,8 +103,9 @@ async fn missing_coordinators(admin: &Admin) -> Option<String> {
 
 /// The Connect worker to ask. Unless the user names one, only the local node has one that belongs to it.
 fn worker(arguments: &Arguments) -> Result<Option<Rest>, Stop> {
-    let is_named =
-        arguments.has(&WORKER) || Service::CONNECT.named_in(&arguments.service_properties()?).is_some();
+    let is_named = arguments.has(&WORKER)
+        || arguments.profile().is_some()
+        || Service::CONNECT.named_in(&arguments.service_properties()?).is_some();
     if !is_named && (arguments.has(&BOOTSTRAP_SERVER) || arguments.has(&COMMAND_CONFIG)) {
         return Ok(None);
     }
@@ -137,11 +149,20 @@ pub(crate) async fn lags_of(
     groups: &[KafkaString],
 ) -> (Results<KafkaString, GroupRows>, EmptyTails) {
     let mut found = offsets_of(admin, groups).await;
+    let others = found.iter().filter(|(_, group)| group.as_ref().is_err_and(is_gone));
+    let others: Vec<KafkaString> = others.map(|(id, _)| id.clone()).collect();
+    found.extend(queue_lag::rows_of(admin, &others).await);
+
     drop_unlisted_topics(admin, &mut found).await;
-    let rows = found.values().flatten().flat_map(|(_, rows)| rows);
+    // The offset of a queue's row is only a count.
+    let rows = found.values().flatten().filter(|(group, _)| !is_queue(group)).flat_map(|(_, rows)| rows);
     let unread = rows.filter_map(|row| Some((&row.partition, unread_offsets(row)?))).collect();
     let tails = EmptyTails::find(admin, unread).await;
     (found, tails)
+}
+
+fn is_queue(group: &GroupDescription) -> bool {
+    group.group_type == "share"
 }
 
 /// Leaves out the partitions of topics that were deleted, or that the user may not describe. They lack no leader.
@@ -200,11 +221,21 @@ fn text(number: Option<i64>) -> String {
     number.map_or_else(|| UNKNOWN.to_owned(), |number| number.to_string())
 }
 
-async fn of_all(admin: &Admin, groups: &[GroupListing], console: &mut Console<'_>) -> Result<(), Stop> {
+async fn of_all(
+    admin: &Admin,
+    groups: &[GroupListing],
+    is_json: bool,
+    console: &mut Console<'_>,
+) -> Result<(), Stop> {
     let ids: Vec<KafkaString> = groups.iter().map(|group| group.group_id.clone()).collect();
     let (found, tails) = lags_of(admin, &ids).await;
-    write_columns(console.out(), GROUP_COLUMNS, &group_cells(groups, &found, &tails))?;
     let described = || found.values().flatten();
+    if is_json {
+        write_json(console, &described().map(|group| to_json(group, &tails)).collect())?;
+    } else {
+        write_columns(console.out(), GROUP_COLUMNS, &group_cells(groups, &found, &tails))?;
+    }
+
     let beginning = described().filter(|(_, rows)| rows.iter().any(|row| counts_all(row, &tails)));
     let beginning: Vec<String> = beginning.map(|(group, _)| group.group_id.to_string()).collect();
     write_note(console, &beginning)?;
@@ -221,6 +252,26 @@ async fn of_all(admin: &Admin, groups: &[GroupListing], console: &mut Console<'_
         writeln!(console.err()?, "{}", undescribed(&some_of(&ids), error))?;
     }
     Ok(())
+}
+
+fn to_json((group, rows): &GroupRows, tails: &EmptyTails) -> Value {
+    let partition = |row: &OffsetRow| {
+        json!({
+            "topic": row.partition.topic.as_str(),
+            "partition": row.partition.partition,
+            "committed": row.offset.filter(|_| !is_queue(group)),
+            "end": row.end,
+            "lag": lag(row, tails),
+        })
+    };
+    json!({
+        "group": group.group_id.as_str(),
+        "type": group.group_type.as_str(),
+        "state": group.state.as_str(),
+        "members": group.members.len(),
+        "lag": sum(rows, tails),
+        "partitions": rows.iter().map(partition).collect::<Value>(),
+    })
 }
 
 fn undescribed(groups: &str, error: &ClientError) -> String {
@@ -267,16 +318,23 @@ fn write_note(console: &mut Console<'_>, without: &[String]) -> std::io::Result<
     )
 }
 
-async fn of_group(admin: &Admin, id: &str, console: &mut Console<'_>) -> Result<(), Stop> {
+async fn of_group(admin: &Admin, id: &str, is_json: bool, console: &mut Console<'_>) -> Result<(), Stop> {
     let (mut groups, tails) = lags_of(admin, &[id.into()]).await;
     let unknown = |error| Stop::Message(undescribed(id, &error));
-    let rows = groups.remove(id).transpose().map_err(unknown)?.map(|(_, rows)| rows);
-    Ok(write_group(console, id, rows.unwrap_or_default(), &tails)?)
+    let group = groups.remove(id).transpose().map_err(unknown)?;
+    if is_json {
+        return Ok(write_json(console, &group.map(|group| to_json(&group, &tails)).into())?);
+    }
+
+    let offset_title =
+        if group.as_ref().is_some_and(|(group, _)| is_queue(group)) { "SETTLED" } else { "COMMITTED" };
+    Ok(write_group(console, id, offset_title, group.map(|(_, rows)| rows).unwrap_or_default(), &tails)?)
 }
 
 fn write_group(
     console: &mut Console<'_>,
     id: &str,
+    offset_title: &'static str,
     mut rows: Vec<OffsetRow>,
     tails: &EmptyTails,
 ) -> std::io::Result<()> {
@@ -305,7 +363,7 @@ fn write_group(
     let columns = [
         Column::Left("TOPIC"),
         Column::Right("PARTITION"),
-        Column::Right("COMMITTED"),
+        Column::Right(offset_title),
         Column::Right("END"),
         Column::Right("LAG"),
         Column::Left("CLIENT"),
@@ -344,7 +402,8 @@ mod tests {
     fn partitions_of_a_group_with_their_sum() {
         let (mut out, mut err) = (Vec::new(), Vec::new());
         let rows = vec![row(10, Some(5), 1205, Some("app")), row(2, None, 7, None), row(3, Some(7), 7, None)];
-        write_group(&mut Console::new(&mut out, &mut err), "g", rows, &EmptyTails::default()).unwrap();
+        write_group(&mut Console::new(&mut out, &mut err), "g", "COMMITTED", rows, &EmptyTails::default())
+            .unwrap();
         expect![[r#"
             TOPIC   PARTITION  COMMITTED   END   LAG  CLIENT
             orders          2          -     7     5  -
@@ -364,7 +423,8 @@ mod tests {
         let (mut out, mut err) = (Vec::new(), Vec::new());
         let rows =
             vec![row(0, Some(5), 7, None), OffsetRow { start: None, end: None, ..row(1, Some(4), 0, None) }];
-        write_group(&mut Console::new(&mut out, &mut err), "g", rows, &EmptyTails::default()).unwrap();
+        write_group(&mut Console::new(&mut out, &mut err), "g", "COMMITTED", rows, &EmptyTails::default())
+            .unwrap();
         expect![[r#"
             TOPIC   PARTITION  COMMITTED  END  LAG  CLIENT
             orders          0          5    7    2  -

@@ -9,13 +9,12 @@ use ottla_cli_frame::{
     Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, OptionSpec, Run, Stop, StopSignals, Syntax,
     TIMEOUT, Tool, write_columns,
 };
-use ottla_cli_kafka::consumer_groups::consumer_groups;
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_client::{Admin, TopicPartition};
 use ottla_console::{ClusterObserver, ClusterSummary, QUORUM_REMEDY};
 use ottla_wire::KafkaString;
 
-use super::lag::{GROUP_COLUMNS, group_cells, lags_of};
+use super::lag::{GROUP_COLUMNS, group_cells, lags_of, reading_groups};
 
 pub(crate) const TOOL: Tool = Tool {
     name: "top",
@@ -126,7 +125,7 @@ fn rates(before: &Ends, now: &Ends, elapsed: Duration) -> BTreeMap<KafkaString, 
 /// The groups with the largest lag: group, state, members and lag.
 async fn lags(admin: &Admin) -> Result<Vec<[String; 4]>, Stop> {
     // The summary names the brokers that list no groups.
-    let (mut groups, _) = consumer_groups(admin).await?;
+    let (mut groups, _) = reading_groups(admin).await?;
     groups.truncate(GROUPS_MAX);
     let ids: Vec<KafkaString> = groups.iter().map(|group| group.group_id.clone()).collect();
     let (found, tails) = lags_of(admin, &ids).await;
