@@ -1,6 +1,6 @@
 // Users, ACLs and quotas, and why a user may do something.
 
-import { CLUSTER, described, OPERATIONS, principal, resourceOf, RESOURCES, spoken } from "./acl.js";
+import { CLUSTER, described, isMembership, OPERATIONS, principal, resourceOf, RESOURCES, spoken } from "./acl.js";
 import { change, get } from "./api.js";
 import { ottla } from "./command.js";
 import { ask } from "./dialog.js";
@@ -144,7 +144,7 @@ function aclTable(after) {
       { title: "User", cell: (acl) => acl.principal.replace(/^User:/, ""), value: (acl) => acl.principal },
       {
         title: "May",
-        cell: mayOf,
+        cell: (acl) => (isMembership(acl) && acl.permission === "ALLOW" ? "act as a member of" : mayOf(acl)),
         value: (acl) => acl.operation,
       },
       { title: "Resource", cell: resourceOf, value: (acl) => `${acl.resource} ${acl.name}` },

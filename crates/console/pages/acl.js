@@ -33,13 +33,23 @@ export function spoken(name) {
 export function resourceOf({ resource, name, pattern }) {
   const type = RESOURCES.find(([known]) => known === resource)?.[1] ?? resource.toLowerCase();
   if (resource === "CLUSTER") return "the cluster";
+  if (resource === "USER" && name.startsWith("Group:") && pattern !== "PREFIXED") return `team ${name.slice("Group:".length)}`;
   if (pattern === "PREFIXED") return `each ${type} that begins with ${name}`;
   return name === "*" ? `each ${type}` : `${type} ${name}`;
+}
+
+/**
+ * The members of a team are stored as ACLs.
+ * @param {Acl} acl
+ */
+export function isMembership({ resource, name, operation, pattern }) {
+  return resource === "USER" && operation === "READ" && pattern !== "PREFIXED" && name.startsWith("Group:");
 }
 
 /** @param {Acl} acl */
 export function described(acl) {
   const may = acl.permission === "DENY" ? "may not" : "may";
   const from = acl.host === "*" ? "" : ` from ${acl.host}`;
+  if (isMembership(acl)) return `${acl.principal} is ${acl.permission === "DENY" ? "no" : "a"} member of ${resourceOf(acl)}${from}`;
   return `${acl.principal} ${may} ${acl.operation !== "ALL" ? spoken(acl.operation) : acl.permission === "DENY" ? "use" : "do everything to"} ${resourceOf(acl)}${from}`;
 }

@@ -2,12 +2,14 @@
 
 import { change, get, session } from "./api.js";
 import { ottla } from "./command.js";
+import { askToEdit } from "./connector-edit.js";
 import { askForConnector } from "./connector-form.js";
 import { letterActions } from "./connector-letters.js";
 import { ask } from "./dialog.js";
 import { button, concern, fill, h, heading, Part, place, refresh, renew } from "./dom.js";
 import { figuresOf, figuresText, flowPlace, graphOf } from "./flow-graph.js";
 import { plural } from "./format.js";
+import { askForPipeline } from "./pipeline-form.js";
 import { pipelineCard } from "./pipelines.js";
 
 /**
@@ -55,10 +57,13 @@ export class ConnectorsPage extends Part {
     const create = async () => {
       if (await askForConnector(this.leaving.signal)) await this.attempt(load);
     };
+    const createPipeline = async () => {
+      if (await askForPipeline()) await this.attempt(load);
+    };
     const make = session.hasConnect
-      ? button("Create a connector", () => this.attempt(create), { class: "primary" })
-      : null;
-    fill(this, heading("Connectors", this.only ? h("a", { href: "#/connectors" }, "Show all") : make), list);
+      ? [button("Create a pipeline", createPipeline), button("Create a connector", () => this.attempt(create), { class: "primary" })]
+      : [];
+    fill(this, heading("Connectors", ...(this.only ? [h("a", { href: "#/connectors" }, "Show all")] : make)), list);
     if (!session.hasConnect) {
       fill(
         list,
@@ -177,6 +182,12 @@ export class ConnectorsPage extends Part {
       });
       if (isDone) await this.attempt(load);
     };
+    // A button keeps its listener when the card is drawn again, so it asks for the current settings.
+    const edit = async () => {
+      /** @type {{connectors: Connector[]}} */
+      const { connectors } = await get(["connectors"], {}, this.leaving.signal);
+      if (await askToEdit(connectors.find((each) => each.name === name) ?? connector)) await load();
+    };
     const isRunning = state === "RUNNING";
     const running = tasks.filter((task) => task.state === "RUNNING").length;
     const rows = Object.entries(settings).map(([key, value]) =>
@@ -193,6 +204,7 @@ export class ConnectorsPage extends Part {
           "div",
           { class: "actions" },
           hasFailed ? button("Restart", act("restart", "Restart"), { class: "primary" }) : null,
+          settings["ottla.pipeline"] ? null : button("Edit", () => this.attempt(edit)),
           isRunning ? button("Pause", act("pause", "Pause")) : button("Resume", act("resume", "Resume")),
           state === "STOPPED" ? null : button("Stop", act("stop", "Stop")),
           button("Delete", act("delete", "Delete"), { class: "danger" }),

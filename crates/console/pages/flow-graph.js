@@ -2,6 +2,7 @@
 
 import { place } from "./dom.js";
 import { number, rate } from "./format.js";
+import { viewOf } from "./names.js";
 
 /** @typedef {{from: string, to: string, rate: number | null, lag: number | null}} Link */
 /**
@@ -34,8 +35,9 @@ const KINDS = {
   topic: { title: "Topic", icon: "M1 4h14v8H1zM6 4v8M10 4v8", page: "topics" },
   letters: { title: "Dead letters", icon: "M1 3h14v10H1zM1 4l7 5 7-5", page: "topics" },
   query: { title: "Query", icon: "M1 2h14l-5 7v5l-4-2V9z", page: "sql" },
+  view: { title: "View", icon: "M1 2h14v12H1zM1 6h14M6 6v8", page: "views" },
   group: { title: "Group", icon: FORK, page: "groups" },
-  "share-group": { title: "Share group", icon: FORK },
+  "share-group": { title: "Share group", icon: FORK, page: "groups" },
   sink: { title: "Sink", icon: STORE, page: "connectors" },
   "webhook-out": { title: "Webhook out", icon: BOLT, page: "connectors" },
 };
@@ -46,12 +48,17 @@ const KINDS = {
  */
 export function graphOf({ boxes, links }) {
   /** @type {Graph} */
-  const graph = new Map(boxes.map((box) => [box.id, { ...box, inputs: [], outputs: [] }]));
+  const graph = new Map(boxes.map((box) => [box.id, { ...box, name: nameOf(box), inputs: [], outputs: [] }]));
   for (const link of links) {
     graph.get(link.from)?.outputs.push(link);
     graph.get(link.to)?.inputs.push(link);
   }
   return graph;
+}
+
+/** @param {Box} box */
+function nameOf({ kind, name }) {
+  return (kind === "query" && viewOf(name)) || name;
 }
 
 /**
@@ -69,7 +76,7 @@ export function lineage(graph, ids) {
 /** @param {Box} box */
 export function kindOf(box) {
   const name = box.hasDeadLetters ? "letters" : box.kind;
-  return { name, ...KINDS[name] };
+  return { name, ...KINDS[viewOf(box.id.replace(/^query:/, "")) ? "view" : name] };
 }
 
 /** @param {string} id */

@@ -12,6 +12,7 @@ const PAGES = /** @type {[string, string, string][]} */ ([
   ["c", "connectors", "Connectors"],
   ["w", "webhooks", "Webhooks"],
   ["q", "sql", "SQL"],
+  ["v", "views", "Views"],
   ["b", "boards", "Boards"],
   ["d", "cost", "Cost"],
   ["a", "access", "Access"],

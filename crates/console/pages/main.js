@@ -12,6 +12,7 @@ import { FlowPage } from "./flow.js";
 import { GroupPage } from "./group.js";
 import { GroupsPage } from "./groups.js";
 import { useKeys } from "./keys.js";
+import { ViewPage, ViewsPage } from "./materialized.js";
 import { NodePage } from "./node.js";
 import { OverviewPage } from "./overview.js";
 import { ReviewPage } from "./review.js";
@@ -80,6 +81,8 @@ function page() {
       return new AuditPage(parameters);
     case "sql":
       return new SqlPage(["query", "question"].includes(second) ? "question" : "streaming", parameters);
+    case "views":
+      return second ? new ViewPage(second) : new ViewsPage();
     case "boards":
       return second ? new BoardPage(second) : new BoardsPage();
     case "start":

@@ -3,7 +3,8 @@
 import { get, session } from "./api.js";
 import { chart } from "./chart.js";
 import { concern, fact, failure, fill, h, heading, Part, place, refresh, select } from "./dom.js";
-import { bytes, duration, number, rate } from "./format.js";
+import { bytes, duration, number, plural, rate } from "./format.js";
+import { groupTitle, viewOf } from "./names.js";
 import { firstSteps } from "./start.js";
 import { Table } from "./table.js";
 
@@ -19,6 +20,9 @@ import { Table } from "./table.js";
 /** @typedef {import("./chart.js").Points} Points */
 /** @typedef {{name: string, messagesPerSecond: number, bytesPerSecond: number}} BusyTopic */
 /** @typedef {{node: number, path: string, isOnline: boolean, bytes: number, total: number | null, free: number | null}} Disk */
+/** @typedef {import("./dom.js").Concern & {groups: string[], connector: string | null, query: string | null}} Warning */
+
+const WARNINGS_IN_FULL = 2;
 
 export class OverviewPage extends Part {
   start() {
@@ -114,7 +118,7 @@ export class OverviewPage extends Part {
       refresh(
         state,
         isHealthy ? h("p", { class: "well" }, "The cluster is healthy.") : null,
-        concerns.map((/** @type {any} */ each) => concern(each, links(each))),
+        warnings(concerns),
         failures.map(failure),
       );
       if (seen.topics > 0) fill(welcome);
@@ -159,15 +163,36 @@ export function trafficCharts({ messages, bytes: written }) {
   ];
 }
 
-/** @param {{groups: string[], connector: string | null, query: string | null}} concern */
+/**
+ * A few warnings are shown in full. Of more, each subject has one line that can be opened, so that the figures stay on the first screen.
+ * @param {Warning[]} all
+ */
+function warnings(all) {
+  const card = (/** @type {Warning} */ each) => concern(each, links(each));
+  if (all.length <= WARNINGS_IN_FULL) return all.map(card);
+
+  const subjectOf = (/** @type {Warning} */ { query, connector, groups }) =>
+    query ? "Views and queries" : connector ? "Connectors" : groups.length ? "Groups" : "Cluster";
+  return ["Cluster", "Connectors", "Views and queries", "Groups"].map((subject) => {
+    const own = all.filter((each) => subjectOf(each) === subject);
+    const first = own.find((each) => each.isUrgent) ?? own[0];
+    const title = [h("strong", null, `${subject}: ${plural(own.length, "warning")}`), " ", first?.text];
+    // An empty subject keeps its place, so that the others stay open or closed when they are drawn again.
+    const attributes = { class: first?.isUrgent ? "concern urgent" : "concern", hidden: !first };
+    return h("details", attributes, h("summary", null, title), own.map(card));
+  });
+}
+
+/** @param {Warning} warning */
 function links({ groups, connector, query }) {
-  if (query) return h("p", { class: "links" }, h("a", { href: place(["sql"]) }, query));
-  if (connector) return h("p", { class: "links" }, h("a", { href: place(["connectors"]) }, connector));
+  const view = query && viewOf(query);
+  if (query) return h("p", { class: "links" }, h("a", { href: place(view ? ["views", view] : ["sql"]) }, view || query));
+  if (connector) return h("p", { class: "links" }, h("a", { href: place(["connectors", connector]) }, connector));
   if (groups.length === 0) return null;
   return h(
     "p",
     { class: "links" },
-    groups.map((group) => h("a", { href: place(["groups", group]) }, group)),
+    groups.map((group) => h("a", { href: place(["groups", group]) }, groupTitle(group))),
   );
 }
 

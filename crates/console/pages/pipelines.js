@@ -1,7 +1,8 @@
 // A source and its sinks as one card, with the state and the lag of each table.
 
-import { h, place, plainTable } from "./dom.js";
+import { button, h, place, plainTable } from "./dom.js";
 import { figuresText } from "./flow-graph.js";
+import { verifyPipeline } from "./pipeline-form.js";
 
 const MORE_TABLES = "…";
 
@@ -23,5 +24,8 @@ export function pipelineCard(name, parts, flow, cards) {
     return h("tr", null, [link, state, figures.get(topic)].map((cell) => h("td", null, cell)));
   });
   const titles = ["Table", "State", "Rate and lag"].map((text) => h("th", { scope: "col" }, text));
-  return h("section", { class: "card" }, h("h2", null, `Pipeline ${name}`), cards, plainTable(titles, rows));
+  const sink = parts.find((part) => part.type === "sink");
+  const verify = sink && button("Verify", () => verifyPipeline(name, sink.name));
+  const head = h("div", { class: "heading" }, h("h2", null, `Pipeline ${name}`), h("div", { class: "actions" }, verify));
+  return h("section", { class: "card" }, head, cards, plainTable(titles, rows));
 }

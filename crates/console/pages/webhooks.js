@@ -1,6 +1,6 @@
-// The webhooks that take events: what each has stored, and why it has refused requests.
+// Incoming webhooks, with what each has stored and refused, and the list of outgoing ones.
 
-import { get } from "./api.js";
+import { get, session } from "./api.js";
 import { commandLine, ottla } from "./command.js";
 import { failure, fill, h, heading, Part, place, refresh } from "./dom.js";
 import { number, plural, time } from "./format.js";
@@ -11,6 +11,7 @@ import { Table } from "./table.js";
 /** @typedef {{at: number, status: number, cause: string, address: string, count: number}} Refused */
 /** @typedef {{storedCount: number, repeatedCount: number, stored: Stored[], refused: Refused[]}} Journal */
 /** @typedef {{name: string, failure?: string, topic?: string, url?: string | null, journal?: Journal}} Webhook */
+/** @typedef {import("./connectors.js").Connector} Connector */
 
 const REFRESH_MS = 5000;
 
@@ -43,14 +44,52 @@ export class WebhooksPage extends Part {
     fill(
       this,
       heading("Webhooks"),
+      h("h2", null, "Incoming"),
       table.element,
       h("p", { class: "hint" }, "To write the events of Stripe to a topic:"),
       commandLine(ottla("webhook", "create", "stripe", "--topic", "payments")),
+      session.hasConnect && new OutgoingWebhooks(),
     );
     this.every(REFRESH_MS, async () => table.show((await get(["webhooks"], {}, this.leaving.signal)).webhooks));
   }
 }
 customElements.define("webhooks-page", WebhooksPage);
+
+/** An outgoing webhook is a connector, whose card has its actions. */
+class OutgoingWebhooks extends Part {
+  start() {
+    /** @type {Table<Connector>} */
+    const table = new Table(
+      [
+        { title: "Webhook", cell: ({ name }) => h("a", { href: place(["connectors", name]) }, name), value: ({ name }) => name },
+        { title: "Topic", cell: ({ settings }) => topicOf({ name: "", topic: settings.topics ?? settings["topics.regex"] }) },
+        { title: "State", cell: deliveryOf, value: ({ state }) => state },
+        { title: "Dead letters", cell: ({ deadLetters }) => number(deadLetters?.count ?? 0), isNumber: true },
+      ],
+      { id: ({ name }) => name, label: "outgoing webhooks", empty: "There are no webhooks that send records." },
+    );
+    fill(
+      this,
+      h("h2", null, "Outgoing"),
+      table.element,
+      h("p", { class: "hint" }, "To send each record of a topic to a URL:"),
+      commandLine(ottla("webhook", "send", "shipping", "--topic", "orders", "--to", "https://example.com/hook")),
+    );
+
+    this.every(REFRESH_MS, async () => {
+      /** @type {{connectors?: Connector[]}} */
+      const { connectors = [] } = await get(["connectors"], {}, this.leaving.signal);
+      table.show(connectors.filter((connector) => /(^|\.)WebhookSink(Connector)?$/.test(connector.class)));
+    });
+  }
+}
+customElements.define("outgoing-webhooks", OutgoingWebhooks);
+
+/** @param {Connector} connector */
+function deliveryOf({ state, failures: [first], warnings: [warning] }) {
+  if (first) return h("span", { class: "bad" }, `${first.isRetrying ? "trying again" : "failed"}: ${first.cause}`);
+  return warning ? h("span", { class: "warn" }, warning) : (state ?? "starting").toLowerCase();
+}
 
 export class WebhookPage extends Part {
   /** @param {string} name */

@@ -3,7 +3,7 @@
 
 use ottla_registry::api::Request;
 use ottla_service::{Principal, random_text};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::board_topic::{self, may_change, need_owner};
 use super::{Answer, Context, reply};
@@ -68,15 +68,54 @@ fn no_board(id: &str) -> ApiError {
 /// `{"title": "Sales"}`, and optionally a `team` as its owner, and `tiles` with the fields of [`pin`]. The response has the `id`.
 pub(super) async fn create(context: &Context, request: &Request) -> Answer {
     let fields = request.object()?;
-    let team = fields.get("team").and_then(Value::as_str).filter(|team| !team.is_empty());
-    let owner = team.map(|team| Principal::group(team).to_string()).or_else(|| context.user.clone());
-    if let Some(team) = team.filter(|_| !board_topic::is_owner(context, owner.as_deref())) {
-        return Err(ApiError::new(403, format!("you are no member of the team {team}")));
-    }
+    let owner = named_team(context, &fields)?.or_else(|| context.user.clone());
     let board = Board::new(&fields, owner).map_err(ApiError::bad_request)?;
     let _turn = context.services.board_changes.lock().await;
     let id = board_topic::read(context).await?.new_id(&board.title).map_err(ApiError::bad_request)?;
     board_topic::write(context, &key_of(&id), Some(board.to_json())).await?;
+    Ok(reply(&json!({"id": id})))
+}
+
+/// The principal of the request's `team`, for which the user may act.
+fn named_team(context: &Context, fields: &Map<String, Value>) -> Result<Option<String>, ApiError> {
+    let Some(team) = fields.get("team").and_then(Value::as_str).filter(|team| !team.is_empty()) else {
+        return Ok(None);
+    };
+
+    let owner = Principal::group(team).to_string();
+    let caller = context.services.cluster.as_ref().zip(context.access.caller.as_ref());
+    let is_administrator =
+        caller.is_some_and(|(cluster, caller)| cluster.has_acls() && cluster.is_administrator(caller));
+    if !is_administrator && !board_topic::is_owner(context, Some(&owner)) {
+        return Err(ApiError::new(403, format!("you are no member of the team {team}")));
+    }
+    Ok(Some(owner))
+}
+
+/// Creates or replaces the board with this id, so that a deployment can repeat it. The body is that of [`create`]. With
+/// `"validateOnly": true`, nothing is stored.
+pub(super) async fn define(context: &Context, id: &str, request: &Request) -> Answer {
+    let fields = request.object()?;
+    let team = named_team(context, &fields)?;
+
+    let _turn = context.services.board_changes.lock().await;
+    let mut stored = board_topic::read(context).await?;
+    let owner = match stored.boards.remove(id) {
+        Some(old) => {
+            let owner = old.ok().and_then(|old| old.owner);
+            need_owner(context, owner.as_deref(), "the board").await?;
+            team.or(owner)
+        }
+        None => {
+            stored.check_new_id(id).map_err(ApiError::bad_request)?;
+            team.or_else(|| context.user.clone())
+        }
+    };
+
+    let board = Board::new(&fields, owner).map_err(ApiError::bad_request)?;
+    if fields.get("validateOnly") != Some(&Value::Bool(true)) {
+        board_topic::write(context, &key_of(id), Some(board.to_json())).await?;
+    }
     Ok(reply(&json!({"id": id})))
 }
 

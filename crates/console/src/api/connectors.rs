@@ -1,4 +1,4 @@
-//! Lists connectors with the causes of their failures, and creates, restarts, pauses and deletes them.
+//! Lists connectors with the causes of their failures, and creates, changes, verifies, restarts, pauses and deletes them.
 
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -7,9 +7,10 @@ use ottla_connect::cause::{connector_remedy, root_cause};
 use ottla_connect::letters::retry_summary;
 use ottla_connect::rest::{Rest, RestError, escape};
 use ottla_registry::api::{Method, Request};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use tokio::time::{Instant, timeout, timeout_at};
 
+use super::connector_secrets::HIDDEN;
 use super::rights::{Purpose, need_worker};
 use super::{Answer, Context, connector_letters, reply, text};
 use crate::core::concern::Concern;
@@ -40,6 +41,17 @@ pub(super) async fn answer(context: &Context, path: &[&str], request: &Request) 
     let (method, target) = match (request.method, path) {
         (Method::Get, []) => return list(context, &worker).await,
         (Method::Post, []) => return create(context, &worker, request).await,
+        (Method::Post, [name, "config"]) => return update(&worker, name, request).await,
+        (method @ (Method::Get | Method::Post), [name, "verification"]) => {
+            let method = if method == Method::Get { "GET" } else { "POST" };
+            if !context.sees_all {
+                let problem = "a verification names the keys of rows, so it needs the role administer";
+                return Err(ApiError::new(403, problem));
+            }
+
+            let target = format!("/connectors/{}/verification", escape(name));
+            return Ok(reply(&worker.exchange(method, &target, None, TIMEOUT).await.map_err(refused)?));
+        }
         (Method::Post, [name, action @ ("pause" | "resume" | "stop")]) => {
             ("PUT", format!("/connectors/{}/{action}", escape(name)))
         }
@@ -52,7 +64,7 @@ pub(super) async fn answer(context: &Context, path: &[&str], request: &Request) 
         (Method::Delete, [name]) => ("DELETE", format!("/connectors/{}", escape(name))),
         _ => {
             return Err(ApiError::not_found(
-                "connectors can be created, paused, resumed, stopped, restarted and deleted",
+                "connectors can be created, changed, verified, paused, resumed, stopped, restarted and deleted",
             ));
         }
     };
@@ -69,6 +81,39 @@ async fn create(context: &Context, worker: &Rest, request: &Request) -> Answer {
     let config = json!({"name": text(&body, "name")?, "config": settings});
     worker.exchange("POST", "/connectors", Some(&config), TIMEOUT).await.map_err(refused)?;
     Ok(reply(&json!({})))
+}
+
+/// `{"settings": {"flush.size": "100", "rotate.interval.ms": null}}` sets and removes these settings. The others stay, so the page need
+/// not know the secrets.
+async fn update(worker: &Rest, name: &str, request: &Request) -> Answer {
+    let Some(Value::Object(changes)) = request.object()?.remove("settings") else {
+        return Err(ApiError::bad_request("'settings' must be an object"));
+    };
+    let target = format!("/connectors/{}/config", escape(name));
+    let stored = worker.exchange("GET", &target, None, TIMEOUT).await.map_err(refused)?;
+
+    let settings = changed(stored.as_object().cloned().unwrap_or_default(), changes)?;
+    worker.exchange("PUT", &target, Some(&settings.into()), TIMEOUT).await.map_err(refused)?;
+    Ok(reply(&json!({})))
+}
+
+fn changed(
+    mut settings: Map<String, Value>,
+    changes: Map<String, Value>,
+) -> Result<Map<String, Value>, ApiError> {
+    for (key, value) in changes {
+        match value {
+            _ if ["name", "connector.class"].contains(&key.as_str()) => {
+                return Err(ApiError::bad_request(format!(
+                    "{key} cannot be changed; create another connector"
+                )));
+            }
+            Value::Null => settings.shift_remove(&key),
+            Value::String(text) if !text.contains(HIDDEN) => settings.insert(key, text.into()),
+            _ => return Err(ApiError::bad_request(format!("{key} needs its whole value, as a string"))),
+        };
+    }
+    Ok(settings)
 }
 
 async fn list(context: &Context, worker: &Rest) -> Answer {
@@ -193,6 +238,20 @@ mod tests {
         assert!(shown["failures"][0]["remedy"].as_str().unwrap().starts_with("the database does not answer"));
         assert_eq!((&shown["class"], &shown["settings"]["file"]), (&json!("a.Sink"), &json!("/a")));
         assert_eq!((&shown["failures"][0]["isRetrying"], &shown["runtime"]), (&json!(false), &Value::Null));
+    }
+
+    #[test]
+    fn change_keeps_the_settings_that_it_does_not_name() {
+        let change = |changes: Value| {
+            let stored = json!({"password": "sesame", "flush.size": "3", "topics": "a"});
+            let [stored, changes] = [stored, changes].map(|settings| settings.as_object().cloned().unwrap());
+            changed(stored, changes).ok().map(Value::Object)
+        };
+
+        let expected = json!({"password": "sesame", "topics": "b"});
+        assert_eq!(change(json!({"flush.size": null, "topics": "b"})), Some(expected));
+        assert_eq!(change(json!({"password": HIDDEN})), None);
+        assert_eq!(change(json!({"name": "other"})), None);
     }
 
     #[test]

@@ -26,9 +26,11 @@ mod nodes;
 mod overview;
 mod page;
 mod permissions;
+mod pipelines;
 pub(crate) mod places;
 mod produce;
 mod questions;
+mod queues;
 mod reader;
 mod review;
 mod rights;
@@ -165,6 +167,7 @@ pub(crate) struct Services {
     pub(crate) masks: Masks,
     /// Whether a connector runs without Java.
     pub(crate) is_built_in: BuiltInCheck,
+    pub(crate) create_pipeline: crate::CreatePipeline,
     /// Limits searches and live views.
     pub(crate) readers: places::Places,
     /// Limits open boards.
@@ -206,13 +209,14 @@ impl Context {
 pub(crate) async fn answer(context: &Context, request: &Request) -> Answer {
     use Method::{Delete, Get, Post};
     let path: Vec<&str> = request.path.iter().skip(1).map(String::as_str).collect();
-    if matches!((request.method, &path[..]), (Post, ["boards"] | ["boards", _, "tiles", ..])) {
+    if matches!((request.method, &path[..]), (Post, ["boards"] | ["boards", _, "tiles" | "definition", ..])) {
         context.check_query()?;
     }
 
     // Boxed, since otherwise every request would need the memory of the largest future.
     let answered: BoxFuture<'_, Answer> = match (request.method, &path[..]) {
         (Get, ["overview"]) => Box::pin(overview::show(context)),
+        (Get, ["cluster"]) => Box::pin(overview::identity(context)),
         (Get, ["flow"]) => Box::pin(flow::show(context)),
         (Get, ["cost"]) => Box::pin(cost::show(context, request)),
         (Get, ["history"]) => Box::pin(history::of_node(context, request)),
@@ -260,6 +264,7 @@ pub(crate) async fn answer(context: &Context, request: &Request) -> Answer {
         (_, ["schemas", rest @ ..]) => Box::pin(schemas::answer(context, rest, request)),
         (_, ["connector-plugins", rest @ ..]) => Box::pin(connector_plugins::answer(context, rest, request)),
         (_, ["connectors", rest @ ..]) => Box::pin(connectors::answer(context, rest, request)),
+        (Post, ["pipelines"]) => Box::pin(pipelines::create(context, request)),
         (Get, ["webhooks"]) => Box::pin(webhooks::list(context)),
         (Post, ["sql"]) => {
             // Its statements can create a connector, which would pass hidden fields on.
@@ -267,11 +272,13 @@ pub(crate) async fn answer(context: &Context, request: &Request) -> Answer {
             Box::pin(sql::run(context, request))
         }
         (Post, ["questions"]) => return questions::run(context, request),
+        (Get, ["views"]) => return questions::views(context),
         (Get, ["boards"]) => Box::pin(boards::list(context)),
         (Post, ["boards"]) => Box::pin(boards::create(context, request)),
         (Get, ["boards", board]) => Box::pin(boards::show(context, board)),
         (Post, ["boards", board]) => Box::pin(boards::rename(context, board, request)),
         (Delete, ["boards", board]) => Box::pin(boards::delete(context, board)),
+        (Post, ["boards", board, "definition"]) => Box::pin(boards::define(context, board, request)),
         (Get, ["boards", board, "rows"]) => Box::pin(board_rows::follow(context, board)),
         (Post, ["boards", board, "tiles"]) => Box::pin(boards::pin(context, board, request)),
         (Post, ["boards", board, "tiles", tile]) => {

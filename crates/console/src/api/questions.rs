@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::{Answer, Context, text};
 use crate::QuestionAnswer;
+use crate::core::roles::Role;
 use crate::server::error::ApiError;
 use crate::server::lines::respond;
 
@@ -17,7 +18,22 @@ const NO_ENGINE: &str = "queries need the console of a node that has ottla.query
 pub(super) fn run(context: &Context, request: &Request) -> Answer {
     context.check_query()?;
 
-    let answer = ask(context, text(&request.object()?, "sql")?, ROWS_MAX)?;
+    write_lines(context, text(&request.object()?, "sql")?)
+}
+
+/// The rows of `pg_stat_views`. A definition or a problem may quote a hidden field, so only some users get those.
+pub(super) fn views(context: &Context) -> Answer {
+    let may_query = context.role >= Some(Role::Develop) && context.check_sql(false).is_ok();
+    let texts = match context.sees_all || may_query {
+        true => "problem, definition",
+        false => "CASE WHEN problem <> '' THEN 'An administrator sees the cause.' END AS problem",
+    };
+    let columns = "name, state, behind, left_out, late, key, partitions, owner, query_id, sources, watermark";
+    write_lines(context, &format!("SELECT {columns}, {texts} FROM pg_stat_views ORDER BY 1"))
+}
+
+fn write_lines(context: &Context, sql: &str) -> Answer {
+    let answer = ask(context, sql, ROWS_MAX)?;
     let place = context.reader()?;
     Ok(respond(move |lines| {
         Box::pin(async move {

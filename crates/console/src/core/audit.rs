@@ -59,10 +59,12 @@ fn kept(path: &str, body: Value) -> Value {
         ["connectors" | "connector-plugins", ..] if body.get("settings").is_some() => {
             json!({"name": body["name"], "settings": connector_settings(&body["settings"], None, HIDDEN)})
         }
+        // An address may have a password in any form.
+        ["pipelines"] => json!({"name": body["name"], "tables": body["tables"], "isTrial": body["isTrial"]}),
         ["sql" | "questions"] => {
             json!({"sql": body["sql"].as_str().map(|script| statements(script, HIDDEN))})
         }
-        ["boards"] if body.get("tiles").is_some() => {
+        ["boards", ..] if body.get("tiles").is_some() => {
             let tiles = body["tiles"].as_array().into_iter().flatten();
             let scripts = tiles.filter_map(|tile| Some(statements(tile["sql"].as_str()?, HIDDEN)));
             json!({"title": body["title"], "sql": scripts.collect::<Value>()})

@@ -81,9 +81,7 @@ impl StoredBoards {
 
     /// The id of a new board, which is part of its address and stays when it is renamed.
     pub(crate) fn new_id(&self, title: &str) -> Result<String, String> {
-        if self.boards.len() >= BOARDS_MAX {
-            return Err(format!("a cluster has at most {BOARDS_MAX} boards; delete one first"));
-        }
+        self.check_room()?;
         let title = title.to_lowercase();
         let words: Vec<&str> =
             title.split(|letter: char| !letter.is_alphanumeric()).filter(|word| !word.is_empty()).collect();
@@ -94,6 +92,29 @@ impl StoredBoards {
             id = format!("{name}-{number}");
         }
         Ok(id)
+    }
+
+    /// Checks the id that a user has chosen for a new board.
+    pub(crate) fn check_new_id(&self, id: &str) -> Result<(), String> {
+        // Lowercase letters may be more than those of a title, and a number may follow them.
+        let has_legal_length = (1..=2 * TITLE_CHARS_MAX).contains(&id.chars().count());
+        if !has_legal_length
+            || !id.chars().all(|letter| letter.is_alphanumeric() || "-_.".contains(letter))
+            || id.starts_with('.')
+        {
+            return Err(format!(
+                "the name of a board has up to {} letters, digits, '-', '_' and '.'",
+                2 * TITLE_CHARS_MAX
+            ));
+        }
+        self.check_room()
+    }
+
+    fn check_room(&self) -> Result<(), String> {
+        if self.boards.len() >= BOARDS_MAX {
+            return Err(format!("a cluster has at most {BOARDS_MAX} boards; delete one first"));
+        }
+        Ok(())
     }
 }
 
@@ -292,6 +313,15 @@ mod tests {
         stored.boards.insert("sales-köln".to_owned(), Ok(board(&[])));
         let ids = ["Sales / Köln!", "Q4", "../", "Demo"].map(|title| stored.new_id(title).unwrap());
         assert_eq!(ids, ["sales-köln-2", "q4", "board", "demo-2"]);
+    }
+
+    #[test]
+    fn chosen_id_is_part_of_an_address() {
+        let is_legal = |id| StoredBoards::default().check_new_id(id).is_ok();
+        assert_eq!(
+            ["pay.sales-köln", "", "..", "a/b", "a b"].map(is_legal),
+            [true, false, false, false, false]
+        );
     }
 
     #[test]

@@ -19,24 +19,30 @@ pub(crate) fn concerns(queries: &Value, sees_causes: bool) -> Vec<Concern> {
     found
 }
 
+/// The name of a materialized view, from the id of its query.
+fn view_of(id: &str) -> Option<&str> {
+    Some(id.strip_prefix("MV_")?.rsplit_once('_')?.0)
+}
+
 fn concern(query: &Value, sees_causes: bool) -> Option<Concern> {
     let id = query["id"].as_str()?;
     let cause = |field: &str, title: &str| match query[field].as_str().filter(|_| sees_causes) {
         Some(cause) => format!("{title}: {cause}"),
         None => "An administrator sees the cause with SHOW QUERIES.".to_owned(),
     };
+    let subject = view_of(id).map_or_else(|| format!("Query {id}"), |view| format!("View {view}"));
     let concern = if query["state"] == "ERROR" {
-        Concern::urgent(format!("Query {id} does not run."), cause("error", "The cause"))
+        Concern::urgent(format!("{subject} does not run."), cause("error", "The cause"))
     } else {
         let skipped = grouped(query["skippedRecords"].as_i64().filter(|skipped| *skipped > 0)?);
         if query["lateRecords"] == query["skippedRecords"] {
             Concern::mild(
-                format!("Query {id} has skipped late messages: {skipped}."),
+                format!("{subject} has skipped late messages: {skipped}."),
                 "A longer GRACE PERIOD would include them.",
             )
         } else {
             Concern::mild(
-                format!("Query {id} has skipped messages or values: {skipped}."),
+                format!("{subject} has skipped messages or values: {skipped}."),
                 cause("lastProblem", "The last"),
             )
         }

@@ -42,7 +42,7 @@ const HARMLESS: [&str; 5] = ["connector.class", "name", "tasks.max", "topics", "
 const HARMLESS_IN_SQL: [&str; 4] = ["KAFKA_TOPIC", "FORMAT", "KEY_FORMAT", "VALUE_FORMAT"];
 
 /// Whether the name or the value of a setting shows that it is secret.
-pub(crate) fn is_secret(name: &str, value: &Value) -> bool {
+pub fn is_secret(name: &str, value: &Value) -> bool {
     let name = name.to_ascii_lowercase().replace(['.', '-', '_'], "");
     let is_named = SECRET_NAMES.iter().any(|word| name.contains(word)) && !name.ends_with("type");
     !value.is_null() && (is_named || value.as_str().is_some_and(has_secret))

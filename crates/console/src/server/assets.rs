@@ -46,6 +46,10 @@ const FILES: &[File] = files! {
     "/chart.js" SCRIPT "chart.js",
     "/columns.js" SCRIPT "columns.js",
     "/command.js" SCRIPT "command.js",
+    "/connector-edit.js" SCRIPT "connector-edit.js",
+    "/materialized.js" SCRIPT "materialized.js",
+    "/names.js" SCRIPT "names.js",
+    "/pipeline-form.js" SCRIPT "pipeline-form.js",
     "/connector-form.js" SCRIPT "connector-form.js",
     "/connector-letters.js" SCRIPT "connector-letters.js",
     "/pipelines.js" SCRIPT "pipelines.js",
@@ -134,7 +138,7 @@ mod tests {
     use super::*;
 
     /// The limit for all files together.
-    const BYTES_MAX: usize = 385_000;
+    const BYTES_MAX: usize = 410_000;
 
     #[test]
     fn all_files_are_small() {

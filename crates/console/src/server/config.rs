@@ -119,6 +119,8 @@ pub struct ServerConfig {
     pub allows_mcp_changes: bool,
     /// Whether a connector runs without Java.
     pub is_built_in: BuiltInCheck,
+    /// Creates a pipeline.
+    pub create_pipeline: crate::CreatePipeline,
     /// The surrounding node, unless the console is standalone.
     pub node: Option<Arc<dyn HostNode>>,
     /// The logins of that node, and its clients that act for users. With them, `cluster` only has the address for commands that the
@@ -181,6 +183,7 @@ impl ServerConfig {
             map_tiles: None,
             allows_mcp_changes: false,
             is_built_in: |_| true,
+            create_pipeline: |_| Box::pin(std::future::pending()),
             node: None,
             context: None,
             services: Vec::new(),
