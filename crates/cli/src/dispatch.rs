@@ -83,6 +83,13 @@ fn dispatch(program: &OsStr, arguments: Vec<OsString>, console: &mut Console<'_>
         (COMPLETE, _) => complete(rest, console),
         (LAUNCH, _) => write_error(console, &launch(rest)),
         (query_process::COMMAND, _) => write_error(console, &query_process::serve(rest)),
+        // As with `kubectl --context NAME get`, the option may stand before the tool.
+        ("--profile", Some(name)) if let [_, tool, options @ ..] = rest => {
+            let end = options.iter().position(|word| word == "--").unwrap_or(options.len());
+            let moved =
+                [tool].into_iter().chain(&options[..end]).chain([command, name]).chain(&options[end..]);
+            dispatch(OsStr::new(""), moved.map(OsString::from).collect(), console)
+        }
         (option, _) if option.starts_with("--") => {
             run_tool(&Call { tool: &BARE, is_script: false }, &texts, console)
         }

@@ -71,7 +71,13 @@ impl TestServerBuilder {
         on_own_thread(|| TestServer::new(written, &self.topics))
     }
 
-    fn written(&self) -> Result<Written, StartTestServerError> {
+    /// The configuration of the node.
+    ///
+    /// # Errors
+    ///
+    /// It cannot be read.
+    #[doc(hidden)]
+    pub fn written(&self) -> Result<Written, StartTestServerError> {
         let mut file = SERVER_PROPERTIES.to_owned();
         file.push_str(&format!("listeners=PLAINTEXT://127.0.0.1:{},CONTROLLER://127.0.0.1:0\n", self.port));
         let written = Written::from_file("test server", file.as_bytes())?;

@@ -30,6 +30,15 @@ pub(crate) static GROUPS: &[(&str, &[&Tool])] = &[
         ],
     ),
     (
+        "Deployments",
+        &[
+            &platform::deploy::EXPORT,
+            &platform::deploy::DIFF,
+            &platform::deploy::APPLY,
+            &daily::profile::TOOL,
+        ],
+    ),
+    (
         "Data and schemas",
         &[
             &platform::schema::TOOL,

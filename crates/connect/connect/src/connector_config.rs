@@ -150,6 +150,13 @@ impl ConnectorConfig {
         config
     }
 
+    /// The presets that have this class.
+    pub fn presets_of(class: &str) -> Vec<&'static str> {
+        let names = tables::SHORT_NAMES.iter().map(|short| short.name);
+        let names = names.chain(catalog::CONNECTORS.iter().map(|connector| connector.name));
+        names.filter(|name| Self::of_kind("", name).class() == Some(class)).collect()
+    }
+
     /// Gives a name of the catalogue or an alias the class and the settings that it had at first: it follows no truncates, and
     /// `snowflake` and `iceberg` copy no tables. Comes before [`add_sink_defaults`](Self::add_sink_defaults).
     pub fn keep_first_defaults(&mut self) {

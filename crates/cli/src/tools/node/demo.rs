@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, bail};
 use ottla_cli_frame::{
-    Arguments, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Stop, Syntax, Tool, tls_of,
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Service, Stop, Syntax,
+    Tool, tls_of,
 };
 use ottla_client::ClientConfig;
-use ottla_http::ResourceUrl;
 use ottla_service::ServiceClient;
 use rustix::process::{Signal, getpid, kill_process};
 use serde_json::Value;
@@ -19,6 +19,7 @@ use tokio::runtime::Builder;
 
 use super::server::{self, LOG_FORMAT, LOG_LEVEL};
 use super::start::{self, Guest, run_alone};
+use crate::tools::platform::console_api;
 
 pub(crate) const TOOL: Tool = Tool {
     name: "demo",
@@ -28,7 +29,16 @@ pub(crate) const TOOL: Tool = Tool {
                   The shop runs in the node. If there is none, this starts one as ottla alone does, with --dir, --port and --override.",
     syntax: Syntax::Operands {
         operands: &[Operand { choices: &["start", "stop", "remove"], ..Operand::optional("ACTION") }],
-        options: &[CONSOLE, COMMAND_CONFIG, DIRECTORY, PORT, OVERRIDE, LOG_FORMAT, LOG_LEVEL],
+        options: &[
+            CONSOLE,
+            BOOTSTRAP_SERVER,
+            COMMAND_CONFIG,
+            DIRECTORY,
+            PORT,
+            OVERRIDE,
+            LOG_FORMAT,
+            LOG_LEVEL,
+        ],
         examples: &[
             ("ottla demo", "Starts the shop, or lets it go on."),
             ("ottla demo stop", "Stops its records, and keeps its topics and its board."),
@@ -85,7 +95,11 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
         return Ok(());
     }
     let (url, directory) = (client.url(), arguments.value(&DIRECTORY)?.unwrap_or_default());
-    if !client.is_loopback() || client.is_encrypted() || arguments.has(&COMMAND_CONFIG) {
+    if !client.is_loopback()
+        || client.is_encrypted()
+        || arguments.has(&COMMAND_CONFIG)
+        || names_cluster(arguments)
+    {
         return Err(
             anyhow!("no console answers at {url}; start its node, or name another with --console").into()
         );
@@ -132,7 +146,18 @@ fn with_own_node(
     }
 }
 
+/// Whether the command line names a cluster, whose console is then the only one to call.
+fn names_cluster(arguments: &Arguments) -> bool {
+    arguments.has(&BOOTSTRAP_SERVER) || arguments.profile().is_some()
+}
+
 fn client(arguments: &Arguments) -> Result<ServiceClient, Stop> {
+    if names_cluster(arguments) && !arguments.has(&CONSOLE) {
+        let guess = arguments.service(Service::CONSOLE, &OptionSpec::value(CONSOLE.name, "", ""))?;
+        let found = ottla_cli_frame::block_on(async { Ok(guess.locate(PROBE_TIMEOUT).await.cloned()) })?;
+        return Ok(found.context("cannot find the console of the cluster; name it with --console")?);
+    }
+
     let mut client = ServiceClient::new(arguments.value(&CONSOLE)?.unwrap_or_default());
     let properties = arguments.client_properties()?;
     if client.is_encrypted() {
@@ -209,14 +234,6 @@ fn act(client: &ServiceClient, action: Action) -> anyhow::Result<String> {
 
 /// Sends a request as the console's page does, and returns the status and the JSON of the response.
 fn call(client: &ServiceClient, method: &str, path: &str, limit: Duration) -> io::Result<(u16, Value)> {
-    // It must equal the header `Host`, which always has the port.
-    let origin = match client.url().parse() {
-        Ok(ResourceUrl::Http { is_encrypted: true, host, .. }) => format!("https://{host}"),
-        Ok(ResourceUrl::Http { host, .. }) => format!("http://{host}"),
-        _ => String::new(),
-    };
-    let headers = [("Content-Type", "application/json"), ("Origin", &*origin)];
     let runtime = Builder::new_current_thread().enable_all().build()?;
-    let response = runtime.block_on(client.send(method, path, &headers, &[], limit))?;
-    Ok((response.status, serde_json::from_slice(&response.body).unwrap_or_default()))
+    runtime.block_on(console_api::request(client, method, path, None, limit))
 }

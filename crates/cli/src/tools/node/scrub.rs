@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use ottla_cli_frame::Column::{Left, Right};
 use ottla_cli_frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, Operand, OptionSpec, Run, Stop, Syntax, TIMEOUT,
-    Tool, write_columns,
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, JSON, Operand, OptionSpec, Run, Stop, Syntax,
+    TIMEOUT, Tool, write_columns,
 };
 use ottla_client::Admin;
 use ottla_client::admin::{DescribeClusterOptions, DescribeTopicsOptions, TopicSelector};
@@ -39,7 +39,6 @@ pub(crate) const TOOL: Tool = Tool {
 const STATUS: OptionSpec = OptionSpec::flag("status", "Only show what the brokers have found so far.");
 const RATE: OptionSpec =
     OptionSpec::value("rate", "MIB", "MiB per second that each broker reads.").with_default("100");
-const JSON: OptionSpec = OptionSpec::flag("json", "Print JSON.");
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 

@@ -2,34 +2,47 @@
 //!
 //! The node is that of `ottla_testing`. Its data is in memory, so there is nothing to clean up, however the process ends.
 
+use std::fs::{self, DirBuilder};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::PathBuf;
 use std::time::Duration;
+use std::{env, thread};
 
 use anyhow::{Context, anyhow};
 use ottla_broker_server::{BindError, StartError};
-use ottla_cli_frame::{Arguments, Console, OptionSpec, Run, Stop, StopSignals, Syntax, Tool};
+use ottla_cli_frame::random::random_uuid;
+use ottla_cli_frame::{
+    Arguments, Console, OptionSpec, Run, Stop, StopSignals, Syntax, Tool, block_on, show_warnings,
+};
+use ottla_io::SystemClock;
 use ottla_registry::server::{Listener, Server as Registry, ServerConfig, Storage, TopicConfig};
 use ottla_testing::{StartTestServerError, TestServer, TestServerBuilder};
-use rustix::process::{Pid, getppid};
+use rustix::process::{Pid, Signal, getpid, getppid, kill_process};
 
+use super::server::{self, Launch, LogOptions, Started, run_until_stopped};
+use super::start::format_unless_formatted;
 use crate::open_files::allow_all_open_files;
+use crate::tools::platform::deploy::startup::{APPLY, Deployment, Startup};
+use crate::tools::platform::deploy::{ENVIRONMENT, VARIABLE};
 
 pub(crate) const TOOL: Tool = Tool {
     name: "test-server",
     script: None,
     summary: "Run a node for tests, in memory.",
-    description: "Runs a node for tests. Once it serves clients, it prints bootstrap.servers=HOST:PORT. Its port is free and its data in memory, so that several can run at once and nothing is left. It ends with the process that started it.",
+    description: "Runs a node for tests. Once it serves clients, it prints bootstrap.servers=HOST:PORT. Its port is free and its data in memory, so that several can run at once and nothing is left. It ends with the process that started it. With --apply, it has all services and a temporary directory, and prints their addresses and an empty line once the folder is applied.",
     syntax: Syntax::Operands {
         operands: &[],
-        options: &[PORT, TOPIC, REGISTRY, OVERRIDE, KEEP_RUNNING],
+        options: &[PORT, TOPIC, REGISTRY, OVERRIDE, APPLY, ENVIRONMENT, VARIABLE, KEEP_RUNNING],
         examples: &[
             ("ottla test-server --topic orders:3 --registry", "With a topic and a schema registry."),
+            ("ottla test-server --apply shop", "With all services, and the objects of the folder shop."),
             (
                 "ottla test-server --port 9092 --keep-running &",
                 "For the tests that a script or a CI job runs later.",
             ),
         ],
     },
-    run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
+    run: Run::Plain(run),
 };
 
 const PORT: OptionSpec =
@@ -56,7 +69,106 @@ const KEEP_RUNNING: OptionSpec = OptionSpec::flag(
 /// Interval of checks whether the parent process still runs.
 const PARENT_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+/// The services of a node that starts from a folder, each with the key by which its address is printed.
+const SERVICES: [(&str, &str); 6] = [
+    ("registry", "schema.registry.url"),
+    ("connect", "ottla.connect.url"),
+    ("sql", "ottla.sql.url"),
+    ("query", "ottla.query.url"),
+    ("webhook", "ottla.webhook.url"),
+    ("console", "ottla.console.url"),
+];
+
+fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    match Startup::of(arguments, console)? {
+        Some(startup) => run_from_folder(startup, arguments, console),
+        None => {
+            show_warnings();
+            block_on(run_in_memory(arguments, console))
+        }
+    }
+}
+
+/// SQL and connectors keep their state in files, so this node has a temporary directory.
+fn run_from_folder(startup: Startup, arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    if arguments.has(&TOPIC) {
+        return Err(Stop::Usage("With --apply, declare the topics in the folder.".to_owned()));
+    }
+    if !arguments.has(&KEEP_RUNNING) {
+        stop_after(getppid())?;
+    }
+    let directory = TemporaryDirectory::new()?;
+    let [data, state] = ["data", "state"].map(|name| directory.0.join(name).display().to_string());
+
+    let own = SERVICES.iter().map(|(name, _)| format!("ottla.{name}.listener=127.0.0.1:0"));
+    let own: Vec<String> =
+        own.chain([format!("log.dirs={data}"), format!("ottla.sql.state.dir={state}")]).collect();
+    let written = builder(arguments)?.written().map_err(|error| explained(&error))?;
+    let written = written.with_overrides(own.iter().map(String::as_str).chain(arguments.values(&OVERRIDE)));
+
+    let clock = SystemClock::new();
+    let config = server::resolve(&written)?;
+    let loggers = LogOptions::new(arguments, console)?.with_default_level("warn").install(console)?;
+    format_unless_formatted(&config, &clock)?;
+
+    let mut startup = Some(startup);
+    let mut deployment = None;
+    let launch = Launch { written, config, clock, loggers, ports: "--port", has_file: false };
+    run_until_stopped(launch, console, &mut |started, _| {
+        deployment =
+            startup.take().map(|startup| startup.begin(started.servers(), addresses(started))).transpose()?;
+        Ok(())
+    })?;
+    deployment.map_or(Ok(()), Deployment::outcome)
+}
+
+/// The lines of a properties file, and an empty one that ends them.
+fn addresses(started: &Started<'_>) -> String {
+    let line = |(name, key): &(&str, &str)| {
+        started.services.iter().find(|(own, _)| own == name).map(|(_, url)| format!("{key}={url}\n"))
+    };
+    format!(
+        "bootstrap.servers={}\n{}",
+        started.servers(),
+        SERVICES.iter().filter_map(line).collect::<String>()
+    )
+}
+
+/// Stops this process in order once that one has ended.
+fn stop_after(parent: Option<Pid>) -> anyhow::Result<()> {
+    let watch = move || {
+        while getppid() == parent {
+            thread::sleep(PARENT_CHECK_INTERVAL);
+        }
+        kill_process(getpid(), Signal::TERM)
+    };
+    thread::Builder::new()
+        .name("ottla-parent".to_owned())
+        .spawn(watch)
+        .map(drop)
+        .context("cannot start a thread")
+}
+
+struct TemporaryDirectory(PathBuf);
+
+impl TemporaryDirectory {
+    fn new() -> anyhow::Result<Self> {
+        let path = env::temp_dir().join(format!("ottla-test-{}", random_uuid()));
+        DirBuilder::new()
+            .mode(0o700)
+            .create(&path)
+            .with_context(|| format!("cannot create {}", path.display()))?;
+        Ok(Self(path))
+    }
+}
+
+impl Drop for TemporaryDirectory {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+async fn run_in_memory(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let parent = getppid();
     let mut signals = StopSignals::listen_with_hangup().context("cannot listen to signals")?;
     allow_all_open_files();

@@ -1,8 +1,8 @@
 //! `access`: who may do what, and why, as a broker's authorizer reports it.
 
 use ottla_cli_frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Operand, OptionSpec, Run, Stop, Syntax,
-    TIMEOUT, Tool, write_columns,
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, JSON, Operand, OptionSpec, Run, Stop,
+    Syntax, TIMEOUT, Tool, write_columns,
 };
 use ottla_security::{AclOperation, Principal, ResourceType, ReviewRequest};
 use ottla_service::review;
@@ -17,7 +17,6 @@ const TYPE: OptionSpec =
     OptionSpec::value("type", "TYPE", "The type of NAME: topic, group, transactional-id or cluster.")
         .with_default("topic");
 const HOST: OptionSpec = OptionSpec::value("host", "ADDRESS", "With check: the IP address of the client.");
-const JSON: OptionSpec = OptionSpec::flag("json", "Print JSON.");
 
 pub(crate) const TOOL: Tool = Tool {
     name: "access",

@@ -13,8 +13,8 @@ use jiff::{Timestamp, Zoned};
 use ottla_backup::{Backup, BackupError, FinishedRun, RunOptions, back_up, verify};
 use ottla_cli_frame::times::parse_age;
 use ottla_cli_frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Operand, OptionSpec, Run, Stop, Syntax,
-    TIMEOUT, Tool, admin_client_with, write_columns,
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, JSON, Operand, OptionSpec, Run, Stop,
+    Syntax, TIMEOUT, Tool, admin_client_with, write_columns, write_json,
 };
 use ottla_client::Admin;
 use ottla_mirror::{Filter, Settings, count};
@@ -75,6 +75,7 @@ pub(crate) const TOOL: Tool = Tool {
             EXISTING,
             KEY_FILE,
             PATIENCE,
+            JSON,
             BOOTSTRAP_SERVER,
             TIMEOUT,
             COMMAND_CONFIG,
@@ -109,7 +110,11 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         return Err(Stop::Usage(format!("--{} is for a run, not for {command}.", option.name)));
     }
     let backup = open(arguments, &store_settings(url, console)?)?;
-    if command == "list" { list(&backup, console).await } else { check(&backup, console).await }
+    if command == "list" {
+        list(&backup, arguments.has(&JSON), console).await
+    } else {
+        check(&backup, console).await
+    }
 }
 
 pub(super) fn store_settings(url: &str, console: &Console<'_>) -> Result<StoreSettings, Stop> {
@@ -295,12 +300,17 @@ async fn make_run(
     Ok(made)
 }
 
-async fn list(backup: &Backup, console: &mut Console<'_>) -> Result<(), Stop> {
+async fn list(backup: &Backup, as_json: bool, console: &mut Console<'_>) -> Result<(), Stop> {
+    let mut runs = Vec::new();
     let (mut rows, mut remarks, mut is_damaged) = (Vec::new(), Vec::new(), false);
     let mut manifests = pin!(backup.manifests(backup.runs().await.map_err(failed)?));
     while let Some(manifest) = manifests.next().await {
         match manifest {
             Ok(manifest) => {
+                runs.push(serde_json::json!({
+                    "run": manifest.run, "timeMs": manifest.time_ms, "full": manifest.is_full(), "topics": manifest.user_topics().count(),
+                    "groups": manifest.groups.len(), "addedBytes": manifest.bytes(),
+                }));
                 rows.push([
                     manifest.run.to_string(),
                     shown_time(manifest.time_ms),
@@ -331,7 +341,11 @@ async fn list(backup: &Backup, console: &mut Console<'_>) -> Result<(), Stop> {
         Column::Right("GROUPS"),
         Column::Right("ADDED"),
     ];
-    write_columns(console.out(), columns, &rows)?;
+    if as_json {
+        write_json(console, &runs.into())?;
+    } else {
+        write_columns(console.out(), columns, &rows)?;
+    }
     remarks.iter().try_for_each(|remark| writeln!(console.err()?, "{remark}"))?;
     if is_damaged { Err(Stop::Status(1)) } else { Ok(()) }
 }

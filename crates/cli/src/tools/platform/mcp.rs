@@ -79,6 +79,7 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
         masks: Masks::default(),
         map_tiles: None,
         is_built_in: crate::tools::platform::connect::IS_BUILT_IN,
+        create_pipeline: crate::tools::platform::connector::pipeline::for_console::create,
         allows_mcp_changes: arguments.has(&ALLOW_CHANGES),
         node: None,
         context: None,

@@ -2,10 +2,13 @@
 
 pub(crate) mod access;
 pub(crate) mod backup;
+mod compacted_topic;
 pub(crate) mod connect;
 pub(crate) mod connector;
 pub(crate) mod console;
+pub(crate) mod console_api;
 pub(crate) mod console_clusters;
+pub(crate) mod deploy;
 pub(crate) mod forget;
 pub(crate) mod mcp;
 pub(crate) mod mirror;

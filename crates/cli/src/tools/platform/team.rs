@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_cli_frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, Operand, OptionSpec, Run, Stop, Syntax,
-    TIMEOUT, Tool, write_columns,
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, JSON, Operand, OptionSpec, Run, Stop,
+    Syntax, TIMEOUT, Tool, write_columns, write_json,
 };
 use ottla_client::Admin;
 use ottla_client::admin::{
@@ -17,7 +17,7 @@ use ottla_security::{
 };
 use ottla_service::review;
 use ottla_wire::ErrorCode;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::access::{group_line, items, text};
 
@@ -69,6 +69,7 @@ pub(crate) const TOOL: Tool = Tool {
             CONSUME_RATE,
             PARTITIONS,
             BYTES,
+            JSON,
             BOOTSTRAP_SERVER,
             TIMEOUT,
             COMMAND_CONFIG,
@@ -95,7 +96,7 @@ const ALL_ACLS: AccessFilter = AccessFilter {
     permission: None,
 };
 
-fn check_prefix(prefix: &str, name: &str, teams: &BTreeMap<String, Team>) -> Result<(), String> {
+pub(super) fn check_prefix(prefix: &str, name: &str, teams: &BTreeMap<String, Team>) -> Result<(), String> {
     let overlaps = |other: &str| prefix.starts_with(other) || other.starts_with(prefix);
     if prefix.is_empty() || !prefix.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
     {
@@ -120,7 +121,7 @@ fn check_prefix(prefix: &str, name: &str, teams: &BTreeMap<String, Team>) -> Res
 }
 
 /// Without the team, its members would have what an ACL denies it.
-fn check_no_denial(rules: &BTreeSet<AccessRule>, team: &Principal) -> Result<(), String> {
+pub(super) fn check_no_denial(rules: &BTreeSet<AccessRule>, team: &Principal) -> Result<(), String> {
     match rules.iter().find(|rule| {
         rule.principal == team.as_str()
             && rule.permission == Permission::Deny
@@ -133,18 +134,21 @@ fn check_no_denial(rules: &BTreeSet<AccessRule>, team: &Principal) -> Result<(),
     }
 }
 
-/// A number such as `10M`; none for `none`.
-fn limit(option: &OptionSpec, text: &str) -> Result<Option<u64>, Stop> {
+/// A number above 0, such as `10M` or `1GiB`.
+pub(super) fn size(text: &str) -> Option<u64> {
     let upper = text.trim().to_ascii_uppercase();
     let (digits, unit) =
         upper.split_at(upper.find(|sign: char| !sign.is_ascii_digit()).unwrap_or(upper.len()));
     let unit = unit.trim().trim_end_matches('B').trim_end_matches('I');
-    let factor =
-        ["", "K", "M", "G", "T"].iter().position(|known| *known == unit).map(|power| 1 << (10 * power));
-    let number =
-        digits.parse::<u64>().ok().zip(factor).and_then(|(number, factor)| number.checked_mul(factor));
-    match number.filter(|number| *number > 0) {
-        None if upper != "NONE" => Err(Stop::Usage(format!(
+
+    let power = ["", "K", "M", "G", "T"].iter().position(|known| *known == unit)?;
+    digits.parse::<u64>().ok()?.checked_mul(1 << (10 * power)).filter(|number| *number > 0)
+}
+
+/// A [`size`]; none for `none`.
+fn limit(option: &OptionSpec, text: &str) -> Result<Option<u64>, Stop> {
+    match size(text) {
+        None if !text.trim().eq_ignore_ascii_case("none") => Err(Stop::Usage(format!(
             "--{} {text}: a number such as 100 or 50G, or none, would be right.",
             option.name
         ))),
@@ -166,7 +170,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     let (teams, words) =
         (Team::all(&rules), arguments.words().iter().map(String::as_str).collect::<Vec<_>>());
     match words[..] {
-        ["list"] => list(&admin, &teams, console).await,
+        ["list"] => list(&admin, &teams, arguments.has(&JSON), console).await,
         ["list", _] | [_] | [] => {
             Err(Stop::Usage("list takes no name, and the other commands need that of a team.".to_owned()))
         }
@@ -323,14 +327,14 @@ async fn change(
     create(admin, &rules).await
 }
 
-async fn create(admin: &Admin, rules: &BTreeSet<AccessRule>) -> Result<(), Stop> {
+pub(super) async fn create(admin: &Admin, rules: &BTreeSet<AccessRule>) -> Result<(), Stop> {
     if !rules.is_empty() {
         admin.create_acls(rules).await.into_values().collect::<Result<(), _>>()?;
     }
     Ok(())
 }
 
-async fn delete(admin: &Admin, rules: impl Iterator<Item = &AccessRule>) -> Result<(), Stop> {
+pub(super) async fn delete(admin: &Admin, rules: impl Iterator<Item = &AccessRule>) -> Result<(), Stop> {
     let filters: Vec<_> = rules.cloned().map(AccessFilter::from).collect();
     Ok(admin.delete_acls(&filters).await?.into_iter().try_for_each(|deleted| deleted.map(drop))?)
 }
@@ -338,11 +342,11 @@ async fn delete(admin: &Admin, rules: impl Iterator<Item = &AccessRule>) -> Resu
 /// The new limit for an option: none to leave it, and none within that to end it.
 type Given<'a> = &'a dyn Fn(&OptionSpec) -> Result<Option<Option<u64>>, Stop>;
 
-fn entity(team: &Principal) -> QuotaEntity {
+pub(super) fn entity(team: &Principal) -> QuotaEntity {
     [("user".into(), Some(team.as_str().into()))].into()
 }
 
-async fn set_limits(
+pub(super) async fn set_limits(
     admin: &Admin,
     team: &Principal,
     prefixes: &BTreeSet<String>,
@@ -391,7 +395,7 @@ fn all_brokers() -> ConfigResource {
     ConfigResource::new(ConfigResourceType::Broker, String::new())
 }
 
-async fn limits(admin: &Admin, key: &str) -> Result<BTreeMap<String, u64>, Stop> {
+pub(super) async fn limits(admin: &Admin, key: &str) -> Result<BTreeMap<String, u64>, Stop> {
     let described = admin.describe_configs(&[all_brokers()], &DescribeConfigsOptions::default()).await;
     let entries = described.into_values().next().transpose()?.unwrap_or_default();
     let value = entries.iter().find(|entry| entry.name == key).and_then(|entry| entry.value.as_deref());
@@ -401,9 +405,28 @@ async fn limits(admin: &Admin, key: &str) -> Result<BTreeMap<String, u64>, Stop>
         .collect())
 }
 
-async fn list(admin: &Admin, teams: &BTreeMap<String, Team>, console: &mut Console<'_>) -> Result<(), Stop> {
+async fn list(
+    admin: &Admin,
+    teams: &BTreeMap<String, Team>,
+    as_json: bool,
+    console: &mut Console<'_>,
+) -> Result<(), Stop> {
     let quotas = admin.describe_client_quotas(&BTreeMap::new(), false).await?;
     let (partitions, bytes) = (limits(admin, PARTITION_LIMITS).await?, limits(admin, BYTE_LIMITS).await?);
+    if as_json {
+        let team = |(name, team): (&String, &Team)| {
+            let rate = |kind: QuotaKind| {
+                quotas.get(&entity(&Principal::group(name))).and_then(|rates| rates.get(kind.key()))
+            };
+            let prefix = |prefix: &String| json!({"prefix": prefix, "partitions": partitions.get(prefix), "bytes": bytes.get(prefix)});
+            json!({
+                "name": name, "prefixes": team.prefixes.iter().map(prefix).collect::<Value>(), "members": team.members,
+                "produceRate": rate(QuotaKind::Produce), "consumeRate": rate(QuotaKind::Fetch),
+            })
+        };
+        return Ok(write_json(console, &teams.iter().map(team).collect())?);
+    }
+
     let size = |bytes: u64| crate::tools::node::disk::size(i64::try_from(bytes).unwrap_or(i64::MAX));
     let joined = |items: Vec<String>| if items.is_empty() { "-".to_owned() } else { items.join(" ") };
     let row = |(name, team): (&String, &Team)| {
@@ -493,7 +516,7 @@ mod tests {
 
     #[test]
     fn misspelt_group_gets_a_warning() {
-        let warning = |dn| group_warning("pya", &serde_json::json!({"group": {"dn": dn, "problem": ""}}));
+        let warning = |dn| group_warning("pya", &json!({"group": {"dn": dn, "problem": ""}}));
 
         assert_eq!(
             warning("").unwrap(),

@@ -50,6 +50,14 @@ pub(crate) struct Started<'a> {
     pub(crate) services: Vec<(&'static str, String)>,
 }
 
+impl Started<'_> {
+    /// The address of the first listener for clients, as a client on this machine reaches it.
+    pub(crate) fn servers(&self) -> String {
+        let listener = self.listeners.iter().find(|listener| listener.name != "CONTROLLER");
+        listener.map(|listener| super::platform::reachable(listener.address).to_string()).unwrap_or_default()
+    }
+}
+
 /// Prints the start page.
 pub(crate) type WriteStartPage<'a> = &'a mut dyn FnMut(&Started<'_>, &mut Console<'_>) -> io::Result<()>;
 

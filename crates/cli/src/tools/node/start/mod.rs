@@ -23,13 +23,28 @@ use ottla_cli_frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, Tool};
 use self::configuration::{Configuration, with_local_pages};
 use self::page::Page;
 use super::server::{self, LOG_FORMAT, LOG_LEVEL, Launch, LogOptions, OVERRIDE, Started, run_until_stopped};
+use crate::tools::platform::deploy::startup::{APPLY, Deployment, Startup};
+use crate::tools::platform::deploy::{ENVIRONMENT, VARIABLE};
 
 pub(crate) const TOOL: Tool = Tool {
     name: "start",
     script: None,
     summary: "Run a node without a configuration file; so does ottla alone.",
     description: "Runs a node, broker and controller in one, without a configuration file. Formats its data directory at the first start.",
-    syntax: Syntax::Options(&[NODES, SECURE, DIRECTORY, HOST, PORT, REMOTE, OVERRIDE, LOG_FORMAT, LOG_LEVEL]),
+    syntax: Syntax::Options(&[
+        NODES,
+        SECURE,
+        DIRECTORY,
+        HOST,
+        PORT,
+        REMOTE,
+        OVERRIDE,
+        APPLY,
+        ENVIRONMENT,
+        VARIABLE,
+        LOG_FORMAT,
+        LOG_LEVEL,
+    ]),
     run: Run::Plain(run),
 };
 
@@ -73,10 +88,28 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let nodes = nodes(arguments)?;
     let directory = arguments.value(&DIRECTORY)?.unwrap_or_default();
     match nodes {
-        1 if !arguments.has(&SECURE) => run_alone(arguments, &Guest::default(), console, &mut |_, _| Ok(())),
+        1 if !arguments.has(&SECURE) => run_from_folder(arguments, console),
+        _ if arguments.has(&APPLY) => Err(Stop::Usage(
+            "--apply is for a single node; run ottla apply once the cluster has started.".to_owned(),
+        )),
         _ if arguments.has(&DIRECTORY) => cluster::run(nodes, directory, arguments, console),
         _ => cluster::run(nodes, &format!("{directory}-{nodes}"), arguments, console),
     }
+}
+
+/// Runs a single node, and applies the folder of `--apply` to it.
+fn run_from_folder(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
+    let mut startup = Startup::of(arguments, console)?;
+    let mut deployment = None;
+    run_alone(arguments, &Guest::default(), console, &mut |started, console| {
+        console.flush()?;
+        deployment = startup
+            .take()
+            .map(|startup| startup.begin(started.servers(), "The folder is applied.".to_owned()))
+            .transpose()?;
+        Ok(())
+    })?;
+    deployment.map_or(Ok(()), Deployment::outcome)
 }
 
 /// What another tool wants of a node that it runs.
@@ -177,7 +210,10 @@ fn port(arguments: &Arguments, nodes: u16) -> Result<u16, Stop> {
 }
 
 /// Formats the directories for a new cluster unless they are formatted. Returns the id of a new cluster.
-fn format_unless_formatted(config: &ServerConfig, clock: &SystemClock) -> anyhow::Result<Option<String>> {
+pub(super) fn format_unless_formatted(
+    config: &ServerConfig,
+    clock: &SystemClock,
+) -> anyhow::Result<Option<String>> {
     let found = LogDirectories::read(&RealDisk, config.log_dirs.iter().map(String::as_str));
     if !found.formatted.is_empty() || !found.failed.is_empty() {
         // The node reports problems with them when it starts.

@@ -78,7 +78,7 @@ impl Outcome {
 
 /// Waits until a new connector runs, and has sent its first row if it copies tables, so that the topic is there for the
 /// user's next command. Returns a warning if a task fails, or if no row comes.
-pub(super) async fn first_problem(worker: &Worker, config: &ConnectorConfig) -> Option<String> {
+pub(crate) async fn first_problem(worker: &Worker, config: &ConnectorConfig) -> Option<String> {
     let chosen = chosen_tables(config);
     let patience = match chosen {
         Some(_) => PATIENCE,
@@ -117,7 +117,7 @@ pub(super) async fn first_problem(worker: &Worker, config: &ConnectorConfig) -> 
 }
 
 /// Whether a connector or one of its tasks has failed for good.
-pub(super) fn has_failed(status: &Value) -> bool {
+pub(crate) fn has_failed(status: &Value) -> bool {
     let tasks = status["tasks"].as_array().into_iter().flatten();
     [&status["connector"]].into_iter().chain(tasks).any(|part| part["state"] == "FAILED")
 }

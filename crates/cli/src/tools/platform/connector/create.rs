@@ -1,10 +1,11 @@
 //! `connector create` and `validate`.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::anyhow;
-use ottla_cli_frame::{Arguments, BOOTSTRAP_SERVER, Console, Stop};
+use ottla_cli_frame::{Arguments, Console, Stop};
 use ottla_client::admin::DescribeClusterOptions;
 use ottla_config::Legacy;
 use ottla_connect::cause::refusal;
@@ -12,9 +13,11 @@ use ottla_connect::connector_config::{ALL_PLUGINS, ConfigError, ConnectorConfig,
 use ottla_connect::rest::{RestError, escape};
 use ottla_connect::runtime::LEGACY;
 use ottla_connect::worker_variables::{KnownVariables, PROBE};
+use ottla_connect_core::PIPELINE;
 use serde_json::{Value, json};
 
 use super::advice::{first_problem, has_failed, misspelt, unreadable_decimals};
+use super::clients::Clients;
 use super::file::read;
 use super::{WITH_SCHEMAS, Worker, failed, show, team_topics};
 use crate::tools::platform::connect::{IS_BUILT_IN, WAS_BUILT_IN, similar_connector};
@@ -27,17 +30,17 @@ const LEGACY_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) async fn create(
     worker: &Worker,
-    arguments: &Arguments,
+    clients: Clients<'_>,
     console: &mut Console<'_>,
     words: &[&str],
     with_schemas: bool,
 ) -> Result<(), Stop> {
-    let legacy = legacy(worker).await?;
-    let config = complete(worker, arguments, configuration(words, with_schemas)?, &legacy).await?;
+    let defaults = Defaults::of(worker).await?;
+    let config = complete(worker, clients, configuration(words, with_schemas)?, &defaults).await?;
     // If this request fails, the next one says why.
     let found = checked(worker, &config).await.unwrap_or_default();
     let name = &config.name;
-    let refuses = !Legacy::ConnectorCreate.is_in(&legacy);
+    let refuses = !Legacy::ConnectorCreate.is_in(&defaults.legacy);
     let mistakes = variable_mistakes(&config, &found);
     match (mistakes, found["refusal"].as_str()) {
         (Some(mistakes), _) if refuses || config.check_variables().is_err() => {
@@ -83,11 +86,11 @@ pub(super) async fn create(
 /// Why the worker cannot reach or log in to the other system, if it cannot.
 pub(super) async fn unreachable(
     worker: &Worker,
-    arguments: &Arguments,
+    clients: Clients<'_>,
     words: &[&str],
     with_schemas: bool,
 ) -> Result<Option<String>, Stop> {
-    let config = settings_of(worker, arguments, words, with_schemas).await?;
+    let config = settings_of(worker, clients, words, with_schemas).await?;
     Ok(obstacle(&checked(worker, &config).await.unwrap_or_default()))
 }
 
@@ -100,11 +103,11 @@ fn obstacle(found: &Value) -> Option<String> {
 /// The settings that `create` would send.
 pub(super) async fn settings_of(
     worker: &Worker,
-    arguments: &Arguments,
+    clients: Clients<'_>,
     words: &[&str],
     with_schemas: bool,
 ) -> Result<ConnectorConfig, Stop> {
-    complete(worker, arguments, configuration(words, with_schemas)?, &legacy(worker).await?).await
+    complete(worker, clients, configuration(words, with_schemas)?, &Defaults::of(worker).await?).await
 }
 
 /// Prints the warnings of a connector that might be created, and returns what keeps it from running.
@@ -118,6 +121,24 @@ pub(super) async fn problems(worker: &Worker, config: &ConnectorConfig) -> Resul
     Ok(errors(&found))
 }
 
+/// What keeps a connector from running as it is declared, including misspelt settings. With `needs_other_system`, that also includes a
+/// system that does not answer.
+pub(crate) async fn mistakes(
+    worker: &Worker,
+    config: &ConnectorConfig,
+    needs_other_system: bool,
+) -> Result<Vec<String>, Stop> {
+    let found = checked(worker, config).await.map_err(|error| with_similar_class(error, config))?;
+    let mut mistakes = misspelt(&config.settings, &found);
+
+    let refusal =
+        if needs_other_system { obstacle(&found) } else { found["refusal"].as_str().map(str::to_owned) };
+    mistakes.extend(
+        variable_mistakes(config, &found).or(refusal).map_or_else(|| errors(&found), |cause| vec![cause]),
+    );
+    Ok(mistakes)
+}
+
 /// Has the worker check a configuration, without creating the connector.
 pub(super) async fn validate(
     worker: &Worker,
@@ -125,9 +146,7 @@ pub(super) async fn validate(
     console: &mut Console<'_>,
     words: &[&str],
 ) -> Result<(), Stop> {
-    let legacy = legacy(worker).await?;
-    let config =
-        complete(worker, arguments, configuration(words, arguments.has(&WITH_SCHEMAS))?, &legacy).await?;
+    let config = settings_of(worker, arguments.into(), words, arguments.has(&WITH_SCHEMAS)).await?;
     let found = checked(worker, &config).await.map_err(|error| with_similar_class(error, &config))?;
     if let Some(mistakes) = variable_mistakes(&config, &found) {
         writeln!(console.out(), "{mistakes}")?;
@@ -197,23 +216,40 @@ async fn legacy(worker: &Worker) -> Result<String, Stop> {
     }
 }
 
-/// Adds the default settings of the connector, as far as the worker supports them.
-async fn complete(
-    worker: &Worker,
-    arguments: &Arguments,
-    mut config: ConnectorConfig,
-    legacy: &str,
-) -> Result<ConnectorConfig, Stop> {
-    if Legacy::ConnectorCreate.is_in(legacy) {
-        config.keep_first_defaults();
+/// What decides the default settings that a worker's connectors get.
+pub(crate) struct Defaults {
+    legacy: String,
+    pub(crate) is_of_ottla: bool,
+    reads_any_format: bool,
+}
+
+impl Defaults {
+    pub(crate) async fn of(worker: &Worker) -> Result<Self, Stop> {
+        let legacy = legacy(worker).await?;
+        let is_of_ottla = worker.ask("GET", "/", None).await?["commit"] == "ottla";
+        let reads_any_format = is_of_ottla && reads_any_format(&worker.ask("GET", ALL_PLUGINS, None).await?);
+        Ok(Self { legacy, is_of_ottla, reads_any_format })
     }
-    if Legacy::SourceDefaults.is_in(legacy) {
-        config.keep_earlier_source_defaults();
+
+    #[cfg(test)]
+    pub(crate) const fn of_this_release() -> Self {
+        Self { legacy: String::new(), is_of_ottla: true, reads_any_format: true }
     }
-    let is_ours = worker.ask("GET", "/", None).await?["commit"] == "ottla";
-    if is_ours {
-        if reads_any_format(&worker.ask("GET", ALL_PLUGINS, None).await?) {
-            config.add_sink_defaults(if Legacy::JavaConnectors.is_in(legacy) {
+
+    fn keep_earlier(&self, config: &mut ConnectorConfig) {
+        if Legacy::ConnectorCreate.is_in(&self.legacy) {
+            config.keep_first_defaults();
+        }
+        if Legacy::SourceDefaults.is_in(&self.legacy) {
+            config.keep_earlier_source_defaults();
+        }
+    }
+
+    /// Adds the default settings for a worker of Ottla.
+    pub(crate) fn complete(&self, mut config: ConnectorConfig, dead_letter_topic: &str) -> ConnectorConfig {
+        self.keep_earlier(&mut config);
+        if self.reads_any_format {
+            config.add_sink_defaults(if Legacy::JavaConnectors.is_in(&self.legacy) {
                 WAS_BUILT_IN
             } else {
                 IS_BUILT_IN
@@ -221,12 +257,50 @@ async fn complete(
         }
         config.add_source_defaults();
         config.complete(KnownVariables { servers: true, decimal_format: true }, "");
+
         if needs_dead_letters(&config) {
-            let topic = team_topics::within_prefix(arguments, format!("{}-dead-letters", config.name)).await;
-            add_dead_letters(&mut config, &topic);
+            add_dead_letters(&mut config, dead_letter_topic);
         }
-        return Ok(config);
+        config
     }
+
+    /// The same for any worker, as far as it supports them.
+    pub(crate) async fn complete_at(
+        &self,
+        worker: &Worker,
+        clients: Clients<'_>,
+        mut config: ConnectorConfig,
+        dead_letter_topic: &str,
+    ) -> Result<ConnectorConfig, Stop> {
+        if self.is_of_ottla {
+            return Ok(self.complete(config, dead_letter_topic));
+        }
+        self.keep_earlier(&mut config);
+        complete_for_java(worker, clients, config).await
+    }
+}
+
+/// Adds the default settings of the connector.
+async fn complete(
+    worker: &Worker,
+    clients: Clients<'_>,
+    config: ConnectorConfig,
+    defaults: &Defaults,
+) -> Result<ConnectorConfig, Stop> {
+    let mut topic = format!("{}-dead-letters", config.name);
+    if defaults.is_of_ottla
+        && defaults.complete(config.clone(), "").settings.get(DEAD_LETTERS).is_some_and(|own| own == "")
+    {
+        topic = team_topics::within_prefix(clients, topic).await;
+    }
+    defaults.complete_at(worker, clients, config, &topic).await
+}
+
+async fn complete_for_java(
+    worker: &Worker,
+    clients: Clients<'_>,
+    mut config: ConnectorConfig,
+) -> Result<ConnectorConfig, Stop> {
     if !config.depends_on_worker() {
         config.complete(KnownVariables { servers: true, decimal_format: true }, "");
         return Ok(config);
@@ -238,12 +312,12 @@ async fn complete(
     let values = found["configs"].as_array().into_iter().flatten().map(|config| &config["value"]);
     let name = values.into_iter().find(|value| value["name"] == "name");
     let known = KnownVariables::of_probe(name.and_then(|name| name["value"].as_str()).unwrap_or(PROBE));
-    let servers = if known.servers { String::new() } else { servers(worker, arguments).await? };
+    let servers = if known.servers { String::new() } else { servers(worker, clients).await? };
     config.complete(known, &servers);
     Ok(config)
 }
 
-pub(super) const DEAD_LETTERS: &str = "errors.deadletterqueue.topic.name";
+pub(crate) const DEAD_LETTERS: &str = "errors.deadletterqueue.topic.name";
 
 pub(super) const fn dead_letter_settings(topic: &str) -> [(&str, &str); 4] {
     [
@@ -269,12 +343,12 @@ fn add_dead_letters(config: &mut ConnectorConfig, topic: &str) {
 
 /// The bootstrap servers for a worker that does not provide them: from the command line, or else from the cluster
 /// itself.
-async fn servers(worker: &Worker, arguments: &Arguments) -> Result<String, Stop> {
-    if let Some(servers) = arguments.value(&BOOTSTRAP_SERVER)? {
+async fn servers(worker: &Worker, clients: Clients<'_>) -> Result<String, Stop> {
+    if let Some(servers) = clients.servers()? {
         return Ok(servers.to_owned());
     }
     let wanted = worker.ask("GET", "/", None).await?;
-    let found = match arguments.admin().await {
+    let found = match clients.admin().await {
         Ok(admin) => admin.describe_cluster(DescribeClusterOptions::default()).await.ok(),
         Err(_) => None,
     };
@@ -302,6 +376,14 @@ pub(super) async fn checked(worker: &Worker, config: &ConnectorConfig) -> Result
     worker.ask("PUT", &target, Some(&Value::Object(settings))).await
 }
 
+/// The settings that a connector declares as passwords. Without an answer, no value is known to be harmless.
+pub(crate) async fn passwords(worker: &Worker, config: &ConnectorConfig) -> Result<BTreeSet<String>, Stop> {
+    let found = checked(worker, config).await?;
+    let definitions = found["configs"].as_array().into_iter().flatten().map(|config| &config["definition"]);
+    let passwords = definitions.filter(|definition| definition["type"] == "PASSWORD");
+    Ok(passwords.filter_map(|definition| definition["name"].as_str()).map(str::to_owned).collect())
+}
+
 /// The errors in a validation, each with the setting's name before it.
 fn errors(found: &Value) -> Vec<String> {
     let values = found["configs"].as_array().into_iter().flatten().map(|config| &config["value"]);
@@ -318,7 +400,10 @@ fn errors(found: &Value) -> Vec<String> {
 
 /// Parses `[NAME] CONNECTOR|CLASS|FILE [KEY=VALUE…]`. The name can be left out if the file has it.
 fn configuration(words: &[&str], with_schemas: bool) -> anyhow::Result<ConnectorConfig> {
-    let is_file = |word: &str| !word.contains('=') && Path::new(word).is_file();
+    // A file may happen to have the name of a pipeline, or that of its connector's preset.
+    let is_of_pipeline =
+        matches!(words, [_, kind, mark, ..] if mark.starts_with(PIPELINE) && !kind.contains(['.', '/', '=']));
+    let is_file = |word: &str| !is_of_pipeline && !word.contains('=') && Path::new(word).is_file();
     let (mut config, settings) = match words {
         [file, settings @ ..] if is_file(file) => (read(file)?, settings),
         [name, file, settings @ ..] if is_file(file) => (read(file)?.with_name(name), settings),

@@ -1,15 +1,17 @@
 //! `connector`: controls the connectors of any Connect worker through its REST API.
 
 mod address;
-mod advice;
-mod create;
+pub(crate) mod advice;
+pub(crate) mod clients;
+pub(crate) mod create;
 mod file;
 pub(crate) mod pipeline;
 mod retry;
 mod show;
-mod snapshot;
-mod team_topics;
+pub(crate) mod snapshot;
+pub(crate) mod team_topics;
 mod tls_option;
+mod update;
 mod verify;
 
 use std::time::Duration;
@@ -21,11 +23,11 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 pub(crate) use self::file::read as read_connector;
-pub(crate) use self::show::retained_logs;
+pub(crate) use self::show::{must_hide, retained_logs};
 use ottla_cli_frame::times::parse_duration;
 use ottla_cli_frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, OptionSpec, Run, Service, Stop, Syntax, TIMEOUT,
-    Tool,
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, JSON, OptionSpec, Run, Service, Stop, Syntax,
+    TIMEOUT, Tool, write_json,
 };
 
 pub(crate) const TOOL: Tool = Tool {
@@ -33,7 +35,7 @@ pub(crate) const TOOL: Tool = Tool {
     script: None,
     summary: "Create and control connectors.",
     description: "USAGE: ottla connector create NAME CONNECTOR|CLASS|FILE [KEY=VALUE…] | validate (as create) | list | \
-                  status|restart|pause|resume|stop|delete|offsets|reset-offsets|clear-warnings|dismiss NAME | \
+                  update NAME KEY=VALUE… | show|status|restart|pause|resume|stop|delete|offsets|reset-offsets|clear-warnings|dismiss NAME | \
                   retry NAME [KEY=VALUE…] | snapshot NAME TABLE… | verify SINK [TABLE…] | transfer NAME TEAM",
     syntax: Syntax::Options(&[
         WORKER,
@@ -44,6 +46,7 @@ pub(crate) const TOOL: Tool = Tool {
         TRACE,
         DROP,
         verify::MEND,
+        JSON,
         TIMEOUT,
     ]),
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
@@ -67,20 +70,20 @@ const DROP: OptionSpec = OptionSpec::flag(
 );
 
 /// A worker's REST API, and how long to wait for a worker that is starting.
-struct Worker {
+pub(crate) struct Worker {
     rest: Rest,
     wait: Duration,
 }
 
 impl Worker {
-    fn of(arguments: &Arguments) -> Result<Self, Stop> {
+    pub(crate) fn of(arguments: &Arguments) -> Result<Self, Stop> {
         let rest = Rest::of(arguments.service(Service::CONNECT, &WORKER)?);
         let wait = arguments.value(&TIMEOUT)?.and_then(parse_duration);
         let wrong = || Stop::Usage("--timeout is no length of time: 30s would be right.".to_owned());
         Ok(Self { rest, wait: wait.ok_or_else(wrong)? })
     }
 
-    async fn ask(&self, method: &str, target: &str, body: Option<&Value>) -> Result<Value, Stop> {
+    pub(crate) async fn ask(&self, method: &str, target: &str, body: Option<&Value>) -> Result<Value, Stop> {
         self.rest.request(method, target, body, self.wait).await.map_err(|error| failed(&self.rest, &error))
     }
 }
@@ -90,15 +93,24 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     let words: Vec<&str> = arguments.words().iter().map(String::as_str).collect();
     match words[..] {
         ["create", ref words @ ..] if !words.is_empty() => {
-            create::create(&worker, arguments, console, words, arguments.has(&WITH_SCHEMAS)).await
+            create::create(&worker, arguments.into(), console, words, arguments.has(&WITH_SCHEMAS)).await
         }
         ["validate", ref words @ ..] if !words.is_empty() => {
             create::validate(&worker, arguments, console, words).await
         }
+        ["list"] if arguments.has(&JSON) => show::list_json(&worker, console).await,
         ["list"] => show::list(&worker, console).await,
+        ["show", name] => show::settings(&worker, console, name, arguments.has(&JSON)).await,
+        ["update", name, ref settings @ ..] if !settings.is_empty() => {
+            update::update(&worker, console, name, settings).await
+        }
+        ["status", name] if arguments.has(&JSON) => {
+            let status = worker.ask("GET", &format!("/connectors/{}/status", escape(name)), None).await?;
+            Ok(write_json(console, &status)?)
+        }
         ["status", name] => show::status(&worker, console, name, arguments).await,
         ["snapshot", name, ref tables @ ..] if !tables.is_empty() => {
-            snapshot::snapshot(&worker, arguments, console, name, tables).await
+            snapshot::snapshot(&worker, arguments.into(), console, name, tables).await
         }
         ["verify", name, ref tables @ ..] => verify::verify(&worker, arguments, console, name, tables).await,
         ["retry", name, ref settings @ ..] => retry::retry(&worker, console, name, settings).await,
@@ -135,7 +147,11 @@ async fn transfer(worker: &Worker, console: &mut Console<'_>, name: &str, team: 
 }
 
 /// Deletes the connector last: until then the command can be repeated, since the worker has the connector's settings.
-async fn delete_and_drop(worker: &Worker, console: &mut Console<'_>, name: &str) -> Result<(), Stop> {
+pub(crate) async fn delete_and_drop(
+    worker: &Worker,
+    console: &mut Console<'_>,
+    name: &str,
+) -> Result<(), Stop> {
     let target = format!("/connectors/{}", escape(name));
     if worker.ask("GET", "/", None).await?["commit"] != "ottla" {
         return Err(Stop::Message(

@@ -1,11 +1,12 @@
-//! `connector list`, `status` and `offsets`.
+//! `connector list`, `show`, `status` and `offsets`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ottla_cli_frame::{Arguments, Console, Stop, write_table};
+use ottla_cli_frame::{Arguments, Console, Stop, write_json, write_table};
 use ottla_client::admin::DescribeClusterOptions;
 use ottla_connect::cause::{connector_remedy, root_cause};
+use ottla_connect::connector_config::ConnectorConfig;
 use ottla_connect::letters::{TOPIC, TopicOffsets, retry_summary, unhandled};
 use ottla_connect::rest::{Rest, escape};
 use serde_json::Value;
@@ -33,6 +34,49 @@ pub(super) async fn list(worker: &Worker, console: &mut Console<'_>) -> Result<(
     }
     write_table(console.out(), &["NAME", "TYPE", "STATE", "TASKS", "RUNS IN"], &rows)?;
     Ok(())
+}
+
+/// The status of each connector, as the worker reports it.
+pub(super) async fn list_json(worker: &Worker, console: &mut Console<'_>) -> Result<(), Stop> {
+    let all = worker.ask("GET", "/connectors?expand=status", None).await?;
+    let statuses = all.as_object().into_iter().flatten().map(|(_, found)| found["status"].clone());
+    Ok(write_json(console, &statuses.collect())?)
+}
+
+/// Prints the connector's settings without its secrets.
+pub(super) async fn settings(
+    worker: &Worker,
+    console: &mut Console<'_>,
+    name: &str,
+    as_json: bool,
+) -> Result<(), Stop> {
+    let stored = worker.ask("GET", &format!("/connectors/{}/config", escape(name)), None).await?;
+    let mut config = ConnectorConfig::default().with_name(name);
+    config.settings = stored.as_object().cloned().unwrap_or_default();
+    let passwords = super::create::passwords(worker, &config).await?;
+
+    config.settings.sort_keys();
+    for (_, value) in config
+        .settings
+        .iter_mut()
+        .filter(|(key, value)| must_hide(key, text(value), passwords.contains(*key)))
+    {
+        *value = "(hidden)".into();
+    }
+    if as_json {
+        return Ok(write_json(console, &config.settings.into())?);
+    }
+    Ok(config
+        .settings
+        .iter()
+        .try_for_each(|(key, value)| writeln!(console.out(), "{key}={}", text(value)))?)
+}
+
+/// Whether a setting has a secret. A value that only refers to a provider, such as `${env:NAME}`, has none.
+pub(crate) fn must_hide(key: &str, value: &str, is_password: bool) -> bool {
+    let inner = value.strip_prefix("${").and_then(|rest| rest.strip_suffix('}'));
+    let is_reference = inner.is_some_and(|inner| inner.contains(':') && !inner.contains('}'));
+    !value.is_empty() && !is_reference && (is_password || ottla_console::is_secret(key, &value.into()))
 }
 
 /// Prints a line for the connector and each of its tasks. After a failed one comes the cause, and below it advice.

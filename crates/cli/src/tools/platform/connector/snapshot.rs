@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use ottla_cli_frame::random::random_uuid;
-use ottla_cli_frame::{Arguments, Console, Stop};
+use ottla_cli_frame::{Console, Stop};
 use ottla_client::admin::{CreateTopicsOptions, DescribeClusterOptions, NewTopic};
-use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
+use ottla_client::producer::ProducerRecord;
 use ottla_connect::rest::escape;
 use ottla_debezium::anew::AnewSettings;
 use ottla_debezium::{signal_problems, signal_topic};
@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::Worker;
+use super::clients::Clients;
 
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -23,9 +24,9 @@ const PATIENCE: Duration = Duration::from_secs(15);
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Writes the signal to the connector's topic, as any client of Kafka could.
-pub(super) async fn snapshot(
+pub(crate) async fn snapshot(
     worker: &Worker,
-    arguments: &Arguments,
+    clients: Clients<'_>,
     console: &mut Console<'_>,
     name: &str,
     tables: &[&str],
@@ -34,7 +35,7 @@ pub(super) async fn snapshot(
     let status = worker.ask("GET", &format!("/connectors/{}/status", escape(name)), None).await?;
     let is_built_in = status["runtime"] == "ottla";
     let (topic, prefix) = address(name, &connector["config"], is_built_in).map_err(Stop::Message)?;
-    let admin = arguments.admin().await?;
+    let admin = clients.admin().await?;
     let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await;
     let cluster = cluster.map_err(|error| Stop::Failed(error.into()))?;
     let root = worker.ask("GET", "/", None).await?;
@@ -55,8 +56,7 @@ pub(super) async fn snapshot(
     {
         return Err(Stop::Failed(error.into()));
     }
-    let config = ProducerConfig::from_properties(arguments.client_properties()?);
-    let producer = Producer::new(config.map_err(|error| Stop::Failed(error.into()))?);
+    let producer = clients.producer()?;
     let signal = signal(tables);
     let record = ProducerRecord {
         topic: &topic,

@@ -1,20 +1,20 @@
 //! Names for the topics that a connector gets by default, if its owner is a team or a member of one.
 
-use ottla_cli_frame::{Arguments, TEAM};
 use ottla_security::{AclOperation, Principal, ResourceType, ReviewRequest};
 use ottla_service::review;
 use serde_json::Value;
 
+use super::clients::Clients;
 use crate::tools::platform::access::items;
 
 /// The usual name, with the team's prefix if the owner may not write to it without. In doubt, the worker names what is missing.
-pub(super) async fn within_prefix(arguments: &Arguments, usual: String) -> String {
-    format!("{}{usual}", needed_prefix(arguments, &usual).await.unwrap_or_default())
+pub(crate) async fn within_prefix(clients: Clients<'_>, usual: String) -> String {
+    format!("{}{usual}", needed_prefix(clients, &usual).await.unwrap_or_default())
 }
 
-async fn needed_prefix(arguments: &Arguments, topic: &str) -> Option<String> {
-    let team = arguments.value(&TEAM).ok()?;
-    let admin = arguments.admin().await.ok()?;
+async fn needed_prefix(clients: Clients<'_>, topic: &str) -> Option<String> {
+    let team = clients.team().ok()?;
+    let admin = clients.admin().await.ok()?;
 
     let check = ReviewRequest::Check(
         team.map(Principal::group),

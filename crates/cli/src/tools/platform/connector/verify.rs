@@ -57,7 +57,7 @@ pub(super) async fn verify(
             orders.entry(source).or_default().push(pattern);
         }
         for (source, patterns) in orders {
-            snapshot::snapshot(worker, arguments, console, source, &patterns).await?;
+            snapshot::snapshot(worker, arguments.into(), console, source, &patterns).await?;
         }
     } else if let count @ 1.. = with("differs").count() {
         return Err(Stop::Message(format!(

@@ -94,7 +94,7 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
     }
 }
 
-async fn session(arguments: &Arguments) -> Result<Session, Stop> {
+pub(crate) async fn session(arguments: &Arguments) -> Result<Session, Stop> {
     let memory = without_unit("memory.bytes", arguments.value(&MEMORY)?.unwrap_or_default())
         .ok()
         .and_then(|bytes| bytes.parse().ok());

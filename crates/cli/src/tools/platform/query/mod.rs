@@ -2,7 +2,7 @@
 
 mod ask;
 
-pub(crate) use self::ask::table_cell;
+pub(crate) use self::ask::{session, table_cell};
 use ottla_cli_frame::{BOOTSTRAP_SERVER, COMMAND_CONFIG, Operand, OptionSpec, Run, Syntax, TIMEOUT, Tool};
 
 use crate::tools::daily::table_output::{FORMAT, OUTPUT};
@@ -48,7 +48,7 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 const FILE: OptionSpec = OptionSpec::value("file", "FILE", "Read the query from this file.").short('f');
-const TIME_ZONE: OptionSpec = OptionSpec::value(
+pub(crate) const TIME_ZONE: OptionSpec = OptionSpec::value(
     "time-zone",
     "ZONE",
     "The zone in which times are read and printed and days begin, such as Europe/Berlin.",

@@ -6,11 +6,11 @@ mod infer;
 use anyhow::{Context, anyhow};
 use ottla_cli_frame::schemas::explained;
 use ottla_cli_frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, OptionSpec, Run, Service, Stop, Syntax, Tool,
-    write_table,
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, JSON, OptionSpec, Run, Service, Stop, Syntax, Tool,
+    write_json, write_table,
 };
 use ottla_client::schema_registry::{RegistryError, SchemaRegistry};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 pub(crate) const TOOL: Tool = Tool {
     name: "schema",
@@ -24,6 +24,7 @@ pub(crate) const TOOL: Tool = Tool {
         NORMALIZE,
         DRY_RUN,
         infer::CLOSED,
+        JSON,
         BOOTSTRAP_SERVER,
         COMMAND_CONFIG,
     ]),
@@ -75,8 +76,8 @@ async fn run_command(
 ) -> Result<(), Stop> {
     let words: Vec<&str> = arguments.words().iter().map(String::as_str).collect();
     match words[..] {
-        ["list"] => list(registry, "", console).await,
-        ["list", prefix] => list(registry, prefix, console).await,
+        ["list"] => list(registry, "", arguments.has(&JSON), console).await,
+        ["list", prefix] => list(registry, prefix, arguments.has(&JSON), console).await,
         ["show", subject] => show(registry, subject, "latest", console).await,
         ["show", subject, version] => show(registry, subject, version, console).await,
         ["register", subject, file] => {
@@ -97,20 +98,28 @@ fn failed(error: RegistryError) -> Stop {
     Stop::Failed(error.into())
 }
 
-async fn list(registry: &SchemaRegistry, prefix: &str, console: &mut Console<'_>) -> Result<(), Stop> {
+async fn list(
+    registry: &SchemaRegistry,
+    prefix: &str,
+    as_json: bool,
+    console: &mut Console<'_>,
+) -> Result<(), Stop> {
     let schemas = registry.request("GET", "/schemas?latestOnly=true", None).await.map_err(failed)?;
     let text = |schema: &Value, key: &str| match &schema[key] {
         Value::String(text) => text.clone(),
         Value::Null => "AVRO".to_owned(),
         other => other.to_string(),
     };
-    let mut rows = Vec::new();
-    for schema in schemas.as_array().into_iter().flatten() {
-        let row = ["subject", "version", "id", "schemaType"].map(|key| text(schema, key));
-        if row[0].starts_with(prefix) {
-            rows.push(row.to_vec());
-        }
+    let schemas =
+        schemas.as_array().into_iter().flatten().filter(|schema| text(schema, "subject").starts_with(prefix));
+    if as_json {
+        let item = |schema: &Value| json!({"subject": schema["subject"], "version": schema["version"], "id": schema["id"], "type": text(schema, "schemaType")});
+        return Ok(write_json(console, &schemas.map(item).collect())?);
     }
+
+    let rows: Vec<_> = schemas
+        .map(|schema| ["subject", "version", "id", "schemaType"].map(|key| text(schema, key)).to_vec())
+        .collect();
     write_table(console.out(), &["SUBJECT", "VERSION", "ID", "TYPE"], &rows)?;
     Ok(())
 }

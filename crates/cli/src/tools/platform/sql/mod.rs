@@ -97,7 +97,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     }
 }
 
-fn failed(server: &ServiceClient, error: ShellError) -> Stop {
+pub(super) fn failed(server: &ServiceClient, error: ShellError) -> Stop {
     Stop::Message(match error {
         ShellError::Output(error) => return Stop::Output(error),
         ShellError::Unreachable { ref source, .. } => Service::SQL.mismatch(server, source).unwrap_or_else(|| {

@@ -20,7 +20,7 @@ use super::worker::Worker;
 const LISTENER_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// How long the old secret is accepted after a change.
-pub(super) const OLD_SECRET_MS: i64 = 24 * 3600 * 1000;
+pub(crate) const OLD_SECRET_MS: i64 = 24 * 3600 * 1000;
 
 /// Room for the headers of an event beside its body.
 const HEADER_BYTES: usize = 64 << 10;
@@ -49,34 +49,51 @@ pub(super) async fn create(arguments: &Arguments, name: &str, console: &mut Cons
     if settings.preset.is_some_and(|preset| preset.handshake == Handshake::Subscription) {
         settings.verify_token.get_or_insert_with(random_text);
     }
-    topic.ensure_itself().await?;
-    let length = settings.max_bytes + HEADER_BYTES;
-    if topic.ensure(&settings.topic, &[(MESSAGE_BYTES_KEY, &length.to_string())]).await? {
+
+    let stored =
+        store(&topic, &settings, before.webhooks.get(name).and_then(|before| before.as_ref().ok())).await?;
+    if stored.has_new_topic {
         writeln!(console.out(), "The topic {} is created.", settings.topic)?;
-    } else if let Some(limit) =
-        message_bytes_max(&topic, &settings.topic).await.filter(|limit| *limit < settings.max_bytes)
-    {
-        writeln!(
-            console.out(),
-            "Note: {0} refuses events above {limit} bytes. To raise that: ottla configs --alter --topic {0} --add-config {MESSAGE_BYTES_KEY}={length}",
-            settings.topic
-        )?;
     }
-    if let Some(Ok(before)) = before.webhooks.get(name)
-        && before.topic != settings.topic
-    {
-        forbid(&topic, before).await?;
-    }
-    let before_owner =
-        before.webhooks.get(name).and_then(|before| Some(before.as_ref().ok()?.owner.is_some()));
-    if !before_owner.unwrap_or_else(|| topic.makes_owner()) {
-        allow(&topic, &settings).await?;
-    }
-    topic.write(&[(TopicKey::Settings(name.to_owned()), Some(&settings))]).await?;
+    stored.size_limit.iter().try_for_each(|note| writeln!(console.out(), "Note: {note}"))?;
     writeln!(console.out(), "The webhook {name} writes to {}.", settings.topic)?;
     console.flush()?;
     let state = with_listener(&topic).await?;
     write_next_steps(&settings, &state, console)
+}
+
+/// What the user should know of a webhook that has been stored.
+pub(crate) struct Stored {
+    has_new_topic: bool,
+    /// Says that its topic refuses events which the webhook accepts.
+    pub(crate) size_limit: Option<String>,
+}
+
+/// Stores a webhook, with its topic and its ACL. `before` are its former settings.
+pub(crate) async fn store(
+    topic: &SettingsTopic,
+    settings: &Settings,
+    before: Option<&Settings>,
+) -> Result<Stored, Stop> {
+    topic.ensure_itself().await?;
+    let length = settings.max_bytes + HEADER_BYTES;
+    let has_new_topic = topic.ensure(&settings.topic, &[(MESSAGE_BYTES_KEY, &length.to_string())]).await?;
+    let limit = message_bytes_max(topic, &settings.topic).await.filter(|limit| *limit < settings.max_bytes);
+    let size_limit = limit.map(|limit| {
+        format!(
+            "{0} refuses events above {limit} bytes. To raise that: ottla configs --alter --topic {0} --add-config {MESSAGE_BYTES_KEY}={length}",
+            settings.topic
+        )
+    });
+
+    if let Some(before) = before.filter(|before| before.topic != settings.topic) {
+        forbid(topic, before).await?;
+    }
+    if !before.map_or_else(|| topic.makes_owner(), |before| before.owner.is_some()) {
+        allow(topic, settings).await?;
+    }
+    topic.write(&[(TopicKey::Settings(settings.name.clone()), Some(settings))]).await?;
+    Ok(Stored { has_new_topic, size_limit })
 }
 
 /// The longest record that a topic takes; none if the user may not read its configuration.
@@ -149,13 +166,13 @@ pub(super) async fn change_secret(
 }
 
 /// The new secret, and the one before for another day.
-fn changed(secrets: Vec<Secret>, place: Place, now_ms: i64) -> Vec<Secret> {
+pub(crate) fn changed(secrets: Vec<Secret>, place: Place, now_ms: i64) -> Vec<Secret> {
     let old = secrets.into_iter().find(|secret| secret.until_ms.is_none() && secret.place != place);
     let old = old.map(|secret| Secret { until_ms: Some(now_ms + OLD_SECRET_MS), ..secret });
     [Secret::new(place)].into_iter().chain(old).collect()
 }
 
-pub(super) async fn delete(arguments: &Arguments, name: &str, console: &mut Console<'_>) -> Result<(), Stop> {
+pub(crate) async fn delete(arguments: &Arguments, name: &str, console: &mut Console<'_>) -> Result<(), Stop> {
     let topic = SettingsTopic::open(arguments).await?;
     let state = topic.read().await?;
     let settings = match state.webhooks.get(name) {

@@ -1,17 +1,18 @@
 //! `webhook`: creates, shows and tests webhooks. Other services write their events to topics by them, and get the records of topics.
 
-mod create;
-mod options;
+pub(crate) mod create;
+pub(crate) mod options;
 mod outgoing;
-mod secret;
-mod send;
-mod settings_topic;
+pub(crate) mod secret;
+pub(crate) mod send;
+pub(crate) mod settings_topic;
 mod show;
 mod test;
 pub(super) mod worker;
 
 use ottla_cli_frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, Operand, Run, Stop, Syntax, TIMEOUT, Tool,
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Console, JSON, Operand, Run, Stop, Syntax, TIMEOUT, Tool,
+    write_json,
 };
 use ottla_gateway::webhook::{TOPIC, check_name};
 
@@ -59,6 +60,7 @@ pub(crate) const TOOL: Tool = Tool {
             send::NO_KEY,
             send::FORMAT,
             send::REGISTRY,
+            JSON,
             worker::WORKER,
             ottla_cli_frame::TEAM,
             BOOTSTRAP_SERVER,
@@ -120,6 +122,14 @@ async fn list(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), St
         return Err(Stop::Status(1));
     }
     let state = state.unwrap_or_default();
+    if arguments.has(&JSON) {
+        let mut all = show::list_json(&state);
+        if let Some(worker) = &worker {
+            all.extend(outgoing::list_json(&topics, worker, &sending).await?);
+        }
+        return Ok(write_json(console, &all.into())?);
+    }
+
     if state.webhooks.is_empty() && sending.is_empty() {
         let hint = "There are no webhooks. ottla webhook create stripe --topic payments makes one.";
         return Ok(writeln!(console.err()?, "{hint}")?);

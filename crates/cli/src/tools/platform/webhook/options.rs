@@ -96,7 +96,7 @@ pub(super) const UNSIGNED: OptionSpec =
 const PROOFS: [&OptionSpec; 4] = [&SIGNATURE, &BEARER, &BASIC, &UNSIGNED];
 
 /// The settings that the command line describes, without the secret.
-pub(super) fn settings(arguments: &Arguments, name: &str) -> Result<Settings, Stop> {
+pub(crate) fn settings(arguments: &Arguments, name: &str) -> Result<Settings, Stop> {
     let topic = arguments.value(&TOPIC)?;
     let topic = topic.ok_or_else(|| Stop::Usage("--topic is missing: where do the events go?".to_owned()))?;
     let proofs = PROOFS.into_iter().filter(|option| arguments.has(option)).count();

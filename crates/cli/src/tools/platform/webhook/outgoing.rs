@@ -38,6 +38,21 @@ pub(super) async fn list(
     Ok(write_columns(console.out(), columns, &rows)?)
 }
 
+pub(super) async fn list_json(
+    topics: &SettingsTopic,
+    worker: &Worker,
+    webhooks: &[Outgoing],
+) -> Result<Vec<serde_json::Value>, Stop> {
+    let mut items = Vec::new();
+    for webhook in webhooks {
+        items.push(serde_json::json!({
+            "name": webhook.name, "direction": "outgoing", "topic": webhook.topic(), "url": webhook.url(),
+            "lag": waiting(topics, worker, webhook).await?, "state": webhook.state, "problem": webhook.problem,
+        }));
+    }
+    Ok(items)
+}
+
 /// How many records are still to be sent. None if the topic is gone.
 async fn waiting(topics: &SettingsTopic, worker: &Worker, webhook: &Outgoing) -> Result<Option<i64>, Stop> {
     let Some(ends) = topics.ends(webhook.topic()).await? else { return Ok(None) };

@@ -71,7 +71,7 @@ fn ask(settings: &Settings, console: &mut Console<'_>) -> Result<String, Stop> {
 }
 
 /// 128 random bits as text.
-pub(super) fn random_text() -> String {
+pub(crate) fn random_text() -> String {
     random_bytes().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 

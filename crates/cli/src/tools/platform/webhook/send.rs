@@ -61,11 +61,7 @@ pub(super) async fn send(arguments: &Arguments, name: &str, console: &mut Consol
             "There is a webhook {name} already. --replace changes its settings, ottla webhook secret {name} its secret."
         )));
     }
-    let Some(ends) = topics.ends(&topic).await? else {
-        return Err(Stop::Message(format!(
-            "There is no topic {topic}. ottla topics --create --topic {topic} creates it."
-        )));
-    };
+    existing_ends(&topics, &topic).await?;
     let secret = match &before {
         Some(before) if !arguments.has(&SECRET_ENV) => {
             for key in [SECRET, OLD_SECRET, OLD_SECRET_UNTIL] {
@@ -79,16 +75,7 @@ pub(super) async fn send(arguments: &Arguments, name: &str, console: &mut Consol
         worker.change(name, settings).await?;
         writeln!(console.out(), "{name} sends the records of {topic} to {url}.")?;
     } else {
-        let offsets = first_offsets(&topics, ends, arguments.has(&FROM_BEGINNING)).await?;
-        match commit(&topics, name, &offsets).await {
-            Err(error) if error.code() == ErrorCode::GroupAuthorizationFailed => {
-                worker.create_at(name, settings, &offsets).await?;
-            }
-            committed => {
-                committed?;
-                worker.ask("POST", "/connectors", Some(&json!({ "name": name, "config": settings }))).await?;
-            }
-        }
+        create(&topics, &worker, name, settings, arguments.has(&FROM_BEGINNING)).await?;
         let which = if arguments.has(&FROM_BEGINNING) { "all" } else { "new" };
         writeln!(console.out(), "{name} sends {which} records of {topic} to {url}.")?;
     }
@@ -97,6 +84,38 @@ pub(super) async fn send(arguments: &Arguments, name: &str, console: &mut Consol
     }
     writeln!(console.out(), "See whether they arrive: ottla webhook show {name}")?;
     Ok(())
+}
+
+/// Creates the connector of a webhook, with the offsets at which it begins.
+pub(crate) async fn create(
+    topics: &SettingsTopic,
+    worker: &Worker,
+    name: &str,
+    settings: Map<String, Value>,
+    is_from_beginning: bool,
+) -> Result<(), Stop> {
+    let ends = existing_ends(topics, &text(&settings, "topics")).await?;
+    let offsets = first_offsets(topics, ends, is_from_beginning).await?;
+
+    match commit(topics, name, &offsets).await {
+        Err(error) if error.code() == ErrorCode::GroupAuthorizationFailed => {
+            worker.create_at(name, settings, &offsets).await
+        }
+        committed => {
+            committed?;
+            worker
+                .ask("POST", "/connectors", Some(&json!({ "name": name, "config": settings })))
+                .await
+                .map(drop)
+        }
+    }
+}
+
+async fn existing_ends(topics: &SettingsTopic, topic: &str) -> Result<BTreeMap<TopicPartition, i64>, Stop> {
+    let missing = || {
+        Stop::Message(format!("There is no topic {topic}. ottla topics --create --topic {topic} creates it."))
+    };
+    topics.ends(topic).await?.ok_or_else(missing)
 }
 
 fn text(settings: &Map<String, Value>, key: &str) -> String {
@@ -109,7 +128,7 @@ fn write_secret(secret: &str, console: &mut Console<'_>) -> Result<(), Stop> {
 }
 
 /// The settings of the connector that the command line describes, without the secret.
-fn settings(arguments: &Arguments) -> Result<Map<String, Value>, Stop> {
+pub(crate) fn settings(arguments: &Arguments) -> Result<Map<String, Value>, Stop> {
     let usage = |problem: &str| Stop::Usage(problem.to_owned());
     let topic = arguments.value(&TOPIC)?;
     let topic = topic.ok_or_else(|| usage("--topic is missing: whose records are sent?"))?;

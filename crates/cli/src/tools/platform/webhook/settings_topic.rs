@@ -1,39 +1,29 @@
 //! Reads and writes the topic with the settings, by the clients that the command line describes.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
-use anyhow::anyhow;
 use ottla_cli_frame::{Arguments, ClientProperties, Stop, most_similar};
-use ottla_client::admin::{
-    CreateTopicsOptions, DescribeTopicsOptions, IsolationLevel, NewTopic, OffsetSpec, TopicSelector,
-};
-use ottla_client::consumer::{Consumer, ConsumerConfig, ConsumerError};
-use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
+use ottla_client::admin::{CreateTopicsOptions, DescribeTopicsOptions, NewTopic, TopicSelector};
+use ottla_client::consumer::{Consumer, ConsumerError};
 use ottla_client::{Admin, ClientError, TopicPartition};
 use ottla_gateway::webhook::{MANAGEMENT_PATH, Settings, TOPIC, TopicKey, TopicState};
 use ottla_wire::ErrorCode;
 
 use super::worker::Worker;
-
-/// How long reading to the end of the topic may take.
-const READ_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Small segments, since the newest one is never compacted.
-const SEGMENT_BYTES: &str = "16777216";
+use crate::tools::platform::compacted_topic::{self, Writer};
 
 /// The bit of READ in the authorized operations of a topic.
 const READ: i32 = 1 << 3;
 
-pub(super) struct SettingsTopic {
-    pub(super) admin: Admin,
+pub(crate) struct SettingsTopic {
+    pub(crate) admin: Admin,
     properties: ClientProperties,
     /// The node that reads and writes the topic for the user, if one does. Also whether the user is an administrator.
     manager: Option<(Worker, bool)>,
 }
 
 impl SettingsTopic {
-    pub(super) async fn open(arguments: &Arguments) -> Result<Self, Stop> {
+    pub(crate) async fn open(arguments: &Arguments) -> Result<Self, Stop> {
         let admin = arguments.admin().await?;
         let manager = Box::pin(Worker::of_receiving(arguments, &admin)).await?;
         Ok(Self { admin, properties: arguments.client_properties()?, manager })
@@ -64,28 +54,12 @@ impl SettingsTopic {
 
     /// Creates the topic with the settings unless it exists.
     pub(super) async fn ensure_itself(&self) -> Result<(), Stop> {
-        let configs = [("cleanup.policy", "compact"), ("segment.bytes", SEGMENT_BYTES)];
-        self.ensure(TOPIC, &configs).await.map(drop)
+        self.ensure(TOPIC, &compacted_topic::SETTINGS).await.map(drop)
     }
 
     /// The offset after the last record of each partition of a topic; none if the topic does not exist.
     pub(super) async fn ends(&self, name: &str) -> Result<Option<BTreeMap<TopicPartition, i64>>, Stop> {
-        // The lookup of offsets would wait a minute for a missing topic.
-        let topics = [TopicSelector::Name(name.into())];
-        let described = self.admin.describe_topics(&topics, DescribeTopicsOptions::default()).await?;
-        let described = match described.into_values().next() {
-            Some(Ok(described)) => described,
-            Some(Err(error)) if error.code() != ErrorCode::UnknownTopicOrPartition => {
-                return Err(error.into());
-            }
-            _ => return Ok(None),
-        };
-        let partitions =
-            described.partitions.iter().map(|partition| TopicPartition::new(name, partition.index));
-        let wanted = partitions.map(|partition| (partition, OffsetSpec::Latest)).collect();
-        let ends = self.admin.list_offsets(wanted, IsolationLevel::default()).await;
-        let ends = ends.into_iter().map(|(partition, end)| Ok((partition, end?.offset.0)));
-        ends.collect::<Result<_, ClientError>>().map(Some).map_err(Stop::from)
+        compacted_topic::end_offsets(&self.admin, name).await
     }
 
     /// Whether the user may read a topic, or could if it existed.
@@ -101,7 +75,7 @@ impl SettingsTopic {
     }
 
     /// What the topic says, unless the user may not read it. Webhooks that send need no right on it.
-    pub(super) async fn read_if_allowed(&self) -> Result<Option<TopicState>, Stop> {
+    pub(crate) async fn read_if_allowed(&self) -> Result<Option<TopicState>, Stop> {
         if self.manager.is_some() || self.may_read(TOPIC).await? {
             self.read().await.map(Some)
         } else {
@@ -110,7 +84,7 @@ impl SettingsTopic {
     }
 
     /// What the topic says; nothing if it does not exist.
-    pub(super) async fn read(&self) -> Result<TopicState, Stop> {
+    pub(crate) async fn read(&self) -> Result<TopicState, Stop> {
         let mut state = TopicState::default();
         if let Some((worker, _)) = &self.manager {
             for record in
@@ -123,32 +97,17 @@ impl SettingsTopic {
             }
             return Ok(state);
         }
-        let partition = TopicPartition::new(TOPIC, 0);
-        let Some(ends) = self.ends(TOPIC).await? else { return Ok(state) };
-        let end = ends.into_values().next().unwrap_or_default();
-        let mut consumer = self.consumer()?;
-        consumer.assign([partition.clone()]).await.map_err(failed)?;
-        let deadline = Instant::now() + READ_TIMEOUT;
-        while consumer.position(&partition).await.map_err(failed)?.0 < end {
-            for record in consumer.poll(Duration::from_secs(1)).await.map_err(failed)?.iter() {
-                state.replay(record.key().unwrap_or_default(), record.value());
-            }
-            if Instant::now() > deadline {
-                return Err(
-                    anyhow!("{TOPIC} cannot be read to its end within {} s", READ_TIMEOUT.as_secs()).into()
-                );
-            }
-        }
+
+        Box::pin(compacted_topic::replay(&self.admin, &self.properties, TOPIC, &mut |key, value| {
+            state.replay(key, value)
+        }))
+        .await?;
         Ok(state)
     }
 
     /// A consumer without a group, which begins with the first record.
     pub(super) fn consumer(&self) -> Result<Consumer, Stop> {
-        let mut properties = self.properties.clone();
-        properties.insert("auto.offset.reset".to_owned(), "earliest".to_owned());
-        properties.remove("group.id");
-        let config = ConsumerConfig::new(&properties);
-        Ok(Consumer::new(config.map_err(|error| Stop::Failed(error.into()))?))
+        compacted_topic::consumer(&self.properties)
     }
 
     /// Writes settings; none deletes a record.
@@ -166,23 +125,11 @@ impl SettingsTopic {
             }
             return Ok(());
         }
-        let mut properties = self.properties.clone();
-        properties.insert("acks".to_owned(), "all".to_owned());
-        let config = ProducerConfig::from_properties(&properties);
-        let producer = Producer::new(config.map_err(|error| Stop::Failed(error.into()))?);
-        for (key, settings) in records {
-            let (key, value) = (key.to_string(), settings.map(|settings| settings.to_json().to_string()));
-            let record = ProducerRecord {
-                topic: TOPIC,
-                partition: Some(0),
-                key: Some(key.as_bytes()),
-                value: value.as_ref().map(String::as_bytes),
-                ..ProducerRecord::default()
-            };
-            let sent = producer.send(&record).await.map_err(|error| Stop::Failed(error.into()))?;
-            sent.done().await.map_err(|error| Stop::Failed(error.into()))?;
-        }
-        Ok(())
+
+        let record = |(key, settings): &(TopicKey, Option<&Settings>)| {
+            (key.to_string(), settings.map(|settings| settings.to_json().to_string()))
+        };
+        Writer::new(&self.properties, TOPIC)?.write(&records.iter().map(record).collect::<Vec<_>>()).await
     }
 }
 

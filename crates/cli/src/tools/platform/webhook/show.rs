@@ -3,6 +3,7 @@
 use jiff::{Timestamp, Zoned};
 use ottla_cli_frame::{Arguments, Column, Console, Stop, write_columns};
 use ottla_gateway::webhook::{Place, Proof, Settings, TopicState};
+use serde_json::{Value, json};
 
 use super::settings_topic::{SettingsTopic, existing};
 
@@ -33,6 +34,19 @@ pub(super) fn list(state: &TopicState, console: &mut Console<'_>) -> Result<(), 
         Column::Left("LAST-EVENT"),
     ];
     Ok(write_columns(console.out(), columns, &rows)?)
+}
+
+pub(super) fn list_json(state: &TopicState) -> Vec<Value> {
+    let item = |(name, settings): (&String, &Result<Settings, _>)| {
+        let journal = state.journal(name);
+        let settings = settings.as_ref().ok();
+        json!({
+            "name": name, "direction": "incoming", "topic": settings.map(|settings| &settings.topic), "sender": settings.map(sender),
+            "events": journal.stored_count, "refused": journal.refused.iter().map(|refused| refused.count).sum::<u64>(),
+            "lastEventMs": journal.stored.back().map(|event| event.at_ms),
+        })
+    };
+    state.webhooks.iter().map(item).collect()
 }
 
 pub(super) async fn show(arguments: &Arguments, name: &str, console: &mut Console<'_>) -> Result<(), Stop> {

@@ -28,7 +28,7 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 const MANAGEMENT_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// A worker of the cluster that the command line names.
-pub(in super::super) struct Worker {
+pub(crate) struct Worker {
     rest: Rest,
     wait: Duration,
 }

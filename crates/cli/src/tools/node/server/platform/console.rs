@@ -108,6 +108,7 @@ pub(super) fn open(
         masks,
         map_tiles,
         is_built_in: if config.keeps(Legacy::JavaConnectors) { WAS_BUILT_IN } else { IS_BUILT_IN },
+        create_pipeline: crate::tools::platform::connector::pipeline::for_console::create,
         allows_mcp_changes: keys.mcp_allow_changes,
         node: Some(Arc::new(node)),
         context: Some(context),

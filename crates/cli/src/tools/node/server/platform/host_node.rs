@@ -121,7 +121,7 @@ fn bracketed(host: &str) -> String {
 }
 
 /// The address by which this machine reaches a listener, also if that listens on all interfaces.
-pub(super) fn reachable(address: SocketAddr) -> SocketAddr {
+pub(in super::super) fn reachable(address: SocketAddr) -> SocketAddr {
     if address.ip().is_unspecified() { (Ipv4Addr::LOCALHOST, address.port()).into() } else { address }
 }
 

@@ -41,7 +41,7 @@ use ottla_wire::service_ports::{ServicePort, ServicePorts};
 use self::admission::Admission;
 use self::audit::AuditWriter;
 pub(super) use self::console::read_rules;
-use self::host_node::reachable;
+pub(super) use self::host_node::reachable;
 use self::stores::{HTTP, MQTT, POSTGRES, Stores};
 use crate::tools::node::balance;
 

@@ -35,26 +35,26 @@ const POSTGRES: [&str; 3] =
 
 const AVRO_SINK: [&str; 1] = ["consumer.override.max.poll.records=4000"];
 
-pub(super) struct Definition {
+pub(crate) struct Definition {
     /// The source and the sink.
-    pub(super) parts: [NewPart; 2],
+    pub(crate) parts: [NewPart; 2],
 }
 
-pub(super) struct NewPart {
-    pub(super) option: &'static str,
+pub(crate) struct NewPart {
+    pub(crate) option: &'static str,
     /// As for `ottla connector create`.
-    pub(super) words: Vec<String>,
-    pub(super) is_json: bool,
+    pub(crate) words: Vec<String>,
+    pub(crate) is_json: bool,
 }
 
 impl NewPart {
-    pub(super) fn words(&self) -> Vec<&str> {
+    pub(crate) fn words(&self) -> Vec<&str> {
         self.words.iter().map(String::as_str).collect()
     }
 }
 
 /// The settings for the source, and those for the sink.
-pub(super) fn split_settings<'a>(settings: &[&'a str]) -> Result<[Vec<&'a str>; 2], Stop> {
+pub(crate) fn split_settings<'a>(settings: &[&'a str]) -> Result<[Vec<&'a str>; 2], Stop> {
     let [mut source, mut sink] = [Vec::new(), Vec::new()];
     for setting in settings {
         match setting.split_once('.') {
@@ -71,7 +71,7 @@ pub(super) fn split_settings<'a>(settings: &[&'a str]) -> Result<[Vec<&'a str>; 
 }
 
 impl Definition {
-    pub(super) fn read(arguments: &Arguments, name: &str, settings: &[&str]) -> Result<Self, Stop> {
+    pub(crate) fn read(arguments: &Arguments, name: &str, settings: &[&str]) -> Result<Self, Stop> {
         let usage = |text: &str| Stop::Usage(text.to_owned());
         if name.is_empty() || !name.bytes().all(|sign| sign.is_ascii_alphanumeric() || b"_-".contains(&sign))
         {
@@ -126,7 +126,7 @@ impl Definition {
     }
 
     /// Whether the first snapshot replaces the tables that an earlier pipeline has left.
-    pub(super) fn starts_in_chunks(&self) -> bool {
+    pub(crate) fn starts_in_chunks(&self) -> bool {
         self.parts[0]
             .words
             .iter()

@@ -1,22 +1,24 @@
 //! `pipeline`: a source and a sink that keep a copy of a database, as one thing.
 
-mod definition;
+pub(crate) mod definition;
+pub(crate) mod for_console;
 mod lag;
-mod side_topics;
-mod tables;
-mod update;
+pub(crate) mod side_topics;
+pub(crate) mod tables;
+pub(crate) mod update;
 
 use std::collections::BTreeMap;
 
 use ottla_cli_frame::{
-    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, OptionSpec, Run, Stop, Syntax, TIMEOUT,
-    Tool, write_columns,
+    Arguments, BOOTSTRAP_SERVER, COMMAND_CONFIG, Column, Console, JSON, OptionSpec, Run, Stop, Syntax,
+    TIMEOUT, Tool, write_columns, write_json,
 };
 use ottla_connect::rest::escape;
 use ottla_connect_core::{MORE_TABLES, PIPELINE};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use self::definition::Definition;
+use super::clients::Clients;
 use super::{WORKER, Worker, create, delete_and_drop, show, snapshot, transfer, verify};
 
 pub(crate) const TOOL: Tool = Tool {
@@ -32,6 +34,7 @@ pub(crate) const TOOL: Tool = Tool {
         TABLES,
         FORMAT,
         verify::MEND,
+        JSON,
         WORKER,
         BOOTSTRAP_SERVER,
         ottla_cli_frame::TEAM,
@@ -41,24 +44,24 @@ pub(crate) const TOOL: Tool = Tool {
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
 };
 
-const FROM: OptionSpec = OptionSpec::value(
+pub(crate) const FROM: OptionSpec = OptionSpec::value(
     "from",
     "address",
     "The source, such as postgres://USER:PASSWORD@HOST/DATABASE; also mysql, mariadb and mongodb.",
 );
-const TO: OptionSpec = OptionSpec::value(
+pub(crate) const TO: OptionSpec = OptionSpec::value(
     "to",
     "address",
     "The target, such as clickhouse://USER:PASSWORD@HOST/DATABASE; also clickhouses, iceberg+http, iceberg+https, postgres, mysql, \
      mariadb, snowflake, bigquery, redshift, opensearch+http, opensearch+https, redis and rediss.",
 );
-const TABLES: OptionSpec = OptionSpec::value(
+pub(crate) const TABLES: OptionSpec = OptionSpec::value(
     "tables",
     "list",
     "The tables to copy, as names or regular expressions. By default all.",
 );
 
-const FORMAT: OptionSpec = OptionSpec::value(
+pub(crate) const FORMAT: OptionSpec = OptionSpec::value(
     "format",
     "name",
     "The format of the topics: json, the default, with a schema in each record; or avro, which loads about twice as fast.",
@@ -68,10 +71,21 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     let worker = Worker::of(arguments)?;
     let words: Vec<&str> = arguments.words().iter().map(String::as_str).collect();
     match words[..] {
-        ["create", name, ref settings @ ..] => create(&worker, arguments, console, name, settings).await,
-        ["check", name, ref settings @ ..] => check(&worker, arguments, console, name, settings).await,
+        ["create", name, ref settings @ ..] => {
+            create(&worker, arguments.into(), arguments, console, name, settings).await
+        }
+        ["check", name, ref settings @ ..] => {
+            check(&worker, arguments.into(), arguments, console, name, settings).await
+        }
         ["update", name, ref settings @ ..] => {
             update::update(&worker, arguments, console, &parts(&worker, name).await?, settings).await
+        }
+        ["list"] if arguments.has(&JSON) => {
+            let all = pipelines(&worker).await?;
+            Ok(write_json(console, &all.iter().map(|(name, parts)| to_json(name, parts)).collect())?)
+        }
+        ["status", name] if arguments.has(&JSON) => {
+            Ok(write_json(console, &to_json(name, &parts(&worker, name).await?))?)
         }
         ["list"] => {
             let row = |(name, parts): (String, Vec<Part>)| [name, summary(&parts)];
@@ -111,15 +125,16 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
 
 async fn definition(
     worker: &Worker,
+    clients: Clients<'_>,
     arguments: &Arguments,
     name: &str,
     settings: &[&str],
 ) -> Result<Definition, Stop> {
     let mut definition = Definition::read(arguments, name, settings)?;
-    side_topics::place(arguments, name, &mut definition).await?;
+    side_topics::place(clients, name, &mut definition).await?;
     if arguments.has(&TABLES) {
         let [source, _] = &mut definition.parts;
-        let config = create::settings_of(worker, arguments, &source.words(), source.is_json).await?;
+        let config = create::settings_of(worker, clients, &source.words(), source.is_json).await?;
         source.words.extend(
             tables::qualified(worker, &config).await?.map(|list| format!("{}={list}", tables::TABLE_LIST)),
         );
@@ -129,12 +144,13 @@ async fn definition(
 
 async fn create(
     worker: &Worker,
+    clients: Clients<'_>,
     arguments: &Arguments,
     console: &mut Console<'_>,
     name: &str,
     settings: &[&str],
 ) -> Result<(), Stop> {
-    let definition = definition(worker, arguments, name, settings).await?;
+    let definition = definition(worker, clients, arguments, name, settings).await?;
     let [_, sink] = &definition.parts;
     let sink_name = sink.words[0].clone();
 
@@ -148,15 +164,15 @@ async fn create(
         )));
     }
     for part in &definition.parts {
-        if let Some(cause) = create::unreachable(worker, arguments, &part.words(), part.is_json).await? {
+        if let Some(cause) = create::unreachable(worker, clients, &part.words(), part.is_json).await? {
             return Err(Stop::Message(format!("{name} was not created: {}: {cause}", part.option)));
         }
     }
-    let topics = arguments.admin().await?.list_topics().await.map_err(|error| Stop::Failed(error.into()))?;
+    let topics = clients.admin().await?.list_topics().await.map_err(|error| Stop::Failed(error.into()))?;
     let has_topics = topics.iter().any(|topic| topic.name.starts_with(&format!("{name}.")));
     // The sink comes first: unlike the source, it leaves nothing behind in a database if the other one is refused.
     for part in definition.parts.iter().rev() {
-        let created = create::create(worker, arguments, console, &part.words(), part.is_json).await;
+        let created = create::create(worker, clients, console, &part.words(), part.is_json).await;
         if created.is_err()
             && worker.ask("GET", &format!("/connectors/{}", escape(name)), None).await.is_err()
         {
@@ -166,7 +182,7 @@ async fn create(
     }
     // No event of the first snapshot removes the rows that were deleted since an earlier pipeline of this name.
     if has_topics && !definition.starts_in_chunks() {
-        snapshot::snapshot(worker, arguments, console, name, &[".*"]).await?;
+        snapshot::snapshot(worker, clients, console, name, &[".*"]).await?;
     }
     Ok(writeln!(console.out(), "Its tables show with: ottla pipeline status {name}")?)
 }
@@ -174,14 +190,15 @@ async fn create(
 /// Checks both databases as `create` does, and changes nothing.
 async fn check(
     worker: &Worker,
+    clients: Clients<'_>,
     arguments: &Arguments,
     console: &mut Console<'_>,
     name: &str,
     settings: &[&str],
 ) -> Result<(), Stop> {
     let mut is_ready = true;
-    for part in &definition(worker, arguments, name, settings).await?.parts {
-        let config = create::settings_of(worker, arguments, &part.words(), part.is_json).await?;
+    for part in &definition(worker, clients, arguments, name, settings).await?.parts {
+        let config = create::settings_of(worker, clients, &part.words(), part.is_json).await?;
         let problems = create::problems(worker, &config).await?;
         is_ready &= problems.is_empty();
         writeln!(
@@ -238,6 +255,13 @@ async fn pipelines(worker: &Worker) -> Result<BTreeMap<String, Vec<Part>>, Stop>
 async fn parts(worker: &Worker, name: &str) -> Result<Vec<Part>, Stop> {
     let unknown = || Stop::Message(format!("there is no pipeline {name}; ottla pipeline list shows all"));
     pipelines(worker).await?.remove(name).ok_or_else(unknown)
+}
+
+fn to_json(name: &str, parts: &[Part]) -> Value {
+    let state =
+        parts.iter().filter_map(|part| part.state()["state"].as_str()).find(|state| *state != "RUNNING");
+    let connectors: Value = parts.iter().map(|part| part.status.clone()).collect();
+    json!({"name": name, "state": state.unwrap_or("RUNNING"), "connectors": connectors})
 }
 
 fn summary(parts: &[Part]) -> String {

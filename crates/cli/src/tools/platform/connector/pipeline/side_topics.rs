@@ -1,6 +1,6 @@
 //! The topics for a pipeline's signals and dead letters. Their usual names lie outside a team's prefix such as `NAME.`.
 
-use ottla_cli_frame::{Arguments, Stop, TEAM};
+use ottla_cli_frame::Stop;
 use ottla_client::admin::{CreateTopicsOptions, NewTopic};
 use ottla_security::{
     AccessFilter, AclOperation, PatternFilter, Permission, Principal, ResourceType, ReviewRequest,
@@ -8,6 +8,7 @@ use ottla_security::{
 use ottla_service::review;
 use ottla_wire::ErrorCode;
 
+use super::super::clients::Clients;
 use super::super::create::{DEAD_LETTERS, dead_letter_settings};
 use super::definition::{Definition, NewPart};
 
@@ -15,13 +16,9 @@ const SIGNALS: &str = "signal.kafka.topic";
 const SCHEMA_CHANGES: &str = "include.schema.changes";
 
 /// Gives them that prefix if the pipeline's owner may create topics only there.
-pub(super) async fn place(
-    arguments: &Arguments,
-    name: &str,
-    definition: &mut Definition,
-) -> Result<(), Stop> {
-    let admin = arguments.admin().await?;
-    let team = arguments.value(&TEAM)?;
+pub(crate) async fn place(clients: Clients<'_>, name: &str, definition: &mut Definition) -> Result<(), Stop> {
+    let admin = clients.admin().await?;
+    let team = clients.team()?;
     let is_denied = async |topic: String| {
         // A review leaves no denial in the audit log. Other brokers give none.
         let check = ReviewRequest::Check(
@@ -72,7 +69,7 @@ fn grants(team: &str, topic: &str) -> AccessFilter {
     }
 }
 
-fn add_prefixed(name: &str, [source, sink]: &mut [NewPart; 2]) {
+pub(crate) fn add_prefixed(name: &str, [source, sink]: &mut [NewPart; 2]) {
     let lacks =
         |part: &NewPart, key: &str| !part.words.iter().any(|word| word.starts_with(&format!("{key}=")));
     if lacks(source, SIGNALS) {

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::super::{Worker, create};
 
-pub(super) const TABLE_LIST: &str = "table.include.list";
+pub(crate) const TABLE_LIST: &str = "table.include.list";
 
 /// The list as one expression; none if it may name tables whose topics have other names.
 pub(super) fn selection(list: &str) -> Option<Regex> {
@@ -29,7 +29,7 @@ fn may_lack_schema(expression: &str) -> bool {
 }
 
 /// The source's list, with the default schema before each such expression that matches no table as it is.
-pub(super) async fn qualified(worker: &Worker, source: &ConnectorConfig) -> Result<Option<String>, Stop> {
+pub(crate) async fn qualified(worker: &Worker, source: &ConnectorConfig) -> Result<Option<String>, Stop> {
     let text = |key: &str| source.settings.get(key).and_then(Value::as_str);
     let Some(mut list) = text(TABLE_LIST).map(str::to_owned) else { return Ok(None) };
     let schema = text("database.include.list").unwrap_or("public");

@@ -36,7 +36,7 @@ const TARGET: [&str; 18] = [
 ];
 
 /// The settings that name the database of a source.
-const DATABASE: [&str; 2] = ["database.dbname", "database.include.list"];
+pub(crate) const DATABASE: [&str; 2] = ["database.dbname", "database.include.list"];
 
 pub(super) async fn update(
     worker: &Worker,
@@ -90,8 +90,7 @@ pub(super) async fn update(
         if !problems.is_empty() {
             return Err(refused(problems.join("; ")));
         }
-        needs_snapshot |= part.is_sink() && target(&old) != target(&config.settings);
-        needs_snapshot |= row_settings(&old) != row_settings(&config.settings);
+        needs_snapshot |= self::needs_snapshot(&old, &config.settings, part.is_sink());
         changes.push((path, config));
     }
 
@@ -108,9 +107,14 @@ pub(super) async fn update(
             "The copies need all rows again, while the topics keep their earlier records: ottla connector snapshot {} '.*' runs now.",
             parts[0].name
         )?;
-        snapshot::snapshot(worker, arguments, console, &parts[0].name, &[".*"]).await?;
+        snapshot::snapshot(worker, arguments.into(), console, &parts[0].name, &[".*"]).await?;
     }
     Ok(())
+}
+
+/// Whether the copies need all rows again after this change of a connector's settings.
+pub(crate) fn needs_snapshot(old: &Settings, new: &Settings, is_sink: bool) -> bool {
+    is_sink && target(old) != target(new) || row_settings(old) != row_settings(new)
 }
 
 /// Of the options of a URL, only those count that choose a schema.
