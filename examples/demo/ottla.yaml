@@ -1,0 +1,2 @@
+# yaml-language-server: $schema=../ottla.schema.json
+name: demo

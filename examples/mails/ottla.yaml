@@ -1,0 +1,5 @@
+# yaml-language-server: $schema=../ottla.schema.json
+name: mails
+
+topics:
+  - name: mails

@@ -1,0 +1,5 @@
+# yaml-language-server: $schema=../ottla.schema.json
+name: page-views
+
+topics:
+  - name: page_views
