@@ -55,6 +55,19 @@ pub(super) const RIGHTS: Scenario = Scenario {
     run: rights::run,
 };
 
+pub(super) const SERVICES: Scenario = Scenario {
+    name: "console-pages",
+    about: "views, queues, connectors, pipelines and webhooks in Chromium: light, dark and on a phone",
+    is_of_our_tools: true,
+    run: |bed, report| {
+        super::operating::tell(bed, report, "console_pages", || {
+            let packages = ["chromium", "chromium-driver", "postgresql"];
+            ottla_rival::install::packages_unless(|| super::teams::are_installed(&packages), &packages)?;
+            Ok(Vec::new())
+        })
+    },
+};
+
 /// The files of the page.
 const PAGES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates/console/pages");
 

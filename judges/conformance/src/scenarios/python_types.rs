@@ -20,9 +20,12 @@ pub(super) const SCENARIO: Scenario = Scenario {
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/python");
 
 /// A new program is added here.
-const PROGRAMS: [&str; 15] = [
+const PROGRAMS: [&str; 18] = [
     "../../bench/python",
     "audit_log.py",
+    "console_pages.py",
+    "deployment_sets.py",
+    "deployments.py",
     "growth",
     "growth_story.py",
     "identities.py",

@@ -82,6 +82,6 @@ fn keycloak_archive(bed: &TestBed) -> anyhow::Result<PathBuf> {
     Ok(archive)
 }
 
-fn are_installed(packages: &[&str]) -> bool {
+pub(super) fn are_installed(packages: &[&str]) -> bool {
     packages.iter().all(|package| Path::new(&format!("/usr/share/doc/{package}")).exists())
 }

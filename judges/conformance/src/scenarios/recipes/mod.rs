@@ -1,6 +1,7 @@
 //! Runs the pages of `docs/recipes` as they are written, and the documented commands of earlier releases, each in an empty folder and on
 //! the default ports.
 
+pub(super) mod deployed;
 mod page;
 pub(super) mod servers;
 pub(super) mod team;

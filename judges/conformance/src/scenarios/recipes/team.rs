@@ -58,20 +58,28 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
             renew(&terminal.dir)?;
             let _servers = setup(bed, &terminal.dir)?;
 
-            let log = terminal.dir.join("node.log");
-            let cluster = Server::start(terminal.shell(START), 9092, &log)?;
-            until_within(patience, || Ok(fs::read_to_string(&log)?.contains("ready in")))?;
-            let result = follow_recipe(&terminal, name);
-
-            // The nodes end after the process that has started them.
-            drop(cluster);
-            until_within(patience, || {
-                Ok((9092..=9097).all(|port| TcpStream::connect(("localhost", port)).is_err()))
-            })?;
-            result
+            on_three_nodes(&terminal, || follow_recipe(&terminal, name))
         });
     }
     Ok(())
+}
+
+/// Starts three secured nodes for the time of `work`.
+pub(super) fn on_three_nodes(
+    terminal: &Terminal,
+    work: impl FnOnce() -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let log = terminal.dir.join("node.log");
+    let cluster = Server::start(terminal.shell(START), 9092, &log)?;
+    until_within(terminal.patience, || Ok(fs::read_to_string(&log)?.contains("ready in")))?;
+    let result = work();
+
+    // The nodes end after the process that has started them.
+    drop(cluster);
+    until_within(terminal.patience, || {
+        Ok((9092..=9097).all(|port| TcpStream::connect(("localhost", port)).is_err()))
+    })?;
+    result
 }
 
 fn follow_recipe(terminal: &Terminal, name: &str) -> anyhow::Result<()> {
