@@ -166,16 +166,18 @@ fn help_of_a_tool_with_operands() {
         &["lag", "-h"],
         expect![[r#"
             exit 0
-            Shows the lag of consumer groups, the largest first, or of each partition of one
-            group. Below the groups are connectors for which a database keeps its log.
-            Without a committed offset, the lag counts from the first record. A partition
-            has no lag if only markers of transactions and aborted records are left to read.
-            A lag is - while a leader or coordinator does not answer.
+            Shows the lag of consumer groups and share groups, the largest first, or of each
+            partition of one group. Below the groups are connectors for which a database
+            keeps its log. Without a committed offset, the lag counts from the first record.
+            The lag of a share group is the number of records that it has not settled. A
+            partition has no lag if only markers of transactions and aborted records are
+            left to read. A lag is - while a leader or coordinator does not answer.
 
             Usage: ottla lag [GROUP] [OPTION]...
 
             Options:
               -h, --help                      Print this help.
+              --json                          Print JSON.
               -b, --bootstrap-server SERVERS  The servers to connect to, as
                                                 HOST1:PORT1,HOST2:PORT2; localhost:9092 by
                                                 default.
@@ -187,6 +189,9 @@ fn help_of_a_tool_with_operands() {
               --timeout DURATION              How long to wait for a node that does not
                                                 answer, such as 30s or 2m. (default: 3s)
               --command-config FILE           A properties file with client settings.
+              --profile NAME                  The cluster and login of this profile. By
+                                                default that of OTTLA_PROFILE, or the
+                                                current one; see ottla profile.
 
             Examples:
               ottla lag
