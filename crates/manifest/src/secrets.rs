@@ -3,7 +3,12 @@
 //! A reference stays in its value until that is sent, so that no plan or message has the secret. It is the name between two null
 //! characters, which no file can have.
 
+use std::collections::BTreeMap;
+
 const MARK: char = '\0';
+
+/// A shorter secret would match ordinary words of a message.
+const HIDDEN_BYTES_MIN: usize = 4;
 
 /// The start of the names of the environment variables with secrets. With it, a folder cannot read other variables of a CI job.
 pub const PREFIX: &str = "OTTLA_SECRET_";
@@ -54,6 +59,36 @@ pub fn shown(value: &str) -> String {
         if index % 2 == 0 { part.to_owned() } else { format!("${{secret.{part}}}") }
     };
     value.split(MARK).enumerate().map(part).collect()
+}
+
+/// A message with references in place of the values of `secrets`, which are keyed by name.
+pub fn hidden(message: &str, secrets: &BTreeMap<String, String>) -> String {
+    let message = shown(message);
+    let mut rest = message.as_str();
+    let mut result = String::new();
+
+    while let Some(first) = rest.chars().next() {
+        let candidates = secrets.iter().filter(|(_, value)| value.len() >= HIDDEN_BYTES_MIN);
+        let found =
+            candidates.filter(|(_, value)| rest.starts_with(*value)).max_by_key(|(_, value)| value.len());
+
+        if let Some((name, value)) = found {
+            result.push_str(&shown(&reference(name)));
+            rest = &rest[value.len()..];
+        } else {
+            // A secret such as `secret` also occurs in each reference.
+            let (kept, after) = rest.split_at(leading_reference(rest).map_or(first.len_utf8(), str::len));
+            result.push_str(kept);
+            rest = after;
+        }
+    }
+    result
+}
+
+/// The `${secret.NAME}` with which a text begins.
+fn leading_reference(text: &str) -> Option<&str> {
+    let (name, after) = text.strip_prefix("${secret.")?.split_once('}')?;
+    check_name(name).ok().map(|()| &text[..text.len() - after.len()])
 }
 
 /// The value with its secrets. One that is not given keeps its `stored` value, if the text around it is unchanged.
@@ -119,6 +154,16 @@ mod tests {
         for (host, stored) in [("b", Some(stored)), ("a", None)] {
             assert_eq!(reveal(&url(host), stored, &|_| None), Err(Missing("KEY".to_owned())));
         }
+    }
+
+    #[test]
+    fn overlapping_secrets_are_hidden_whole_and_once() {
+        let secrets = [("A", "sesame"), ("B", "sesame-street"), ("C", "secret"), ("D", "no")];
+        let secrets = secrets.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+
+        let once = hidden("no login for sesame-street or sesame", &secrets);
+        assert_eq!(once, "no login for ${secret.B} or ${secret.A}");
+        assert_eq!(hidden(&once, &secrets), once);
     }
 
     #[test]

@@ -20,10 +20,11 @@ pub(super) const SCENARIO: Scenario = Scenario {
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/python");
 
 /// A new program is added here.
-const PROGRAMS: [&str; 18] = [
+const PROGRAMS: [&str; 19] = [
     "../../bench/python",
     "audit_log.py",
     "console_pages.py",
+    "deployment_changes.py",
     "deployment_sets.py",
     "deployments.py",
     "growth",

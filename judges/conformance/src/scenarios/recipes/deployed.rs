@@ -32,6 +32,13 @@ pub(in crate::scenarios) const RANDOM_SETS: Scenario = Scenario {
     },
 };
 
+pub(in crate::scenarios) const CHANGES: Scenario = Scenario {
+    name: "deployment-changes",
+    about: "later changes to a deployed folder lose no data, show no secrets and converge, also for a team's member",
+    is_of_our_tools: true,
+    run: |bed, report| tell(bed, report, "deployment_changes", || Ok(Vec::new())),
+};
+
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples");
 
 /// The secrets to which the exports refer.

@@ -36,9 +36,6 @@ const SERVICE_START: &str = "60s";
 /// How long a broker or a port may take to show which services exist.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A shorter secret would match ordinary words of a message.
-const HIDDEN_BYTES_MIN: usize = 4;
-
 /// A team, and a time zone.
 type SessionKey = (Option<String>, String);
 
@@ -158,10 +155,7 @@ impl Cluster {
 
     /// A service or a database may repeat a secret in its error.
     pub(super) fn hidden(&self, text: &str) -> String {
-        let long = self.secrets.iter().filter(|(_, secret)| secret.len() >= HIDDEN_BYTES_MIN);
-        secrets::shown(&long.fold(text.to_owned(), |text, (name, secret)| {
-            text.replace(secret, &format!("${{secret.{name}}}"))
-        }))
+        secrets::hidden(text, &self.secrets)
     }
 
     pub(super) fn without_secrets(&self, stop: Stop) -> Stop {

@@ -133,14 +133,7 @@ impl Connect {
             .filter(|(key, _)| [OLD_SECRET, OLD_SECRET_UNTIL].contains(&key.as_str()));
         new.extend(rotation.map(|(key, value)| (key.clone(), value.clone())));
 
-        // A reference to a secret, or to a variable of the worker, may replace a password under any name.
-        let is_hidden = |key: &str, value: &str| {
-            wanted.get(key).is_none_or(|own| own.contains("${")) || is_secret(key, &json!(value))
-        };
-        let shown = |key: &str, value: &str| {
-            if is_hidden(key, value) { "(hidden)".to_owned() } else { value.to_owned() }
-        };
-        let mut details = old.map(|old| differences(old, &new, &shown)).unwrap_or_default();
+        let mut details = old.map(|old| changed_settings(old, &new, wanted)).unwrap_or_default();
 
         let team = plan
             .cluster
@@ -470,11 +463,35 @@ pub(super) fn minimal<T: PartialEq>(
     Some(given)
 }
 
+/// The lines of a plan for the settings that differ. `wanted` has references where `new` has the values of secrets.
+fn changed_settings(old: &Settings, new: &Settings, wanted: &Settings) -> Vec<String> {
+    // A reference to a secret, or to a variable of the worker, may replace a password under any name.
+    let is_reference = |value: &String| secrets::has_reference(value) || value.contains("${");
+    let shown = |key: &str, value: &str| {
+        let is_hidden = wanted.get(key).is_none_or(is_reference) || is_secret(key, &json!(value));
+        if is_hidden { "(hidden)" } else { value }.to_owned()
+    };
+    differences(old, new, &shown)
+}
+
 #[cfg(test)]
 mod tests {
     use ottla_cli_frame::parse_pairs;
 
     use super::*;
+
+    #[test]
+    fn plan_hides_a_secret_under_any_name() {
+        let old = parse_pairs(["address=former", "token.of=former", "topics=a"]);
+        let new = parse_pairs(["address=later", "token.of=${env:TOKEN}", "topics=b"]);
+        let mut wanted = new.clone();
+        wanted.insert("address".to_owned(), secrets::reference("ADDRESS"));
+
+        assert_eq!(
+            changed_settings(&old, &new, &wanted),
+            ["address: (hidden) -> (hidden)", "token.of: (hidden) -> (hidden)", "topics: a -> b"]
+        );
+    }
 
     #[test]
     fn connector_of_a_preset_is_exported_as_it_was_typed() {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use ottla_client::admin::{ConfigEntry, ConfigSource};
+use ottla_residency::{PLACEMENT, Region};
 
 pub(super) type Settings = BTreeMap<String, String>;
 
@@ -38,6 +39,17 @@ pub(super) fn is_same(one: &str, other: &str) -> bool {
     items(one) == items(other)
         || is_boolean && one.eq_ignore_ascii_case(other)
         || number(one).is_some_and(|own| Some(own) == number(other))
+}
+
+/// The stored region of a topic, if it has fewer racks than the wanted one.
+///
+/// A rule of the cluster would narrow the wanted region again, and only administrators may read the rules.
+pub(super) fn narrower_region<'a>(stored: &'a Settings, wanted: &Settings) -> Option<&'a str> {
+    let text = stored.get(PLACEMENT)?;
+    let region = Region::parse(text).ok()?;
+    let wanted = Region::parse(wanted.get(PLACEMENT)?).ok()?;
+
+    (region != wanted && region.is_within(&wanted)).then_some(text)
 }
 
 /// A value with the largest unit that divides it, such as `7d`.
@@ -156,6 +168,19 @@ mod tests {
         assert!(loses(&["cleanup.policy=compact"], &[]));
         assert!(!loses(&["cleanup.policy=compact"], &["retention.ms=-1"]));
         assert!(!loses(&["cleanup.policy=compact"], &["cleanup.policy=compact", "retention.ms=1"]));
+    }
+
+    #[test]
+    fn region_is_never_widened() {
+        let settings = |region: &str| Settings::from([(PLACEMENT.to_owned(), region.to_owned())]);
+        let stored = settings("eu-1,eu-2");
+
+        for wider in ["eu-*", "eu-*,us-*", ""] {
+            assert_eq!(narrower_region(&stored, &settings(wider)), Some("eu-1,eu-2"));
+        }
+        for other in ["eu-2,eu-1", "eu-1", "us-*"] {
+            assert_eq!(narrower_region(&stored, &settings(other)), None);
+        }
     }
 
     #[test]

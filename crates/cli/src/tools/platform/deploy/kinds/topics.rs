@@ -14,6 +14,7 @@ use ottla_client::{Admin, ClientError};
 use ottla_config::TopicConfig;
 use ottla_manifest::{Entry, INVENTORY_SUFFIX, Key, Section, suggestion};
 use ottla_mirror::origin::lineage;
+use ottla_residency::PLACEMENT;
 use ottla_wire::Uuid;
 use serde_json::{Value, json};
 
@@ -23,9 +24,6 @@ use super::sql::Object;
 use super::topic_settings::{self, Settings, is_same, overrides, with_unit};
 
 pub(super) const KIND: &str = "topic";
-
-/// An administrator or a rule of the cluster may have set it, so it stays unless the folder has a value.
-const PLACEMENT: &str = "ottla.placement";
 
 /// The topic of a table needs one of these, since the cluster's default would let its rows expire.
 const KEEPING: [&str; 2] = ["cleanup.policy", "retention.ms"];
@@ -342,6 +340,7 @@ impl Trial {
 
         let old = overrides(&stored.entries);
         let mut new = old.clone();
+        // An administrator or a rule of the cluster may have set the region.
         new.retain(|key, _| is_shared || key == PLACEMENT);
         for (key, value) in &topic.settings {
             new.insert(
@@ -349,6 +348,16 @@ impl Trial {
                 old.get(key).filter(|known| is_same(value, known)).unwrap_or(value).clone(),
             );
         }
+        if let Some(region) = topic_settings::narrower_region(&old, &new) {
+            let cause = format!(
+                "the topic {name} stays in {region}, since apply never widens a region. Unless a rule of the cluster forbids it, \
+                 run: ottla configs --alter --topic {name} --add-config '{PLACEMENT}=[{}]'",
+                new[PLACEMENT]
+            );
+            plan.notes.push(topic.entry.place_of(&format!("settings/{PLACEMENT}")).problem(cause));
+            new.insert(PLACEMENT.to_owned(), region.to_owned());
+        }
+
         let changes = setting_changes(&old, &new);
         let partitions = topic.partitions.filter(|wanted| *wanted > stored.partitions);
         if changes.is_empty() && partitions.is_none() {

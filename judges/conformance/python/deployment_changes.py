@@ -1,0 +1,165 @@
+"""Later changes to a folder that is deployed on three secured nodes. Usage: deployment_changes.py WORK OTTLA quick|full"""
+
+import base64
+import json
+import os
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+from checking import until
+from machines import run, tell
+from secured_cluster import MODULES, Cluster, basic, https
+
+BINARY = sys.argv[2]
+WEBHOOK_SECRET = "whsec_" + base64.b64encode(b"the first secret of this webhook").decode()
+
+
+def ottla(words: str, *more: str, status: int = 0, stdin: str = "") -> str:
+    """Runs a tool with the current profile, and returns all that it prints."""
+    done = run(BINARY, *words.split(), *more, status=status, stdin=stdin)
+    return str(done.stdout + done.stderr)
+
+
+def expect(output: str, *texts: str) -> None:
+    assert all(text in output for text in texts), f"{texts} is not in:\n{output}"
+
+
+def write(project: str, name: str, text: str) -> None:
+    folder = Path(project)
+    folder.mkdir(exist_ok=True)
+    (folder / "ottla.yaml").write_text(f"name: {project}\n")
+    (folder / name).write_text(text)
+
+
+def check_placement() -> Iterator[str]:
+    yield "a region that the folder does not name stays"
+    write("eu", "topics.yaml", "topics:\n  - name: eu.orders\n")
+    ottla("apply eu")
+    ottla("configs --alter --entity-type brokers --entity-default --add-config ottla.placement.prefixes=[eu.:eu-1]")
+    until(lambda: "ottla.placement=eu-1" in ottla("configs --describe --topic eu.orders"), "the region")
+    expect(ottla("apply eu"), "No changes.")
+
+    yield "a region that a rule of the cluster has narrowed is reported, and is no difference"
+    write("eu", "topics.yaml", "topics:\n  - name: eu.orders\n    settings:\n      ottla.placement: eu-*\n")
+    expect(ottla("diff eu"), "topics.yaml:4", "stays in eu-1")
+    expect(ottla("apply eu"), "No changes.")
+
+
+def check_views() -> Iterator[str]:
+    source = "CREATE SOURCE prices (amount bigint);\n"
+    view = "CREATE MATERIALIZED VIEW price_count AS SELECT count(*) AS total FROM prices WHERE amount > {};\n"
+
+    yield "the rebuild of a view over a compacted topic needs consent"
+    write("prices", "topics.yaml", "topics:\n  - name: prices\n    settings:\n      cleanup.policy: compact\n")
+    write("prices", "views.sql", source + view.format(0))
+    ottla("apply prices")
+    write("prices", "views.sql", source + view.format(1))
+    expect(ottla("apply prices", status=1), "compaction has removed from prices", "--allow-data-loss")
+    ottla("apply prices --allow-data-loss")
+    until(lambda: run(BINARY, "diff", "prices", status=None).returncode == 0, "the replacement")
+
+    yield "the topic of a table must not let its rows expire"
+    write("stock", "topics.yaml", "topics:\n  - name: stock\n")
+    write("stock", "views.sql", "CREATE TABLE stock (item text, amount bigint);\n")
+    expect(ottla("apply stock", status=1), "topics.yaml:2", "would expire")
+    assert "stock" not in ottla("topics --list")
+
+    yield "a model needs a fixed revision"
+    write("models", "views.sql", "CREATE MODEL words WITH (provider = 'local', model = 'a/b', revision = 'main');\n")
+    expect(ottla("apply models", status=1), "views.sql:1", "commit as its revision")
+
+
+def check_unfinished_replacement() -> Iterator[str]:
+    script = """CREATE SOURCE visits (page text);
+CREATE MATERIALIZED VIEW pages AS SELECT page, count(*) AS total FROM visits GROUP BY page;
+CREATE MATERIALIZED VIEW busy AS SELECT page FROM pages WHERE total > 1;
+"""
+
+    yield "a rollback during the replacement of a view is a difference, and wins"
+    write("visits", "views.sql", script)
+    ottla("apply visits")
+    ottla("produce visits", stdin='{"page": "a"}\n' * 3)
+    until(lambda: "a" in ottla("query --format csv", "SELECT page FROM busy").split(), "the row")
+
+    # A replacement cannot catch up while a view that it reads is paused.
+    query_id = ottla("query --format csv", "SELECT query_id FROM pg_stat_views WHERE name = 'pages'").split()[1]
+    ottla("sql --execute", f"PAUSE `{query_id}`;")
+    ottla("query", "CREATE OR REPLACE MATERIALIZED VIEW busy AS SELECT page FROM pages WHERE total > 100")
+    expect(ottla("diff visits", status=2), "materialized view busy")
+
+    ottla("apply visits")
+    ottla("sql --execute", f"RESUME `{query_id}`;")
+    until(lambda: run(BINARY, "diff", "visits", status=None).returncode == 0, "the rollback", 60)
+    assert "a" in ottla("query --format csv", "SELECT page FROM busy").split()
+
+
+def check_secrets() -> Iterator[str]:
+    webhook = "topics:\n  - name: sent\n  - name: other\nwebhooks:\n  - name: shipping\n    topic: {}\n    to: http://localhost:9/\n"
+    webhook += "    secret: ${{secret.SHIPPING}}\n"
+
+    yield "an outgoing webhook does not move to another topic"
+    os.environ["OTTLA_SECRET_SHIPPING"] = WEBHOOK_SECRET
+    write("hooks", "all.yaml", webhook.format("sent"))
+    ottla("apply hooks")
+    write("hooks", "all.yaml", webhook.format("other"))
+    expect(ottla("apply hooks", status=1), "all.yaml:5", "from-beginning")
+
+    yield "the former value of a secret is not shown"
+    connector = "connectors:\n  - name: archive\n    settings:\n      connector.class: FileStreamSink\n      topics: sent\n      file: {}\n"
+    write("files", "all.yaml", connector.format(Path.cwd() / "former-name"))
+    ottla("apply files")
+    os.environ["OTTLA_SECRET_FILE"] = str(Path.cwd() / "later-name")
+    write("files", "all.yaml", connector.format("${secret.FILE}"))
+    difference = ottla("diff files", status=2)
+    assert "former-name" not in difference and "later-name" not in difference, difference
+
+    yield "the login of the current profile does not go to a service that the command names"
+    expect(ottla("schema list --registry http://localhost:9", status=1), "must not go to another cluster")
+
+
+def check_member(cluster: Cluster) -> Iterator[str]:
+    yield "a member's export keeps the files that it cannot see in full"
+    ottla("configs --alter --entity-type users --entity-name ann --add-config SCRAM-SHA-512=[password=ann-secret]")
+    ottla("team create shop --prefix shop. --user ann")
+    ottla("topics --create --topic shop.orders")
+    ottla("acls --add --allow-principal User:billing --operation Read --topic shop.orders")
+    cluster.add_login("ann", "SCRAM-SHA-512", f'{MODULES}.scram.ScramLoginModule required username="ann" password="ann-secret"')
+    ottla("profile create ann --command-config ann.properties")
+
+    ottla("export shop --prefix shop --profile production")
+    acls = Path("shop/acls.yaml").read_text()
+    expect(ottla("export shop --prefix shop --force --profile ann"), "acls.yaml stays")
+    assert Path("shop/acls.yaml").read_text() == acls
+
+    yield "completion offers profiles, and the topics of the profile's user"
+    assert ottla("__complete ottla lag --profile", "").split() == ["ann", "production"]
+    until(lambda: ottla("__complete ottla consume --profile ann", "").split() == ["shop.orders"], "the topics of ann")
+    until(lambda: "visits" in ottla("__complete ottla consume", "").split(), "the topics of the current profile")
+
+    yield "the console hides the definition of a view from the role look"
+    ottla("query --team shop --profile ann", "CREATE MATERIALIZED VIEW shop.total AS SELECT count(*) AS hidden_name FROM shop.orders")
+    member = basic("ann", "ann-secret")
+    until(lambda: "shop.total" in https(member, 8080, "/api/views")[1], "the view")
+    assert "hidden_name" not in https(member, 8080, "/api/views")[1]
+    assert "hidden_name" in json.dumps(https(cluster.admin, 8080, "/api/views"))
+
+
+def story(work: Path) -> Iterator[str]:
+    os.chdir(work)
+    os.environ["XDG_CONFIG_HOME"] = str(work / "config")
+    run("ip", "link", "set", "lo", "up")
+    run(BINARY, "tls", "certificates", "localhost")
+
+    cluster = Cluster(BINARY, {"ottla.console.roles": "look:*;administer:admin"})
+    ottla("profile create production --command-config admin.properties")
+    ottla("profile use production")
+
+    yield from check_views()
+    yield from check_unfinished_replacement()
+    yield from check_secrets()
+    yield from check_placement()
+    yield from check_member(cluster)
+
+
+tell(story)
