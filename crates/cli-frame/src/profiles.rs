@@ -128,7 +128,7 @@ impl Profiles {
 }
 
 /// Whether a tool or command with these options takes a profile.
-pub(crate) fn accepts_profile(options: &[OptionSpec]) -> bool {
+pub fn accepts_profile(options: &[OptionSpec]) -> bool {
     [BOOTSTRAP_SERVER.name, COMMAND_CONFIG.name]
         .iter()
         .all(|name| options.iter().any(|option| option.name == *name))

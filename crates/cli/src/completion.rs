@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use ottla_cli_frame::{Argument, HELP, OptionSpec, VERSION};
+use ottla_cli_frame::profiles::{PROFILE, accepts_profile};
+use ottla_cli_frame::{Argument, BOOTSTRAP_SERVER, HELP, OptionSpec, VERSION};
 use ottla_cli_frame::{Command, Syntax, Tool};
 
 use super::dispatch::by_script;
@@ -34,6 +35,8 @@ pub(super) enum Offer {
     Topics,
     /// By the name of a group.
     Groups,
+    /// By the name of a profile.
+    Profiles,
     /// By the name of a file, or not at all.
     Files,
 }
@@ -82,6 +85,8 @@ fn of_tool(tool: &Tool, before: &[String], last: &str) -> Offer {
             }
         }
     };
+    let options = &[options, if accepts_profile(options) { &[PROFILE] } else { &[] }].concat();
+
     // Bash splits --name=value into three words.
     let before: Vec<&String> = before.iter().filter(|word| *word != "=").collect();
     let is_begun = before.last().and_then(|word| find(options, word)).filter(|option| takes_value(option));
@@ -114,15 +119,23 @@ fn values(name: &str, choices: &[&str]) -> Offer {
         }
         "topic" => Offer::Topics,
         "group" => Offer::Groups,
+        "profile" => Offer::Profiles,
         _ => Offer::Files,
     }
 }
 
 /// The servers in the command line so far.
 pub(super) fn servers(words: &[String]) -> Option<&str> {
-    let is_option = |word: &String| word == "--bootstrap-server" || word == "-b";
-    let mut behind = words.iter().skip_while(|word| !is_option(word)).skip(1).filter(|word| *word != "=");
-    behind.next().map(String::as_str)
+    value_of(words, &BOOTSTRAP_SERVER)
+}
+
+/// The value of an option in the command line so far.
+pub(super) fn value_of<'a>(words: &'a [String], option: &OptionSpec) -> Option<&'a str> {
+    let mut rest = words.iter().skip_while(|word| !is_named(option, word));
+    match rest.next()?.split_once('=') {
+        Some((_, value)) => Some(value),
+        None => rest.find(|word| *word != "=").map(String::as_str),
+    }
 }
 
 /// Joins the words of a command line that bash splits at colons, such as `host:port`.
@@ -219,6 +232,8 @@ mod tests {
         assert_eq!(offered("ottla topics --describe --topic "), "Topics");
         assert_eq!(offered("ottla topics --describe --topic = or"), "Topics");
         assert_eq!(offered("ottla lag "), "Groups");
+        assert_eq!(offered("ottla lag --profile "), "Profiles");
+        assert_eq!(offered("ottla consume --profile production "), "Topics");
     }
 
     #[test]
@@ -226,6 +241,7 @@ mod tests {
         assert_eq!(servers(&words("ottla consume ")), None);
         assert_eq!(servers(&words("ottla consume -b a:1 ")), Some("a:1"));
         assert_eq!(servers(&words("ottla lag --bootstrap-server a : 1,b : 2 ")), Some("a:1,b:2"));
+        assert_eq!(servers(&words("ottla lag --bootstrap-server=a:1 ")), Some("a:1"));
         assert_eq!(offered("ottla consume -b a : 1 or"), "Topics");
     }
 

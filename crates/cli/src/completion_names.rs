@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use ottla_cli_frame::admin_client;
+use ottla_cli_frame::profiles::{PROFILE, Profiles};
+use ottla_cli_frame::{COMMAND_CONFIG, Console, admin_client};
 use ottla_client::admin::GroupFilter;
 use ottla_client::{Admin, ClientError};
 use tokio::runtime::Builder;
 
-use super::completion::servers;
+use super::completion::{servers, value_of};
 
 /// Completion must feel immediate, so it gives up soon on a cluster that does not answer.
 const TIMEOUT: Duration = Duration::from_millis(500);
@@ -20,14 +21,29 @@ pub(super) enum Names {
 }
 
 /// The names in the cluster of the command line; none if it does not answer in time.
-pub(super) fn names_in_cluster(words: &[String], names: Names) -> Vec<String> {
+pub(super) fn names_in_cluster(words: &[String], names: Names, console: &Console<'_>) -> Vec<String> {
+    let Ok(settings) = settings_file(words, console) else { return Vec::new() };
     let Ok(runtime) = Builder::new_current_thread().enable_all().build() else { return Vec::new() };
     let found = runtime.block_on(async {
-        let admin = admin_client(None, servers(words)).ok()?.with_timeout(TIMEOUT);
+        let admin = admin_client(settings.as_deref(), servers(words)).ok()?.with_timeout(TIMEOUT);
         tokio::time::timeout(TIMEOUT, ask(&admin, names)).await.ok()?.ok()
     });
     runtime.shutdown_background();
     found.unwrap_or_default()
+}
+
+/// The file with the client settings that the command will use.
+fn settings_file(words: &[String], console: &Console<'_>) -> anyhow::Result<Option<String>> {
+    let named = value_of(words, &COMMAND_CONFIG).map(str::to_owned);
+    let Some(profiles) = Profiles::of(console).filter(|_| named.is_none()) else { return Ok(named) };
+
+    let profile = match value_of(words, &PROFILE) {
+        Some(name) => Some(name.to_owned()),
+        // The login of the current profile must not go to another cluster.
+        None if servers(words).is_some() => None,
+        None => profiles.default_name(console)?,
+    };
+    profile.map(|name| profiles.existing(&name)).transpose()
 }
 
 async fn ask(admin: &Admin, names: Names) -> Result<Vec<String>, ClientError> {

@@ -9,6 +9,7 @@ use ottla_cli_frame::Console;
 use ottla_cli_frame::Tool;
 use ottla_cli_frame::help::{KAFKA_VERSION, OTTLA_VERSION, write_help, write_overview};
 use ottla_cli_frame::most_similar;
+use ottla_cli_frame::profiles::Profiles;
 use ottla_cli_frame::{Call, Ended, run_tool};
 use ottla_connect::java::launcher::{LAUNCH, launch};
 use ottla_sql_postgres::process::child as query_process;
@@ -138,8 +139,9 @@ fn complete(words: &[String], console: &mut Console<'_>) -> io::Result<Ended> {
                 .try_for_each(|Candidate { text, about }| writeln!(console.out(), "{text}\t{about}"))?;
             return Ok(Ended::SUCCESS);
         }
-        Offer::Topics => names_in_cluster(words, Names::Topics),
-        Offer::Groups => names_in_cluster(words, Names::Groups),
+        Offer::Topics => names_in_cluster(words, Names::Topics, console),
+        Offer::Groups => names_in_cluster(words, Names::Groups, console),
+        Offer::Profiles => Profiles::of(console).map(|profiles| profiles.names()).unwrap_or_default(),
     };
     let last = words.last().map_or("", String::as_str);
     for name in names.iter().filter(|name| name.starts_with(last)) {
