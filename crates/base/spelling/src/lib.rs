@@ -8,6 +8,16 @@ pub fn most_similar<'a>(given: &str, names: impl IntoIterator<Item = &'a str>) -
     measured.min().map(|(_, name)| name)
 }
 
+/// The setting that differs from `given` by a typing error. Settings share long prefixes, so this allows fewer edits than [`most_similar`].
+pub fn nearest_setting<'a>(given: &str, settings: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    let length = given.chars().count();
+    let limit = (length / 6).clamp(1, 3);
+
+    let candidates = settings.into_iter().filter(|name| name.chars().count().abs_diff(length) <= limit);
+    let measured = candidates.map(|name| (edits(given, name), name));
+    measured.filter(|(distance, _)| *distance <= limit).min().map(|(_, name)| name)
+}
+
 /// The distance between two names, or `None` if they are too different to be meant for each other. A name is never too
 /// far from its own beginning.
 fn difference(given: &str, name: &str) -> Option<usize> {
@@ -43,6 +53,17 @@ fn edits(left: &str, right: &str) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn misspelt_settings() {
+        let nearest =
+            |name| nearest_setting(name, ["log.dirs", "log.dir", "log.retention.hours", "num.partitions"]);
+
+        assert_eq!(nearest("log.drs"), Some("log.dirs"));
+        assert_eq!(nearest("log.retention.huors"), Some("log.retention.hours"));
+        assert_eq!(nearest("num.partition"), Some("num.partitions"));
+        assert_eq!(nearest("zookeeper.connect"), None);
+    }
 
     #[test]
     fn misspelt_names() {

@@ -33,7 +33,6 @@ mod remote_log_metadata;
 mod resource;
 mod section;
 mod server;
-mod suggest;
 mod synonyms;
 mod topic;
 mod validator;

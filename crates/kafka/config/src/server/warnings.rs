@@ -3,7 +3,6 @@
 use super::ServerConfig;
 use crate::definition::Definition;
 use crate::key::Effect;
-use crate::suggest;
 use crate::synonyms;
 use crate::written::{Origin, Written};
 
@@ -69,7 +68,7 @@ fn is_declared(name: &str) -> bool {
 fn unknown_key(name: &str, origin: &Origin) -> String {
     let base = synonyms::without_listener_prefix(name).unwrap_or(name);
     let known = Definition::BROKER.keys().filter(|key| !key.internal).map(|key| key.name);
-    match suggest::nearest(base, known) {
+    match ottla_spelling::nearest_setting(base, known) {
         Some(nearest) => format!("{origin}: unknown key {name}, did you mean {nearest}?"),
         None => format!("{origin}: unknown key {name}"),
     }

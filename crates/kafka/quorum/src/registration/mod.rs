@@ -1,7 +1,6 @@
 //! The registration of this broker with the active controller: from the first request and heartbeats to controlled
 //! shutdown (KIP-631).
 
-mod backoff;
 mod error;
 mod lifecycle;
 #[cfg(test)]
@@ -14,6 +13,7 @@ use std::time::Duration;
 
 use ottla_controller::features::MetadataVersion;
 use ottla_controller::log_ends::ReplicaLogEnd;
+use ottla_io::Backoff;
 use ottla_record::Offset;
 use ottla_wire::api::broker_heartbeat::BrokerHeartbeatResponse;
 use ottla_wire::api::controller_registration::ControllerRegistrationRequest;
@@ -22,7 +22,6 @@ use ottla_wire::{ErrorCode, Uuid};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use backoff::Backoff;
 pub(crate) use error::RegistrationError;
 use error::RegistrationFailure;
 pub(crate) use lifecycle::BrokerIdentity;
@@ -208,7 +207,8 @@ impl Registration {
 
     async fn register_with_retries(&mut self) -> Result<(), RegistrationError> {
         let deadline = Instant::now() + self.timeout;
-        let mut backoff = Backoff::new(RETRY, RETRY_MAX);
+        let backoff = Backoff::new(RETRY, RETRY_MAX);
+        let mut failures = 0;
         let mut last_cause = None;
         loop {
             let limit = deadline.saturating_duration_since(Instant::now());
@@ -219,7 +219,9 @@ impl Registration {
             if last_cause.replace(cause) != Some(cause) {
                 tracing::warn!(%cause, "this broker is not registered yet, retrying");
             }
-            tokio::time::sleep_until(deadline.min(Instant::now() + backoff.next())).await;
+
+            failures += 1;
+            tokio::time::sleep_until(deadline.min(Instant::now() + backoff.after(failures))).await;
             // An attempt without any time left would report a missing controller, whatever the cause has been.
             if Instant::now() >= deadline {
                 return Err(RegistrationError::TimedOut { cause, timeout: self.timeout });
@@ -429,16 +431,17 @@ impl Registration {
     /// Sends heartbeats until the controller has elected new leaders for this broker's partitions. Returns whether it
     /// has.
     async fn hand_over_leadership(&mut self) -> bool {
-        let mut backoff = Backoff::new(URGENT_INTERVAL, self.lifecycle.heartbeat_interval);
+        let backoff = Backoff::new(URGENT_INTERVAL, self.lifecycle.heartbeat_interval);
         // Without other brokers, the controller consents to the second heartbeat, so do not wait before it.
-        let mut is_first = true;
+        let mut pauses = 0;
         while self.lifecycle.is_alive() {
             match self.heartbeat().await {
                 Some(response) if response.should_shut_down => return true,
-                Some(_) if is_first => is_first = false,
-                Some(_) => tokio::time::sleep(backoff.next()).await,
+                Some(_) if pauses == 0 => {}
+                Some(_) => tokio::time::sleep(backoff.after(pauses)).await,
                 None => return false,
             }
+            pauses += 1;
         }
         true
     }
