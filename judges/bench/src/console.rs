@@ -4,8 +4,7 @@
 //! search take turns, so that other load on the machine affects both alike.
 
 use std::fs::File;
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::io::Read;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -14,6 +13,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use anyhow::{bail, ensure};
 use clap::Args;
 use ottla_record::{BatchBuilder, BatchSettings, Compressor, NewRecord, Timestamp};
+use ottla_rival::http::{self, Request};
 use ottla_rival::{Node, Product, ports};
 use ottla_wire::api::find_coordinator::FindCoordinatorRequest;
 use ottla_wire::api::offset_commit::{
@@ -152,16 +152,11 @@ fn search_until(port: u16, is_over: &AtomicBool) -> anyhow::Result<usize> {
 /// The console's response and the milliseconds that it took.
 fn get(port: u16, target: &str) -> anyhow::Result<(f64, String)> {
     let start = Instant::now();
-    let mut stream = TcpStream::connect(("127.0.0.1", port))?;
-    stream.set_read_timeout(Some(Duration::from_secs(300)))?;
-    write!(stream, "GET {target} HTTP/1.0\r\nHost: 127.0.0.1:{port}\r\n\r\n")?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    ensure!(
-        answer.starts_with("HTTP/1.0 200") || answer.starts_with("HTTP/1.1 200"),
-        "{target}: {}",
-        tail(&answer)
-    );
+    let host = format!("127.0.0.1:{port}");
+    let stream = http::connect(&host, Duration::from_secs(300))?;
+    let (head, answer) = Request::new(&format!("GET {target}"), &host).send(stream)?;
+
+    ensure!(head.status == 200, "{target}: {}: {}", head.status, tail(&answer));
     Ok((start.elapsed().as_secs_f64() * 1000.0, answer))
 }
 

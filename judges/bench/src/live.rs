@@ -3,7 +3,7 @@
 //! Each record has the time at which it was due, so a sender that is held up makes the figures worse and not better.
 
 use std::fmt::Write as _;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{BufRead as _, BufReader};
 use std::net::TcpStream;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -13,6 +13,7 @@ use clap::Args;
 use ottla_client::TopicPartition;
 use ottla_client::consumer::{Consumer, ConsumerConfig};
 use ottla_client::producer::{Producer, ProducerRecord};
+use ottla_rival::http::{self, Request};
 use ottla_rival::{Node, Product, ports};
 
 use crate::figures::markdown;
@@ -235,15 +236,12 @@ fn execute(console: &str, sql: &str) -> anyhow::Result<()> {
 
 /// Returns the body of the response, which has no chunks in HTTP/1.0.
 fn request(console: &str, line: &str, body: &str) -> anyhow::Result<BufReader<TcpStream>> {
-    let mut stream = TcpStream::connect(console)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
-    let headers = format!("Host: {console}\r\nOrigin: http://{console}\r\nContent-Type: application/json");
-    write!(stream, "{line} HTTP/1.0\r\n{headers}\r\nContent-Length: {}\r\n\r\n{body}", body.len())?;
-    let (mut response, mut head) = (BufReader::with_capacity(64 << 10, stream), String::new());
-    while response.read_line(&mut head)? > "\r\n".len() {}
-    if head.split(' ').nth(1) != Some("200") {
-        response.read_to_string(&mut head)?;
-        bail!("{line}: {head}");
+    let request =
+        Request::new(line, console).with_header("Origin", &format!("http://{console}")).with_body(body);
+    let (head, response) = request.open(http::connect(console, PATIENCE)?)?;
+
+    if head.status != 200 {
+        bail!("{line}: {}: {}", head.status, std::io::read_to_string(response)?);
     }
     Ok(response)
 }

@@ -1,7 +1,7 @@
 //! Measures a schema registry: registering schemas, looking them up by id, and a start with all of them. Another
 //! registry with Confluent's API can take turns with ours.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::BufReader;
 use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::Command;
@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use clap::Args;
 use ottla_rival::files::renew;
+use ottla_rival::http::{self, Request};
 use ottla_rival::{Server, ports};
 
 use crate::spread::Spread;
@@ -129,36 +130,17 @@ impl<'a> Connection<'a> {
     fn open(url: &'a str) -> anyhow::Result<Self> {
         let address = url.strip_prefix("http://").context("the URL should begin with http://")?;
         let (host, path) = address.split_at(address.find('/').unwrap_or(address.len()));
-        let stream = TcpStream::connect(host).with_context(|| format!("cannot connect to {host}"))?;
-        stream.set_nodelay(true)?;
+        let stream = http::connect(host, Duration::from_secs(300))?;
         Ok(Self { stream: BufReader::new(stream), host, path })
     }
 
     /// The body of a successful response to `METHOD /path`.
     fn ask(&mut self, line: &str, body: &str) -> anyhow::Result<String> {
         let (method, target) = line.split_once(' ').context("a request has a method and a path")?;
-        let request = format!(
-            "{method} {}{target} HTTP/1.1\r\nHost: {}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
-            self.path,
-            self.host,
-            body.len()
-        );
-        self.stream.get_mut().write_all(request.as_bytes())?;
-        let (mut status, mut length) = (String::new(), None);
-        self.stream.read_line(&mut status)?;
-        loop {
-            let mut header = String::new();
-            self.stream.read_line(&mut header)?;
-            let Some((name, value)) = header.split_once(':') else { break };
-            if name.eq_ignore_ascii_case("content-length") {
-                length = Some(value.trim().parse()?);
-            }
-        }
-        let mut body =
-            vec![0; length.with_context(|| format!("{line} was answered without a length: {status}"))?];
-        self.stream.read_exact(&mut body)?;
-        let body = String::from_utf8(body)?;
-        ensure!(status.contains(" 200 "), "{line} was answered by {}: {body}", status.trim());
+        let full_line = format!("{method} {}{target}", self.path);
+        let (head, body) = Request::new(&full_line, self.host).with_body(body).exchange(&mut self.stream)?;
+
+        ensure!(head.status == 200, "{line} was answered by {}: {body}", head.status);
         Ok(body)
     }
 }

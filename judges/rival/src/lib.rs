@@ -18,6 +18,7 @@ mod connectors;
 mod database;
 pub mod files;
 mod former;
+pub mod http;
 pub mod install;
 mod kafka;
 mod node;

@@ -1,12 +1,13 @@
 //! A service that reports events to a webhook, and one that gets them from a webhook out.
 
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
 use anyhow::ensure;
+use ottla_rival::http::{self, Request};
 use parking_lot::Mutex;
 
 use super::Shared;
@@ -60,18 +61,12 @@ fn send(shared: &Shared) {
 }
 
 fn post(node: i32, body: &str) -> anyhow::Result<()> {
-    let address = SocketAddr::new(network::host(node).parse()?, WEBHOOK_PORT);
-    let mut stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    let request = format!(
-        "POST /{NAME} HTTP/1.1\r\nHost: {address}\r\nAuthorization: Bearer {SECRET}\r\nConnection: close\r\n\
-         Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
-        body.len()
-    );
-    stream.write_all(request.as_bytes())?;
-    let mut status = String::new();
-    BufReader::new(stream).read_line(&mut status)?;
-    ensure!(status.starts_with("HTTP/1.1 200"), "the answer is {status:?}");
+    let address = format!("{}:{WEBHOOK_PORT}", network::host(node));
+    let line = format!("POST /{NAME}");
+    let request = Request::new(&line, &address).with_header("Authorization", &format!("Bearer {SECRET}"));
+
+    let (head, _) = request.with_body(body).open(http::connect(&address, TIMEOUT)?)?;
+    ensure!(head.status == 200, "the response has the status {}", head.status);
     Ok(())
 }
 

@@ -4,11 +4,10 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
-use std::time::Duration;
+use std::io::{BufReader, Read as _};
 
 use anyhow::{Context as _, ensure};
+use ottla_rival::http::Request;
 use ottla_rival::{Cluster, Node, Product};
 use serde_json::{Value, json};
 
@@ -26,9 +25,6 @@ pub(super) const SCENARIO: Scenario = Scenario {
 };
 
 const RECORDS: usize = 20;
-
-/// The time limit for the first event of a stream.
-const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     if bed.subject == Product::Kafka {
@@ -151,9 +147,9 @@ fn stream(balancer: &Balancer) -> anyhow::Result<()> {
     let ticket = balancer.ask_ok("POST /stream/tickets", &json!({"topics": ["orders"]}))?;
     let ticket = ticket["ticket"].as_str().context("there is no ticket")?;
     let target = format!("/stream/orders?from=earliest&ticket={ticket}");
-    let mut stream = TcpStream::connect(("127.0.0.1", balancer.port()))?;
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    write!(stream, "GET {target} HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")?;
+    let mut stream = BufReader::new(http::connect(balancer.port())?);
+    Request::new(&format!("GET {target}"), http::HOST).write("HTTP/1.1", &mut stream)?;
+
     let mut events = String::new();
     while !events.contains("\ndata: {\"topic\":\"orders\"") {
         let mut bytes = [0; 1 << 16];

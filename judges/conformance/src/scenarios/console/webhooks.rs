@@ -1,14 +1,14 @@
 //! The page of a webhook says why requests were refused.
 
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
 use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::ensure;
 use ottla_rival::Node;
+use ottla_rival::http::Request;
 
 use crate::browser::Browser;
+use crate::http;
 use crate::process::execute_ok;
 use crate::test_bed::TestBed;
 
@@ -38,14 +38,10 @@ pub(super) fn explain_refusal(
 
 fn send_with_wrong_signature(port: u16) -> anyhow::Result<()> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
-    let mut stream = TcpStream::connect(("127.0.0.1", port))?;
-    write!(
-        stream,
-        "POST /stripe HTTP/1.0\r\nStripe-Signature: t={now},v1={}\r\nContent-Length: 2\r\n\r\n{{}}",
-        "0".repeat(64)
-    )?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    ensure!(answer.split(' ').nth(1) == Some("401"), "the answer is {answer:?}");
+    let signature = format!("t={now},v1={}", "0".repeat(64));
+    let request = Request::new("POST /stripe", http::HOST).with_header("Stripe-Signature", &signature);
+
+    let (head, body) = request.with_body("{}").send(http::connect(port)?)?;
+    ensure!(head.status == 401, "the response is {}: {body}", head.status);
     Ok(())
 }

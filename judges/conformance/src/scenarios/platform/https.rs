@@ -1,13 +1,14 @@
 //! Requests to a port with TLS.
 
 use std::fmt;
-use std::io::{ErrorKind, Read as _, Write as _};
+use std::io::{ErrorKind, Read as _};
 use std::net::TcpStream;
 use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use ottla_rival::http;
 use ottla_tls::rustls::{ClientConfig, ClientConnection, StreamOwned};
 use serde_json::Value;
 
@@ -104,19 +105,19 @@ pub(super) struct Https {
     tls: Arc<ClientConfig>,
     port: u16,
     /// Lines for the head of each request.
-    headers: String,
+    headers: Vec<(String, String)>,
 }
 
 impl Https {
     pub(super) fn new(tls: Arc<ClientConfig>, port: u16, login: Option<&Login>) -> Self {
-        let https = Self { tls, port, headers: String::new() };
+        let https = Self { tls, port, headers: Vec::new() };
         let Some(Login { user, password }) = login else { return https };
         let credentials = BASE64_STANDARD.encode(format!("{user}:{password}"));
         https.with_header("Authorization", &format!("Basic {credentials}"))
     }
 
     pub(super) fn with_header(mut self, name: &str, value: &str) -> Self {
-        self.headers.push_str(&format!("{name}: {value}\r\n"));
+        self.headers.push((name.to_owned(), value.to_owned()));
         self
     }
 
@@ -143,15 +144,15 @@ impl Https {
         Ok(answer)
     }
 
-    /// With HTTP/1.0 an answer has no chunks, and ends with its connection.
     fn ask_once(&self, Request { line, body, media_type, until }: &Request) -> anyhow::Result<Answer> {
-        let (mut stream, Self { port, headers, .. }) = (connect(&self.tls, self.port)?, self);
-        let request = format!(
-            "{line} HTTP/1.0\r\nHost: localhost:{port}\r\n{headers}Content-Type: {media_type}\r\nContent-Length: {}\r\n\r\n{body}",
-            body.len()
-        );
-        stream.write_all(request.as_bytes())?;
-        let (mut bytes, mut buffer) = (Vec::new(), [0; 16 << 10]);
+        let host = format!("localhost:{}", self.port);
+        let request = http::Request::new(line, &host).with_media_type(media_type).with_body(body);
+        let request =
+            self.headers.iter().fold(request, |request, (name, value)| request.with_header(name, value));
+        let (head, mut stream) = request.open(connect(&self.tls, self.port)?)?;
+
+        let mut bytes = Vec::new();
+        let mut buffer = [0; 16 << 10];
         while !until.as_ref().is_some_and(|until| String::from_utf8_lossy(&bytes).contains(until)) {
             match stream.read(&mut buffer) {
                 Ok(0) => break,
@@ -160,11 +161,11 @@ impl Https {
                 Err(error) => bail!("{error}, after {:?}", String::from_utf8_lossy(&bytes)),
             }
         }
-        let text = String::from_utf8_lossy(&bytes);
-        let (head, body) = text.split_once("\r\n\r\n").context("the answer has no end of its head")?;
-        let status = head.split(' ').nth(1).and_then(|status| status.parse().ok());
-        let status = status.with_context(|| format!("the answer begins with {head:?}"))?;
-        Ok(Answer { status, head: head.to_owned(), body: body.to_owned() })
+        Ok(Answer {
+            status: head.status,
+            head: head.text,
+            body: String::from_utf8_lossy(&bytes).into_owned(),
+        })
     }
 }
 
