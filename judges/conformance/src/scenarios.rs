@@ -17,6 +17,7 @@ mod engines;
 mod events;
 mod failover;
 mod features;
+mod first_applications;
 mod flights;
 mod forget;
 mod groups;
@@ -106,6 +107,7 @@ pub(crate) const SCENARIOS: &[Entry] = &[
     entry(questions::VIEWS, Gate, &[], 70),
     entry(connectors::SCENARIO, Gate, &[Kcat], 30),
     entry(recipes::SCENARIO, Gate, &[], 90),
+    entry(first_applications::SCENARIO, Gate, &[], 120),
     entry(releases::RECORDED, Gate, &[], 180),
     entry(registries::SCENARIO, Gate, &[], 10),
     entry(mqtt::SCENARIO, Gate, &[Python, Kcat], 20),
@@ -161,6 +163,7 @@ pub(crate) const SCENARIOS: &[Entry] = &[
     entry(recipes::team::SCENARIO, Full, &[], 400),
     entry(recipes::deployed::SCENARIO, Full, &[], 400),
     entry(recipes::deployed::RANDOM_SETS, Full, &[Python], 600),
+    entry(recipes::deployed::CHANGES, Full, &[Python], 120),
     entry(teams::KERBEROS, Changed(&[Base, Protocol]), &[Java, Python], 100),
     entry(test_server::SCENARIO, Changed(&[Node, Cli]), &[KafkaJs], 60),
     entry(operating::JOINING, Changed(&[Node, Cli]), &[Python], 90),
