@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, ensure};
 use clap::Args;
 
-use crate::package::commit;
+use crate::package::{DOCS, commit, copyright};
 use crate::programs;
 use crate::shell;
 
@@ -26,8 +26,8 @@ pub(crate) struct Options {
 
 const SCRIPTS: &str = "packaging/container";
 
-/// The largest size of all files together.
-const BYTES_MAX: u64 = 60_000_000;
+/// The largest size of all files besides the binary.
+const BYTES_MAX: u64 = 20_000_000;
 
 pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
     let binary = match &options.ottla {
@@ -41,7 +41,9 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
     let scripts = shell::root().join(SCRIPTS);
     let mut assemble = Command::new(scripts.join("assemble"));
     shell::run(assemble.arg(binary).arg(&files).arg(work.join("packages")))?;
+    write_notices(&files)?;
     check_size(&files)?;
+
     // Files get the commit's time, so that the same commit gives the same image.
     let mut pack = Command::new(scripts.join("pack"));
     shell::run(pack.arg(&files).args([&options.tag, &commit("%ct")?]).arg(&archive))?;
@@ -53,11 +55,23 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
     Ok(())
 }
 
+fn write_notices(files: &Path) -> anyhow::Result<()> {
+    let folder = files.join(DOCS);
+    fs::create_dir_all(&folder)?;
+    fs::write(folder.join("LICENSE"), fs::read(shell::root().join("LICENSE"))?)?;
+    fs::write(folder.join("copyright"), copyright::text()?)?;
+
+    // The node does not run as the owner of the files.
+    shell::run(Command::new("chmod").args(["-R", "u=rwX,go=rX"]).arg(folder))
+}
+
 fn check_size(files: &Path) -> anyhow::Result<()> {
     let size = shell::output(Command::new("du").args(["--bytes", "--summarize"]).arg(files))?;
     let size = size.split_whitespace().next().context("du has printed no size")?;
     let size: u64 = size.parse().context("du has printed no size")?;
-    ensure!(size <= BYTES_MAX, "the files of the image have {size} bytes, more than {BYTES_MAX}");
+
+    let size = size - fs::metadata(files.join("usr/bin/ottla"))?.len();
+    ensure!(size <= BYTES_MAX, "besides the binary, the image has {size} bytes, more than {BYTES_MAX}");
     Ok(())
 }
 

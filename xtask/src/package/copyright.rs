@@ -1,6 +1,6 @@
-//! The package's `copyright` file: the licences of Ottla and of all libraries in its binary.
+//! The third-party notices, which each package, archive and image has as its file `copyright`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::fs;
 use std::path::Path;
@@ -12,15 +12,19 @@ use crate::programs::FEATURES_OF_RELEASES;
 use crate::shell;
 
 const HEAD: &str = "\
-Ottla is under the Apache License 2.0. On Debian, its text is in
-/usr/share/common-licenses/Apache-2.0.
+Ottla is under the Apache License 2.0. Its text is in the file LICENSE, or on
+Debian in /usr/share/common-licenses/Apache-2.0.
 
 The binary contains the libraries below. Where a library offers the Apache
-License 2.0 among others, it is used under that licence. The terms of all
-other libraries follow the list.
+License 2.0 among others, it is used under that licence. The list is followed
+by the notices of all libraries, the terms of those under other licences, and
+the terms of the code that libraries include from other projects.
 ";
 
-pub(super) fn text() -> anyhow::Result<String> {
+/// The folders of a package with code that is not compiled into the binary.
+const UNUSED_FOLDERS: [&str; 7] = ["benches", "contrib", "examples", "programs", "test", "testdata", "tests"];
+
+pub(crate) fn text() -> anyhow::Result<String> {
     let linked = linked()?;
     let metadata = shell::output(shell::cargo().args(["metadata", "--locked", "--format-version", "1"]))?;
     let metadata: Value = serde_json::from_str(&metadata).context("cargo metadata is not JSON")?;
@@ -28,17 +32,32 @@ pub(super) fn text() -> anyhow::Result<String> {
     let others =
         packages.iter().filter(|package| !package["source"].is_null() && linked.contains(&name(package)));
 
-    let (mut list, mut terms) = (String::new(), String::new());
+    let mut list = String::new();
+    // Many packages have the same text, such as those of Apache Arrow.
+    let mut users = BTreeMap::<String, BTreeSet<String>>::new();
     for package in others {
         let licence = package["license"].as_str().unwrap_or("see below");
+        let manifest = package["manifest_path"].as_str().context("a package has no manifest")?;
+        let folder = Path::new(manifest).parent().context("a manifest is in a folder")?;
+        let texts = texts_in(folder, !offers_apache(licence));
+        let texts = texts.with_context(|| format!("cannot read the licences in {}", folder.display()))?;
+
         writeln!(list, "{}: {licence}", name(package))?;
-        if !offers_apache(licence) {
-            let manifest = package["manifest_path"].as_str().context("a package has no manifest")?;
-            let folder = Path::new(manifest).parent().context("a manifest is in a folder")?;
-            write!(terms, "\n---- {}\n\n{}", name(package), terms_in(folder)?)?;
+        if texts.is_empty() && !offers_apache(licence) {
+            let source = package["repository"].as_str().unwrap_or("its repository");
+            writeln!(list, "  The package has no licence file; see {source}")?;
+        }
+        for text in texts {
+            users.entry(text).or_default().insert(name(package));
         }
     }
-    Ok(format!("{HEAD}\n{list}{terms}"))
+
+    let mut sections: Vec<String> = users
+        .into_iter()
+        .map(|(text, names)| format!("\n---- {}\n\n{text}\n", Vec::from_iter(names).join("\n---- ")))
+        .collect();
+    sections.sort();
+    Ok(format!("{HEAD}\n{list}{}", sections.concat()))
 }
 
 /// The packages whose code is in the binary, as `name version`.
@@ -61,21 +80,36 @@ fn name(package: &Value) -> String {
 
 /// Whether a licence expression allows to choose the Apache License 2.0 for everything.
 fn offers_apache(licence: &str) -> bool {
-    !licence.contains(" AND ") && licence.split(" OR ").any(|choice| choice == "Apache-2.0")
+    let mut choices = licence.split(" OR ").flat_map(|part| part.split('/'));
+    !licence.contains(" AND ") && choices.any(|choice| choice.trim() == "Apache-2.0")
 }
 
-fn terms_in(folder: &Path) -> anyhow::Result<String> {
-    let is_terms = |name: &str| {
-        let name = name.to_uppercase();
-        let starts = ["LICENSE", "LICENCE", "COPYING", "NOTICE", "COPYRIGHT"];
-        // Debian already has that text.
-        !name.contains("APACHE") && starts.iter().any(|start| name.starts_with(start))
-    };
-    let mut files: Vec<_> = fs::read_dir(folder)?.collect::<Result<_, _>>()?;
-    files.retain(|file| file.path().is_file() && is_terms(&file.file_name().to_string_lossy()));
-    files.sort_by_key(fs::DirEntry::file_name);
-    let texts = files.iter().map(|file| fs::read_to_string(file.path())).collect::<Result<Vec<_>, _>>();
-    Ok(texts.with_context(|| format!("cannot read the licences in {}", folder.display()))?.join("\n"))
+/// The notices in a folder, and its licences if `needs_terms`. Subfolders may have code of other projects, so their licences always apply.
+fn texts_in(folder: &Path, needs_terms: bool) -> anyhow::Result<Vec<String>> {
+    let mut entries: Vec<_> = fs::read_dir(folder)?.collect::<Result<_, _>>()?;
+    entries.sort_by_key(fs::DirEntry::file_name);
+
+    let mut texts = Vec::new();
+    for entry in entries {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if entry.path().is_dir() {
+            if !UNUSED_FOLDERS.contains(&name.as_str()) {
+                texts.extend(texts_in(&entry.path(), true)?);
+            }
+        } else if is_included(&name, needs_terms) {
+            texts.push(String::from_utf8_lossy(&fs::read(entry.path())?).trim().replace('\r', ""));
+        }
+    }
+    Ok(texts)
+}
+
+fn is_included(file: &str, needs_terms: bool) -> bool {
+    let name = file.to_uppercase();
+    let is_code = [".RS", ".C", ".H", ".PY", ".SH"].iter().any(|end| name.ends_with(end));
+    let is_terms = ["LICENSE", "LICENCE", "COPYING", "COPYRIGHT"].iter().any(|start| name.starts_with(start));
+
+    // The Apache License requires that its NOTICE files are passed on. Its own text is in Ottla's licence.
+    !is_code && (name.starts_with("NOTICE") || needs_terms && is_terms && !name.contains("APACHE"))
 }
 
 #[cfg(test)]
@@ -85,8 +119,29 @@ mod tests {
     #[test]
     fn apache_licence_is_chosen_if_possible() {
         assert!(offers_apache("Apache-2.0"));
+        assert!(offers_apache("MIT/Apache-2.0"));
         assert!(offers_apache("Apache-2.0 WITH LLVM-exception OR Apache-2.0 OR MIT"));
         assert!(!offers_apache("MIT"));
         assert!(!offers_apache("(MIT OR Apache-2.0) AND Unicode-3.0"));
+    }
+
+    #[test]
+    fn apache_library_contributes_its_notice_and_the_terms_of_included_code() {
+        let folder = tempfile::tempdir().unwrap();
+        for file in [
+            "LICENSE-APACHE",
+            "LICENSE-MIT",
+            "NOTICE.txt",
+            "jemalloc/COPYING",
+            "src/notice.rs",
+            "tests/LICENSE",
+        ] {
+            let path = folder.path().join(file);
+            fs::create_dir_all(path.with_file_name("")).unwrap();
+            fs::write(path, file).unwrap();
+        }
+
+        assert_eq!(texts_in(folder.path(), false).unwrap(), ["NOTICE.txt", "jemalloc/COPYING"]);
+        assert_eq!(texts_in(folder.path(), true).unwrap(), ["LICENSE-MIT", "NOTICE.txt", "jemalloc/COPYING"]);
     }
 }

@@ -4,7 +4,7 @@
 //! the dependencies from the libraries that it loads.
 
 mod check;
-mod copyright;
+pub(crate) mod copyright;
 mod node;
 mod order;
 
