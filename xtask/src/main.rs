@@ -60,15 +60,17 @@ enum Command {
     Image(image::Options),
     /// Build the archives and packages of a release
     Dist(dist::Options),
+    /// Write the maturity of each feature and the test results, or check that this commit may be released
+    Release(ci::long::release::Options),
     /// Compare data directories with Apache Kafka
     Oracle(oracle::Options),
     /// Run real clients and Kafka's own tools against a node
     Conformance(conformance::Options),
-    /// Send the same requests to Apache Kafka and to Ottla and compare the answers
+    /// Send the same requests to Apache Kafka and to Ottla and compare the responses
     Differential(differential::Options),
-    /// Kill, hang and cut off the nodes of a loaded cluster, and judge the records
+    /// Kill, suspend and disconnect the nodes of a loaded cluster, and check the records
     Chaos(chaos::Options),
-    /// Strike a firm that uses all features together with daily work, and judge its data
+    /// Run a simulated company that uses all features through faults and maintenance, and check its data
     Company(company::Options),
 }
 
@@ -86,6 +88,7 @@ fn main() -> anyhow::Result<()> {
         Command::Package(options) => package::run(&options),
         Command::Image(options) => image::run(&options),
         Command::Dist(options) => dist::run(&options),
+        Command::Release(options) => ci::long::release::run(&options),
         Command::Oracle(options) => oracle::run(&options),
         Command::Conformance(options) => conformance::run(&options),
         Command::Differential(options) => differential::run(&options),

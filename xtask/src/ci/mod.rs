@@ -1,7 +1,7 @@
 //! `cargo xtask ci`: the checks before a commit, the gate that a change must pass, and the long run.
 
 mod changes;
-mod long;
+pub(crate) mod long;
 mod test_programs;
 
 use std::path::PathBuf;

@@ -4,7 +4,9 @@
 //! [stored](store) at once, so a run can end at any time and continue later.
 
 mod ledger;
+mod maturity;
 mod process;
+pub(crate) mod release;
 mod schedule;
 mod shard;
 mod store;

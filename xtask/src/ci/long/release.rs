@@ -1,0 +1,128 @@
+//! `cargo xtask release`: publishes the ledger in the README and the manual, and decides whether a commit may be released.
+
+use std::fs;
+
+use anyhow::{Context, ensure};
+use clap::Args;
+
+use super::ledger::Ledger;
+use super::shard::{self, Shard};
+use super::{SHARDS, has_passed_since, maturity};
+use crate::shell;
+
+#[derive(Debug, Args)]
+pub(crate) struct Options {
+    /// Make this commit the release candidate
+    #[arg(long, value_name = "COMMIT", conflicts_with = "check")]
+    candidate: Option<String>,
+    /// Write nothing, and fail unless the pages are current and all shards have passed on the candidate
+    #[arg(long)]
+    check: bool,
+}
+
+const CANDIDATE: &str = "judges/candidate.txt";
+const FEATURES: &str = "judges/features.tsv";
+const LEDGER: &str = "judges/long-run.tsv";
+const README: &str = "README.md";
+const RESULTS: &str = "docs/reference/test-results.md";
+
+/// The README's table is between these lines.
+const TABLE_START: &str = "<!-- cargo xtask release writes this table. -->\n";
+const TABLE_END: &str = "<!-- End of the table. -->\n";
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
+    if let Some(commit) = &options.candidate {
+        let commit = shell::git(&["rev-parse", "--verify", "--short=8", commit])?;
+        fs::write(shell::root().join(CANDIDATE), format!("{}\n", commit.trim()))?;
+    }
+    let candidate = read(CANDIDATE)?;
+    let candidate = candidate.trim();
+
+    let shards = shard::parse(&read(SHARDS)?).context(SHARDS)?;
+    let mut ledger = Ledger::default();
+    ledger.merge(&read(LEDGER)?).context(LEDGER)?;
+    let missing: Vec<&Shard> =
+        shards.iter().filter(|shard| !has_passed_since(&ledger.row(shard), candidate)).collect();
+
+    let features = read(FEATURES)?;
+    let features = maturity::parse(&features, &shards).context(FEATURES)?;
+    let readme = with_table(&read(README)?, &maturity::table(&features, &|shard| !missing.contains(&shard)))?;
+    let results = results_page(&shards, &ledger, candidate, shards.len() - missing.len());
+
+    for (file, text) in [(README, readme), (RESULTS, results)] {
+        if options.check {
+            ensure!(read(file)? == text, "{file} does not match the ledger; run cargo xtask release");
+        } else {
+            fs::write(shell::root().join(file), text).with_context(|| format!("cannot write {file}"))?;
+        }
+    }
+
+    let state = format!("{} of {} shards have no pass on {candidate} or later", missing.len(), shards.len());
+    ensure!(!options.check || missing.is_empty(), "{state}; run cargo xtask ci --long --since {candidate}");
+    eprintln!("{state}");
+    Ok(())
+}
+
+fn read(file: &str) -> anyhow::Result<String> {
+    fs::read_to_string(shell::root().join(file)).with_context(|| format!("cannot read {file}"))
+}
+
+fn with_table(readme: &str, table: &str) -> anyhow::Result<String> {
+    let parts = readme
+        .split_once(TABLE_START)
+        .and_then(|(before, rest)| Some((before, rest.split_once(TABLE_END)?.1)));
+    let (before, after) =
+        parts.with_context(|| format!("{README} lacks the lines {TABLE_START:?} and {TABLE_END:?}"))?;
+    Ok(format!("{before}{TABLE_START}\n{table}\n{TABLE_END}{after}"))
+}
+
+fn results_page(shards: &[Shard], ledger: &Ledger, candidate: &str, passed: usize) -> String {
+    let mut page = format!(
+        "# Test results\n\n\
+         This page lists the last result of each shard of [the long test run](../internals/long-run.md). `cargo xtask release` generates it.\n\n\
+         The candidate for Ottla {VERSION} is the commit `{candidate}`. **{passed} of {} shards have passed on that commit or a later one.**\n\
+         A `+` marks a run with uncommitted changes, which does not qualify. [`shards.tsv`](../../{SHARDS}) has the command of each shard.\n\n\
+         | Shard | Result | Date | Commit | Seconds | Note |\n| --- | --- | --- | --- | --- | --- |\n",
+        shards.len()
+    );
+
+    for row in shards.iter().map(|shard| ledger.row(shard)) {
+        let date = row.time.split('T').next().unwrap_or_default();
+        let note = row.note.replace('|', "\\|");
+        let cells = [&row.shard, row.verdict.word(), date, &row.commit, &row.seconds.to_string(), &note];
+        page.push_str(&format!("| {} |\n", cells.join(" | ")));
+    }
+    page
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_table_is_replaced() {
+        let readme = with_table(&format!("a\n{TABLE_START}old\n{TABLE_END}b\n"), "new\n").unwrap();
+
+        assert_eq!(readme, format!("a\n{TABLE_START}\nnew\n\n{TABLE_END}b\n"));
+        assert_eq!(with_table(&readme, "new\n").unwrap(), readme);
+        assert!(with_table("a\n", "new\n").is_err());
+    }
+
+    #[test]
+    fn shard_without_a_result_is_listed() {
+        let shards = shard::parse("a\tdev\t1\tsim\nb\tdev\t1\tsim").unwrap();
+        let mut ledger = Ledger::default();
+        ledger.merge("a\tpassed\t2026-01-02T03:04:05Z\t1234abcd\tdev\t7\t60\t3\tx|y").unwrap();
+
+        let page = results_page(&shards, &ledger, "1234abcd", 1);
+        assert!(page.contains("**1 of 2 shards"), "{page}");
+        assert!(
+            page.ends_with(
+                "| a | passed | 2026-01-02 | 1234abcd | 60 | x\\|y |\n| b | not run |  |  | 0 |  |\n"
+            ),
+            "{page}"
+        );
+    }
+}
