@@ -17,14 +17,14 @@ const RIGHTS = /** @type {[string, string][]} */ ([
   ["READ", "read"],
   ["WRITE", "write"],
   ["READ,WRITE", "read and write"],
-  ["DESCRIBE", "see that it exists"],
+  ["DESCRIBE", "describe"],
   ["ALL", "do everything"],
 ]);
 
 const QUOTAS = /** @type {[string, string, (value: number) => string][]} */ ([
-  ["producer_byte_rate", "Bytes that it may produce per second", (value) => `${bytes(value)}/s in`],
-  ["consumer_byte_rate", "Bytes that it may consume per second", (value) => `${bytes(value)}/s out`],
-  ["request_percentage", "Percent of a thread for its requests", (value) => `${number(value)} % of a thread`],
+  ["producer_byte_rate", "Produce rate, in bytes per second", (value) => `${bytes(value)}/s in`],
+  ["consumer_byte_rate", "Consume rate, in bytes per second", (value) => `${bytes(value)}/s out`],
+  ["request_percentage", "Request time, in percent of one thread", (value) => `${number(value)} % of a thread`],
 ]);
 
 export class AccessPage extends Part {
@@ -43,9 +43,9 @@ export class AccessPage extends Part {
       const { superUsers, hasAcls, allowsWithoutAcls } = seen;
       refresh(
         notice,
-        hasAcls ? null : h("p", { class: "hint" }, "The cluster has no authorizer: everyone may do everything."),
+        hasAcls ? null : h("p", { class: "hint" }, "The cluster has no authorizer: all users have all permissions."),
         superUsers?.length ? h("p", { class: "hint" }, `Super users: ${superUsers.join(", ")}.`) : null,
-        hasAcls && allowsWithoutAcls ? h("p", { class: "hint" }, "What has no ACLs is open to everyone.") : null,
+        hasAcls && allowsWithoutAcls ? h("p", { class: "hint" }, "Resources without ACLs are open to all users.") : null,
       );
       users.show(seen.users);
       acls.show(seen.acls);
@@ -143,12 +143,12 @@ function aclTable(after) {
     [
       { title: "User", cell: (acl) => acl.principal.replace(/^User:/, ""), value: (acl) => acl.principal },
       {
-        title: "May",
+        title: "Permission",
         cell: (acl) => (isMembership(acl) && acl.permission === "ALLOW" ? "act as a member of" : mayOf(acl)),
         value: (acl) => acl.operation,
       },
       { title: "Resource", cell: resourceOf, value: (acl) => `${acl.resource} ${acl.name}` },
-      { title: "From", cell: (acl) => (acl.host === "*" ? "everywhere" : acl.host), value: (acl) => acl.host },
+      { title: "Host", cell: (acl) => (acl.host === "*" ? "any host" : acl.host), value: (acl) => acl.host },
       { title: "", cell: (acl) => button("Delete", () => after(askToDelete(acl)), { class: "quiet" }) },
     ],
     {
@@ -185,9 +185,9 @@ function quotaTable(after) {
   /** @type {Table<Quota>} */
   return new Table(
     [
-      { title: "For", cell: entityOf, value: entityOf },
+      { title: "Applies to", cell: entityOf, value: entityOf },
       {
-        title: "At most",
+        title: "Limit",
         cell: ({ values }) =>
           Object.entries(values)
             .map(([name, value]) => QUOTAS.find(([known]) => known === name)?.[2](value) ?? `${name} ${value}`)
@@ -210,7 +210,7 @@ function mayOf({ operation, permission }) {
 /** @param {Quota} quota */
 function entityOf({ entity }) {
   const parts = Object.entries(entity);
-  return parts.map(([part, name]) => `${part} ${name ?? "without a quota of its own"}`).join(", ");
+  return parts.map(([part, name]) => `${part} ${name ?? "(default)"}`).join(", ");
 }
 
 /**
@@ -249,12 +249,12 @@ export function askForAccess(topic = "") {
   const name = h("input", { name: "name", required: true, value: topic });
   const isPrefix = h("input", { type: "checkbox" });
   const group = h("input", { name: "group", placeholder: "none" });
-  const nameField = field("Name", name, "* stands for all names.");
-  const prefixField = h("label", { class: "check" }, isPrefix, "All names that begin with this");
+  const nameField = field("Name", name, "* matches all names.");
+  const prefixField = h("label", { class: "check" }, isPrefix, "Match the name as a prefix");
   const groupField = field(
-    "Consumer groups that begin with",
+    "Consumer group prefix",
     group,
-    "A consumer with a group.id also needs the right to read its group.",
+    "A consumer with a group.id also needs Read permission on its group.",
   );
   const showFields = () => {
     const isCluster = resource.value === "CLUSTER";
@@ -286,7 +286,7 @@ export function askForAccess(topic = "") {
     title: "Give access",
     body: [
       field("User", user),
-      field("May", right),
+      field("Permission", right),
       field("Resource", resource),
       nameField,
       prefixField,
@@ -332,7 +332,7 @@ function askForPassword(user) {
     body: [
       field("Name", name),
       field("Password", password, "For SCRAM-SHA-256 and SCRAM-SHA-512."),
-      user ? null : h("p", { class: "hint" }, "With ACLs, a new user may do nothing until you give access."),
+      user ? null : h("p", { class: "hint" }, "If ACLs are enabled, a new user has no permissions until you give access."),
     ],
     command: () => {
       const added = "SCRAM-SHA-256=[password=SECRET],SCRAM-SHA-512=[password=SECRET]";
@@ -348,7 +348,7 @@ function askForPassword(user) {
 function askToDeleteUser(name) {
   return ask({
     title: `Delete the user ${name}?`,
-    body: [h("p", null, "Its clients can no longer log in. Its ACLs and quotas stay.")],
+    body: [h("p", null, "Clients can no longer log in as this user. The user's ACLs and quotas are kept.")],
     command: () => {
       const removed = "SCRAM-SHA-256,SCRAM-SHA-512";
       return ottla("configs", "--alter", "--delete-config", removed, "--entity-type", "users", "--entity-name", name);
@@ -362,7 +362,7 @@ function askToDeleteUser(name) {
 /** @param {Quota} quota */
 function askForQuota({ entity, values }) {
   const isNew = Object.keys(values).length === 0;
-  const user = h("input", { name: "user", list: "users", placeholder: "all others", autocomplete: "off" });
+  const user = h("input", { name: "user", list: "users", placeholder: "default for all users", autocomplete: "off" });
   const inputs = QUOTAS.map(([key]) =>
     h("input", { type: "number", min: 0, step: "any", placeholder: "no limit", value: values[key] }),
   );
@@ -379,7 +379,7 @@ function askForQuota({ entity, values }) {
     body: [
       isNew ? field("User", user) : null,
       QUOTAS.map(([, title], index) => field(title, inputs[index])),
-      h("p", { class: "hint" }, "Each node applies the quota by itself."),
+      h("p", { class: "hint" }, "The quota applies to each node separately."),
     ].flat(),
     command: () => {
       const types = { user: "users", "client-id": "clients", ip: "ips" };

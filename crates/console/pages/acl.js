@@ -50,6 +50,6 @@ export function isMembership({ resource, name, operation, pattern }) {
 export function described(acl) {
   const may = acl.permission === "DENY" ? "may not" : "may";
   const from = acl.host === "*" ? "" : ` from ${acl.host}`;
-  if (isMembership(acl)) return `${acl.principal} is ${acl.permission === "DENY" ? "no" : "a"} member of ${resourceOf(acl)}${from}`;
+  if (isMembership(acl)) return `${acl.principal} is ${acl.permission === "DENY" ? "not a" : "a"} member of ${resourceOf(acl)}${from}`;
   return `${acl.principal} ${may} ${acl.operation !== "ALL" ? spoken(acl.operation) : acl.permission === "DENY" ? "use" : "do everything to"} ${resourceOf(acl)}${from}`;
 }

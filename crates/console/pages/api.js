@@ -137,13 +137,13 @@ async function request(url, options) {
     response = await fetch(url, options);
   } catch (error) {
     if (options.signal?.aborted) throw error;
-    throw new ApiError(0, "The console's server does not answer. Does the node still run?");
+    throw new ApiError(0, "The console server is not responding. Check that the node is running.");
   }
   if (response.ok) return response;
   const answer = await response.json().catch(() => null);
   if (response.status === 401) window.dispatchEvent(new Event("signed-out"));
   throw new ApiError(
     response.status,
-    answer?.error?.message ?? `The server answered with status ${response.status}.`,
+    answer?.error?.message ?? `The server responded with status ${response.status}.`,
   );
 }

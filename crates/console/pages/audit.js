@@ -91,7 +91,7 @@ export class AuditPage extends Part {
 
   start() {
     if (!session.hasAudit) {
-      fill(this, heading("Audit log"), h("p", null, "The audit log needs ottla.audit.enable=true, and you need an ACL with Read that names the topic _ottla_audit."));
+      fill(this, heading("Audit log"), h("p", null, "The audit log requires ottla.audit.enable=true. To see it, you need a Read ACL that names the topic _ottla_audit."));
       return;
     }
 
@@ -107,7 +107,7 @@ export class AuditPage extends Part {
           value: (event) => event.result,
         },
       ],
-      { id: (event) => event.id, label: "audit events", empty: "No event fits this filter." },
+      { id: (event) => event.id, label: "audit events", empty: "No event matches this filter." },
     );
     const status = h("p", { class: "hint", role: "status" }, "Searching…");
     const exports = [button("Export CSV", () => this.attempt(() => this.export("csv"))), button("Export JSON", () => this.attempt(() => this.export("jsonl")))];
@@ -123,7 +123,7 @@ export class AuditPage extends Part {
         if (found % 1000 === 0) fill(status, `Searching… ${plural(found, "event")}`);
       }
       table.show(newest.reverse().sort((one, other) => other.time - one.time));
-      fill(status, plural(found, "event"), found > SHOWN_MAX && `; the table has the newest ${number(SHOWN_MAX)}, and an export has all`);
+      fill(status, plural(found, "event"), found > SHOWN_MAX && `; the table shows the newest ${number(SHOWN_MAX)}, and an export contains all`);
     });
   }
 
@@ -132,7 +132,7 @@ export class AuditPage extends Part {
     /** @type {AuditEvent[]} */
     const events = [];
     for await (const event of search(this.filter, this.leaving.signal)) {
-      if (events.push(event) > EXPORTED_MAX) throw new Error(`More than ${number(EXPORTED_MAX)} events fit. Choose a shorter time, or use ottla consume _ottla_audit.`);
+      if (events.push(event) > EXPORTED_MAX) throw new Error(`More than ${number(EXPORTED_MAX)} events match. Choose a shorter period, or use ottla consume _ottla_audit.`);
     }
 
     if (format === "jsonl") return save("audit", format, events.map((event) => `${event.json}\n`));

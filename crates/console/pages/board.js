@@ -78,7 +78,7 @@ export class BoardPage extends Part {
     this.boxes = new Map(tiles.map((tile) => [tile.id, this.boxes.get(tile.id) ?? new TileBox(tile)]));
     tiles.forEach((tile, index) => this.boxes.get(tile.id)?.show(tile, isEdited ? this.tools(tile, index, tiles.length) : []));
     const link = h("a", { href: "#/sql/query" }, "SQL");
-    const none = h("p", { class: "hint" }, "No tiles yet. Run a query on the page ", link, ", and pin it here.");
+    const none = h("p", { class: "hint" }, "No tiles yet. Run a query on the ", link, " page and pin it to this board.");
     fill(this.grid, tiles.length ? [...this.boxes.values()].map((box) => box.element) : none);
     // Keys move a tile several times in a row.
     if (focused) document.getElementById(focused)?.focus();
@@ -119,12 +119,12 @@ export class BoardPage extends Part {
   rename(now) {
     const title = titleInput(now);
     const run = () => change("POST", ["boards", this.board], { title: title.value });
-    this.loadAfter(ask({ title: "Rename the board", body: [field("Title", title, "Its address stays.")], action: "Rename", run }));
+    this.loadAfter(ask({ title: "Rename the board", body: [field("Title", title, "The board's URL does not change.")], action: "Rename", run }));
   }
 
   /** @param {string} title */
   async delete(title) {
-    const body = [h("p", null, "This deletes the board with its tiles, for all users. Topics and streams stay.")];
+    const body = [h("p", null, "This deletes the board and its tiles for all users. Topics and streams are kept.")];
     const run = () => change("DELETE", ["boards", this.board]);
     if (await ask({ title: `Delete ${title}`, body, action: "Delete", isDangerous: true, run })) location.hash = "#/boards";
   }
@@ -143,7 +143,7 @@ export class BoardPage extends Part {
         }
       } catch (error) {
         if (signal.aborted) return;
-        this.say(isLost(error) ? "The connection to the node was lost. Waiting for it…" : error);
+        this.say(isLost(error) ? "The connection to the node was lost. Reconnecting…" : error);
       }
       await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
     }
@@ -231,13 +231,13 @@ class TileBox {
   showQuery() {
     const { tile } = this;
     const save = () => this.rows && downloadRows(tile.title, this.rows);
-    const when = this.rows?.isLive ? "as long as the board is shown" : `every ${duration(1000 * tile.seconds)}, or less often if it is slow`;
+    const when = this.rows?.isLive ? "while the board is open" : `every ${duration(1000 * tile.seconds)}, or less often if it is slow`;
     const dialog = h(
       "dialog",
       { close: () => dialog.remove(), "aria-label": tile.title },
       h("h2", null, tile.title),
       h("pre", { tabindex: 0 }, tile.sql),
-      h("p", { class: "hint" }, `It runs with your rights, ${when}.`),
+      h("p", { class: "hint" }, `This query runs with your permissions, ${when}.`),
       h("div", { class: "buttons" }, button("CSV", save, { disabled: !this.rows }), button("Close", () => dialog.close())),
     );
     document.body.append(dialog);

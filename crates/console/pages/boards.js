@@ -26,7 +26,7 @@ export class BoardsPage extends Part {
     fill(
       this,
       heading("Boards", mayChange && button("Create a board", askToCreate, { class: "primary" })),
-      h("p", { class: "hint" }, "A board shows queries live. Run one on the page ", h("a", { href: "#/sql/query" }, "SQL"), ", and pin it."),
+      h("p", { class: "hint" }, "A board is a dashboard of live query results. Run a query on the ", h("a", { href: "#/sql/query" }, "SQL"), " page and pin it."),
       table.element,
       mayChange && session.hasSql && new DemoControls(),
     );

@@ -37,7 +37,7 @@ export function chart(title, series, format) {
       "figure",
       { class: "chart" },
       h("figcaption", null, h("b", null, title)),
-      h("p", { class: "hint" }, "No values yet; the first ones appear within a minute."),
+      h("p", { class: "hint" }, "No data yet. The first values appear within a minute."),
     );
   }
   const most = Math.max(...known.flatMap(({ points }) => points.values.map((value) => value ?? 0)), 0);

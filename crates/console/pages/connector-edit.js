@@ -39,9 +39,9 @@ export function askToEdit({ name, settings }) {
   return ask({
     title: `Edit ${name}`,
     body: [
-      h("p", { class: "hint" }, "The connector restarts, and continues at its offsets. Clear a field to remove its setting."),
+      h("p", { class: "hint" }, "The connector restarts from its committed offsets. Clear a field to remove its setting."),
       ...inputs.map(({ key, input }) => field(key, input)),
-      field("More configuration, one key per line", more, "KEY= without a value removes a setting, also a secret one."),
+      field("Additional settings, one per line", more, "KEY= without a value removes a setting, including a secret."),
     ],
     command: () => (changes().size ? ottla("connector", "update", name, ...[...changes()].map(word)) : ""),
     isReady: () => changes().size > 0,

@@ -78,7 +78,7 @@ export async function askForConnector(signal) {
         h(
           "details",
           null,
-          h("summary", null, "All configuration keys of this plugin"),
+          h("summary", null, "All settings of this plugin"),
           known.map((setting) =>
             h("p", null, h("code", null, setting.name), " ", h("small", null, setting.about)),
           ),
@@ -93,9 +93,9 @@ export async function askForConnector(signal) {
     title: "Create a connector",
     body: [
       field("Name", name),
-      field("Plugin", kind, "Sinks in small letters find the format of a topic by themselves. ottla connect install adds more plugins."),
+      field("Plugin", kind, "Sink presets (the lowercase names, such as s3) detect the message format. To add plugins, run ottla connect install."),
       fields,
-      field("More configuration, one key per line", more),
+      field("Additional settings, one per line", more),
       warned,
     ],
     command: () => {
@@ -118,7 +118,7 @@ export async function askForConnector(signal) {
       fill(warned, warnings.map((text) => concern({ isUrgent: false, text, remedy: "" })));
       if (warnings.length && seen !== JSON.stringify(warnings)) {
         seen = JSON.stringify(warnings);
-        throw new Error("Read the warnings above. To create the connector all the same, press Create again.");
+        throw new Error("Read the warnings above. To create the connector anyway, click Create again.");
       }
       await change("POST", ["connectors"], { name: name.value, settings: chosen });
     },

@@ -13,7 +13,7 @@ export function letterActions(name, reload) {
   const action = (/** @type {string} */ verb, /** @type {string} */ text, /** @type {string} */ about) =>
     button(text, async () => {
       const isDone = await ask({
-        title: `${text} the dead letters of ${name}`,
+        title: `${text} the dead-letter messages of ${name}`,
         body: [h("p", null, about)],
         command: () => ottla("connector", verb, name),
         action: text,
@@ -27,8 +27,8 @@ export function letterActions(name, reload) {
     action(
       "retry",
       "Retry",
-      "Mend the cause first. Only this sink gets the messages again, and new ones wait meanwhile. Those that fail again stay dead letters.",
+      "Fix the cause first. Only this sink receives the messages again, and new messages wait until the retry ends. Messages that fail again remain in the dead-letter topic.",
     ),
-    action("dismiss", "Dismiss", "The warning ends, and no later retry takes these messages. They stay in their topic until its retention ends."),
+    action("dismiss", "Dismiss", "This clears the warning, and later retries skip these messages. They remain in the dead-letter topic until retention deletes them."),
   );
 }

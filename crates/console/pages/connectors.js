@@ -70,9 +70,9 @@ export class ConnectorsPage extends Part {
         h(
           "p",
           null,
-          "This node's configuration names no Connect worker: ",
+          "No Connect worker is configured. Set ",
           h("code", null, "ottla.console.connect=HOST:PORT"),
-          " does.",
+          ".",
         ),
       );
       return;
@@ -165,9 +165,9 @@ export class ConnectorsPage extends Part {
     const act = (/** @type {string} */ action, /** @type {string} */ text) => async () => {
       const isDelete = action === "delete";
       const about = isDelete
-        ? "This deletes the connector and its configuration. Data that it has written stays."
+        ? "This deletes the connector and its configuration. Data that it has written is kept."
         : action === "stop" && connector.type === "source"
-          ? "The connector closes its connections. A database keeps its log for the connector until it runs again."
+          ? "The connector closes its connections. A source database retains its change log until the connector runs again."
           : null;
       const isDone = await ask({
         title: `${text} ${name}`,
@@ -216,7 +216,7 @@ export class ConnectorsPage extends Part {
         h(
           "span",
           { class: failures.length ? "bad" : null },
-          hasFailed ? "failed" : failures.length ? "trying again" : (state ?? "starting").toLowerCase(),
+          hasFailed ? "failed" : failures.length ? "retrying" : (state ?? "starting").toLowerCase(),
         ),
         warnings.length ? h("span", { class: "warn" }, ` with ${plural(warnings.length, "warning")}`) : null,
         `, ${running} of ${tasks.length} tasks running, ${connector.type ?? "unknown"}, `,
@@ -238,17 +238,17 @@ export class ConnectorsPage extends Part {
       ),
       warnings.map((text) => concern({ isUrgent: false, text, remedy: "" })),
       warnings.length
-        ? h("p", { class: "hint" }, "Warnings about past events stay until ", h("code", null, ottla("connector", "clear-warnings", name)))
+        ? h("p", { class: "hint" }, "To clear warnings about past events, run ", h("code", null, ottla("connector", "clear-warnings", name)))
         : null,
       connector.tables.map(({ topic, state }) => h("p", { class: "hint" }, `${topic} ${state}`)),
       connector.waiting ? h("p", { class: "hint" }, connector.waiting) : null,
-      connector.lastRetry ? h("p", { class: "hint" }, `Last retry of dead letters: ${connector.lastRetry}.`) : null,
+      connector.lastRetry ? h("p", { class: "hint" }, `Last dead-letter retry: ${connector.lastRetry}.`) : null,
       deadLetters &&
         concern(
           {
             isUrgent: false,
             text: `${plural(deadLetters.count, "message")} could not be written.`,
-            remedy: deadLetters.cause ? `The last one: ${deadLetters.cause}` : "",
+            remedy: deadLetters.cause ? `Last error: ${deadLetters.cause}` : "",
           },
           h("a", { href: place(["topics", deadLetters.topic]) }, `See them in ${deadLetters.topic}`),
           connector.runtime ? letterActions(name, () => this.attempt(load)) : null,

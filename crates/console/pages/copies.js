@@ -12,7 +12,7 @@ import { number, pending, plural } from "./format.js";
  * @param {boolean} isForDeadLetters whether the messages may go back to where they came from
  */
 export async function askToCopy(topic, isForDeadLetters) {
-  const to = h("input", { name: "to", required: !isForDeadLetters, placeholder: isForDeadLetters ? "where they came from" : "" });
+  const to = h("input", { name: "to", required: !isForDeadLetters, placeholder: isForDeadLetters ? "each message's original topic" : "" });
   const progress = h("div", { role: "status" });
   /** @type {string | null} */
   let outcome = null;
@@ -23,10 +23,10 @@ export async function askToCopy(topic, isForDeadLetters) {
       h(
         "p",
         { class: "hint" },
-        "Messages keep their keys, values and headers, but for those about a failure. They stay here, too. Messages of aborted transactions are left out. A second copy adds all messages again.",
+        "Keys, values and headers are copied, except for error headers. The originals are kept, and messages of aborted transactions are skipped. Copying twice creates duplicates.",
       ),
       isForDeadLetters
-        ? h("p", { class: "warn" }, "Every reader of that topic gets the copies. To give a sink its dead letters alone, choose Retry on the page Connectors.")
+        ? h("p", { class: "warn" }, "Every consumer of the target topic receives the copies. To resend them only to the sink that failed, click Retry on the Connectors page.")
         : null,
       progress,
     ],
@@ -41,7 +41,7 @@ export async function askToCopy(topic, isForDeadLetters) {
           fill(progress, h("progress", { value: total - left, max: total }), ` ${number(total - left)} of ${number(total)}`);
         }
         if (line.end) {
-          const rest = line.end.leftOut ? ` ${plural(line.end.leftOut, "message")} named no topic.` : "";
+          const rest = line.end.leftOut ? ` ${plural(line.end.leftOut, "message")} had no original topic in the headers.` : "";
           outcome = `${plural(line.end.sent, "message")} copied.${rest}${pending(line.end.pending)}`;
         }
       }

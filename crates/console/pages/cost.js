@@ -30,21 +30,21 @@ const NAMED = 3;
 const SETTING = `ottla.prices${folder}`;
 
 const PRICES = {
-  zones: "A GiB between zones",
-  disk: "A GiB on disk, a month",
-  store: "A GiB in the store, a month",
+  zones: "Cross-zone traffic, per GiB",
+  disk: "Disk, per GiB-month",
+  store: "Object storage, per GiB-month",
   put: "1,000 uploads",
   get: "1,000 downloads",
 };
 
 /** @type {[ItemName, string][]} */
 const ITEMS = [
-  ["producers", "Producers between zones"],
-  ["replication", "Replication between zones"],
-  ["consumers", "Consumers between zones"],
+  ["producers", "Cross-zone producers"],
+  ["replication", "Cross-zone replication"],
+  ["consumers", "Cross-zone consumers"],
   ["disks", "Disks"],
-  ["store", "Store"],
-  ["requests", "Requests to the store"],
+  ["store", "Object storage"],
+  ["requests", "Object storage requests"],
 ];
 
 /** @param {number} value */
@@ -59,7 +59,7 @@ export class CostPage extends Part {
     super();
     this.topic = topic;
     const reload = () => this.attempt(() => this.load());
-    this.period = select([["day", "By the last day"], ["minute", "By the last minute"]], "day", { "aria-label": "Counted time", change: reload });
+    this.period = select([["day", "Last day"], ["minute", "Last minute"]], "day", { "aria-label": "Measurement period", change: reload });
     const saved = new Map(savedPrices().split(",").map((price) => /** @type {[string, string]} */ (price.split("="))));
     this.inputs = Object.keys(PRICES).map((name) =>
       h("input", { name, type: "number", min: 0, step: "any", value: saved.get(name) ?? "", change: reload }),
@@ -78,16 +78,16 @@ export class CostPage extends Part {
       this,
       heading(this.topic ? `Cost of ${this.topic}` : "Cost", this.period),
       this.summary,
-      h("h2", null, "What would save money"),
+      h("h2", null, "Possible savings"),
       this.savings.element,
-      h("p", { class: "hint" }, "Each line is for that change alone, so they do not add up."),
+      h("p", { class: "hint" }, "Each saving assumes only that one change, so the savings cannot be added up."),
       h("h2", null, "Topics"),
       this.topics.element,
       h("h2", null, "Clients"),
       this.clients.element,
       h("h2", null, "Prices"),
       h("div", { class: "prices" }, Object.values(PRICES).map((name, index) => field(name, this.inputs[index]))),
-      h("p", { class: "hint" }, "An empty field has the list price of AWS in us-east-1."),
+      h("p", { class: "hint" }, "An empty field uses the AWS list price for us-east-1."),
       this.command,
     );
     this.every(REFRESH_MS, () => this.load());
@@ -101,7 +101,7 @@ export class CostPage extends Part {
     if (asked !== this.asked) return;
     savePrices(prices);
     for (const input of this.inputs) input.placeholder = input.value ? "" : String(bill.prices[input.name]);
-    const counted = `a month. This is a calculation from the last ${duration(bill.seconds * 1000)}, without the machines.`;
+    const counted = `per month. This is an estimate from the last ${duration(bill.seconds * 1000)}, and excludes compute costs.`;
     refresh(this.summary, [
       h("p", { class: "summary" }, h("b", null, dollars(bill.total.dollars)), ` ${counted}`),
       h("div", null, bill.notes.map((text) => concern({ isUrgent: false, text, remedy: "" }))),
@@ -129,9 +129,9 @@ function numeric(title, value, text) {
 
 /** @param {Saving} saving */
 function adviceOf({ topics, advice, bytes: saved, against = [] }) {
-  const lines = topics.length ? [saved ? `${advice} ${flow(saved)} would no longer cross between zones.` : advice] : ["It would not pay."];
+  const lines = topics.length ? [saved ? `${advice} ${flow(saved)} would no longer cross between zones.` : advice] : ["This change would not save money."];
   lines.push(...against.slice(0, NAMED).map(({ topic, reason }) => `Not advised for ${topic}: ${reason}`));
-  if (against.length > NAMED) lines.push(`It is not advised for ${against.length - NAMED} more topics; the page of each has the reason.`);
+  if (against.length > NAMED) lines.push(`It is not advised for ${against.length - NAMED} more topics; each topic's cost page gives the reason.`);
 
   return h("div", null, lines.map((line) => h("div", null, line)));
 }
@@ -157,11 +157,11 @@ function topicTable() {
     { title: "Topic", cell: ({ name }) => h("a", { href: place(["cost", name]) }, name), value: ({ name }) => name },
     numeric("In", (topic) => topic.produced, flow),
     numeric("Out", (topic) => topic.consumed, flow),
-    numeric("Between zones", (topic) => topic.producers.amount + topic.replication.amount + topic.consumers.amount, flow),
+    numeric("Cross-zone", (topic) => topic.producers.amount + topic.replication.amount + topic.consumers.amount, flow),
     numeric("On disks", (topic) => topic.disks.amount, bytes),
-    numeric("In the store", (topic) => topic.store.amount, bytes),
+    numeric("In object storage", (topic) => topic.store.amount, bytes),
     numeric("Requests", (topic) => topic.requests.amount, (value) => `${rate(value)}/s`),
-    numeric("A month", (topic) => topic.dollars, dollars),
+    numeric("Per month", (topic) => topic.dollars, dollars),
   ];
   return new Table(columns, { find: ({ name }) => name, label: "topics", empty: "There are no topics." });
 }
@@ -174,10 +174,10 @@ function clientTable() {
     { title: "Client", cell: name, value: name },
     numeric("Writes", (client) => client.produced, flow),
     numeric("Reads", (client) => client.consumed, flow),
-    numeric("Between zones", (client) => client.crossing, flow),
-    numeric("A month", (client) => client.dollars, dollars),
+    numeric("Cross-zone", (client) => client.crossing, flow),
+    numeric("Per month", (client) => client.dollars, dollars),
   ];
-  return new Table(columns, { find: name, label: "clients", empty: "No client has written or read in this time." });
+  return new Table(columns, { find: name, label: "clients", empty: "No client produced or consumed in this period." });
 }
 
 function savedPrices() {

@@ -26,7 +26,7 @@ export function ask({ title, body, command, isReady, action, isDangerous, run })
     let isRunning = false;
     const show = () => {
       const text = command?.();
-      fill(shown, text ? [h("p", { class: "hint" }, "The same as a command:"), commandLine(text)] : []);
+      fill(shown, text ? [h("p", { class: "hint" }, "Equivalent command:"), commandLine(text)] : []);
       act.disabled = isRunning || isReady?.() === false;
     };
     let isDone = false;

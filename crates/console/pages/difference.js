@@ -60,7 +60,7 @@ export function difference(before, after) {
   const isNear = lines.map((_, index) =>
     lines.slice(Math.max(0, index - CONTEXT), index + CONTEXT + 1).some((line) => line.kind !== " "),
   );
-  if (!isNear.includes(true)) return h("p", { class: "hint" }, "Both are the same.");
+  if (!isNear.includes(true)) return h("p", { class: "hint" }, "There are no differences.");
   const shown = lines.flatMap(({ kind, text }, index) => {
     if (!isNear[index]) return isNear[index - 1] ? [h("span", { class: "gap" }, "…\n")] : [];
     const names = { " ": "same", "+": "added", "-": "removed" };

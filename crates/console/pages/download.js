@@ -100,8 +100,8 @@ export function save(name, format, parts) {
  * @param {import("./messages.js").End} end
  */
 export function checkComplete({ isAll, next, missing: [missing] }) {
-  if (missing) throw new Error(`Nothing is saved, because partition ${missing.partition} cannot be read: ${missing.reason}.`);
-  if (!isAll && !next) throw new Error("Nothing is saved, because the topic has too many partitions: choose one.");
+  if (missing) throw new Error(`Nothing was saved, because partition ${missing.partition} cannot be read: ${missing.reason}.`);
+  if (!isAll && !next) throw new Error("Nothing was saved, because the topic has too many partitions. Choose one partition.");
 }
 
 /** @param {Message} message */

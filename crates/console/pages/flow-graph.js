@@ -33,13 +33,13 @@ const KINDS = {
   webhook: { title: "Webhook", icon: BOLT, page: "webhooks" },
   source: { title: "Source", icon: STORE, page: "connectors" },
   topic: { title: "Topic", icon: "M1 4h14v8H1zM6 4v8M10 4v8", page: "topics" },
-  letters: { title: "Dead letters", icon: "M1 3h14v10H1zM1 4l7 5 7-5", page: "topics" },
+  letters: { title: "Dead-letter topic", icon: "M1 3h14v10H1zM1 4l7 5 7-5", page: "topics" },
   query: { title: "Query", icon: "M1 2h14l-5 7v5l-4-2V9z", page: "sql" },
   view: { title: "View", icon: "M1 2h14v12H1zM1 6h14M6 6v8", page: "views" },
   group: { title: "Group", icon: FORK, page: "groups" },
   "share-group": { title: "Share group", icon: FORK, page: "groups" },
   sink: { title: "Sink", icon: STORE, page: "connectors" },
-  "webhook-out": { title: "Webhook out", icon: BOLT, page: "connectors" },
+  "webhook-out": { title: "Outgoing webhook", icon: BOLT, page: "connectors" },
 };
 
 /**

@@ -48,7 +48,7 @@ export class FlowPage extends Part {
       this.status,
       h("div", { class: "stage" }, canvas.element, this.panel, zoom),
       this.folded,
-      h("p", { class: "hint" }, "Rates are messages per second. Arrow keys go from box to box, Space shows details, and Enter opens a page."),
+      h("p", { class: "hint" }, "Rates are messages per second. Arrow keys move between boxes, Space shows details, and Enter opens the box's page."),
     );
     this.onkeydown = (/** @type {KeyboardEvent} */ { key }) => void (key === "Escape" && this.choose(""));
     this.poll();
@@ -113,7 +113,7 @@ export class FlowPage extends Part {
     const topics = boxes.filter((box) => box.kind === "topic").length;
     const name = focused.slice(focused.indexOf(":") + 1);
     const sentences = [
-      focused && (all.length ? `Upstream and downstream of ${name}.` : `The flow does not have ${name}.`),
+      focused && (all.length ? `Upstream and downstream of ${name}.` : `${name} is not in the graph.`),
       isFiltered ? `${number(found.length)} found.` : !focused && `${plural(topics, "topic")} with producers or consumers.`,
       boxes.length > BOXES_MAX && `Only ${number(BOXES_MAX)} of ${number(boxes.length)} boxes are drawn: search for the others.`,
       ...notes,

@@ -79,7 +79,7 @@ export function plural(count, one) {
  * @param {number} count
  */
 export function pending(count) {
-  return count ? ` Left out, because a transaction is still open: the last ${plural(count, "offset")}.` : "";
+  return count ? ` Skipped the last ${plural(count, "offset")}, because a transaction is still open.` : "";
 }
 
 /** White space, punctuation, or a number or word of a JSON text. */

@@ -77,7 +77,7 @@ export class GroupPage extends Part {
         letters,
         group.deadLetters.length
           ? [
-              h("h2", null, "Dead letter queues"),
+              h("h2", null, "Dead-letter topics"),
               h(
                 "ul",
                 null,

@@ -31,7 +31,7 @@ export class GroupsPage extends Part {
         id: (group) => group.id,
         find: (group) => `${groupTitle(group.id)} ${group.id}`,
         label: "groups",
-        empty: "There are no groups. One appears as soon as a consumer with a group.id joins.",
+        empty: "There are no groups. A group appears when a consumer with a group.id joins.",
       },
     );
     table.sortBy(3);

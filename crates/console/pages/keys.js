@@ -113,10 +113,10 @@ function showKeys() {
   const rows = keys.map(([key, text]) => h("tr", null, h("th", { scope: "row" }, h("kbd", null, key)), h("td", null, text)));
   const dialog = h(
     "dialog",
-    { close: () => dialog.remove(), "aria-label": "Keys" },
-    h("div", { class: "heading" }, h("h2", null, "Keys"), button("Close", () => dialog.close())),
+    { close: () => dialog.remove(), "aria-label": "Keyboard shortcuts" },
+    h("div", { class: "heading" }, h("h2", null, "Keyboard shortcuts"), button("Close", () => dialog.close())),
     h("table", null, h("tbody", null, rows)),
-    h("label", null, wanted, " Use these keys"),
+    h("label", null, wanted, " Enable shortcuts"),
   );
   document.body.append(dialog);
   dialog.showModal();
@@ -127,6 +127,6 @@ function showKeys() {
  * @param {Element} place
  */
 export function useKeys(place) {
-  fill(place, button("?", showKeys, { class: "quiet", "aria-label": "Keys", title: "Keys" }));
+  fill(place, button("?", showKeys, { class: "quiet", "aria-label": "Keyboard shortcuts", title: "Keyboard shortcuts" }));
   document.addEventListener("keydown", press);
 }

@@ -29,7 +29,7 @@ export async function resume(list, query) {
   const { reading, messages } = list;
   // Clocks may differ a little. Messages that are found twice are skipped.
   const lost = Date.now() - 5000;
-  list.say("The connection to the node was lost. Waiting for it…");
+  list.say("The connection to the node was lost. Reconnecting…");
   for (let isBack = false; !isBack; ) {
     await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
     if (list.reading !== reading || reading.signal.aborted) return;

@@ -128,7 +128,7 @@ function clusterList() {
     const own = session.cluster ? folder.replace(/\/clusters\/[^/]+$/, "") : folder;
     location.href = `${own}${list.value ? `/clusters/${list.value}` : ""}/#/${here().first}`;
   };
-  const list = select([["", "Own cluster"], ...options], session.cluster ?? "", { "aria-label": "Cluster", change: go });
+  const list = select([["", "Default cluster"], ...options], session.cluster ?? "", { "aria-label": "Cluster", change: go });
   return list;
 }
 

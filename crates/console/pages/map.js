@@ -176,7 +176,7 @@ export class PositionMap extends Part {
       skipped > 0 && `${plural(skipped, "row")} had no valid position.`,
       hasDropped && `Earlier marks were dropped: a map has at most ${number(MARKS_MAX)}.`,
       rows.hasMore && `Only the first ${number(rows.count)} rows are drawn.`,
-      hasFailed && "The background does not load: check ottla.console.map.url.",
+      hasFailed && "The map tiles failed to load: check ottla.console.map.url.",
       ...rows.notices,
     ];
     refresh(this.caption, notes.filter(Boolean).join(" "));

@@ -84,7 +84,7 @@ export class ViewPage extends Part {
     const sql = `DROP MATERIALIZED VIEW ${quoted(this.name)}`;
     const isDone = await ask({
       title: `Drop ${this.name}`,
-      body: [h("p", null, "This deletes the view and its topic. A new view has only what its sources still keep.")],
+      body: [h("p", null, "This deletes the view and its topic. A recreated view can use only the data that its sources still retain.")],
       command: () => ottla("query", sql),
       action: "Drop",
       isDangerous: true,
@@ -113,7 +113,7 @@ function summaryOf(view, all) {
       "dl",
       { class: "numbers" },
       fact("Lag", count(view.behind)),
-      fact("Rows left out", count(view.left_out)),
+      fact("Skipped rows", count(view.left_out)),
       fact("Late records", count(view.late)),
       fact("Partitions", count(view.partitions)),
       fact("Key", view.key || "–"),
@@ -153,7 +153,7 @@ function quoted(name) {
 
 /** @param {HTMLElement} page gets the reason if the console has no engine for queries */
 function hasEngine(page) {
-  if (!session.hasQuestions) page.append(h("p", null, "Views need the console of a node that has ", h("code", null, "ottla.query.listener"), "."));
+  if (!session.hasQuestions) page.append(h("p", null, "Views are available only in the console of a node that sets ", h("code", null, "ottla.query.listener"), "."));
   return session.hasQuestions;
 }
 

@@ -80,7 +80,7 @@ export class MessageList extends Part {
     this.form = select(forms, "", { change: () => this.showPlaces() });
     this.subjects = h("datalist", { id: "subjects" });
     this.schema = h("input", { list: "subjects", placeholder: "orders-value" });
-    this.message = h("input", { placeholder: "the first one" });
+    this.message = h("input", { placeholder: "first in the schema" });
     this.reading = new AbortController();
     /** @type {Message[]} */
     this.messages = [];
@@ -317,7 +317,7 @@ export class MessageList extends Part {
     if (this.command)
       fill(
         this.command,
-        command ? [h("p", { class: "hint" }, "The same as a command:"), commandLine(command)] : [],
+        command ? [h("p", { class: "hint" }, "Equivalent command:"), commandLine(command)] : [],
       );
     try {
       for await (const line of lines(address(["topics", this.topic, "messages"], query), {
@@ -345,7 +345,7 @@ export class MessageList extends Part {
    */
   explain(problem) {
     if (this.problems?.children.length) return;
-    this.problems?.append(failure(`Some values do not match the schema and are shown as they are: ${problem}.`));
+    this.problems?.append(failure(`Some values do not match the schema and are not decoded: ${problem}.`));
   }
 
   /** @param {Message} message */
@@ -411,7 +411,7 @@ export class MessageList extends Part {
     const stop = button("Stop", () => saving.abort(), { class: "quiet" });
     const [bar, text] = [h("progress"), h("span")];
     const report = (/** @type {number} */ found, /** @type {number | null} */ share) => {
-      text.textContent = ` ${number(found)} messages are read for the file… `;
+      text.textContent = ` ${number(found)} messages exported… `;
       if (share != null) bar.value = share;
     };
     if (this.status) fill(this.status, bar, text, stop);
@@ -421,7 +421,7 @@ export class MessageList extends Part {
       const saved = await download(this.topic, query, format, { columns: paths(columns), form }, report, saving.signal);
       this.say(`${plural(saved.found, "committed message")} saved.${pending(saved.pending)}`);
     } catch (error) {
-      if (saving.signal.aborted) this.say("Stopped. Nothing is saved.");
+      if (saving.signal.aborted) this.say("Stopped. Nothing was saved.");
       else if (this.status) fill(this.status, failure(error));
     }
   }
@@ -451,7 +451,7 @@ export class MessageList extends Part {
             ]
           : null,
       );
-    if (!next && !isAll && !missing.length) this.say("There are more: choose one partition to read on.");
+    if (!next && !isAll && !missing.length) this.say("There are more messages. Choose one partition to continue.");
   }
 
   /** @param {string} text */

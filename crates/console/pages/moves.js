@@ -59,7 +59,7 @@ export async function askToMove(topic, factor) {
     title: `Move ${topic}`,
     body: [
       moving.length ? h("p", { class: "warn" }, `${plural(moving.length, "partition")} are moving now.`) : null,
-      h("p", { class: "hint" }, "Producers and consumers go on meanwhile."),
+      h("p", { class: "hint" }, "Producers and consumers keep running during the move."),
       ...boxes.map(({ id, input }) => h("label", { class: "check" }, input, `Node ${id}`)),
       field("Replication factor", replicas),
       preview,

@@ -23,7 +23,7 @@ export class NodePage extends Part {
     const table = new Table(
       [
         {
-          title: "Key",
+          title: "Setting",
           cell: (each) => [
             h("b", { class: each.source === "default" ? "plain" : null }, each.name),
             each.about ? h("small", { class: "about" }, each.about) : null,
@@ -31,7 +31,7 @@ export class NodePage extends Part {
           value: (each) => each.name,
         },
         { title: "Value", cell: (each) => h("code", null, each.isSecret ? "hidden" : each.value || "–") },
-        { title: "From", cell: (each) => each.source, value: (each) => each.source },
+        { title: "Source", cell: (each) => each.source, value: (each) => each.source },
         {
           title: "",
           cell: (each) =>
@@ -46,7 +46,7 @@ export class NodePage extends Part {
       {
         find: (each) => `${each.name} ${each.about}`,
         label: "configuration",
-        empty: "Everything has its default.",
+        empty: "All settings have their defaults.",
       },
     );
     const show = () => table.show(settings.filter((each) => all.checked || each.source !== "default"));
@@ -58,7 +58,7 @@ export class NodePage extends Part {
     fill(
       this,
       heading(`Node ${this.id}`),
-      h("label", { class: "check" }, all, "Show keys with their default, too"),
+      h("label", { class: "check" }, all, "Show default settings"),
       table.element,
     );
     load();

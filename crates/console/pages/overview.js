@@ -44,7 +44,7 @@ export class OverviewPage extends Part {
     const drawNode = async () => {
       // The audit log would show a refused request as a denial of the user.
       if (!mayDescribeCluster) {
-        fill(graphs, h("p", { class: "hint" }, "The node's graphs need the operation Describe on the cluster."));
+        fill(graphs, h("p", { class: "hint" }, "The node's graphs require Describe permission on the cluster."));
         return;
       }
 
@@ -94,7 +94,7 @@ export class OverviewPage extends Part {
     );
     let answered = Date.now();
     /** Replaces the last state if the cluster does not answer. */
-    const wait = () => fill(state, h("p", { class: "hint" }, "The cluster has not answered yet…"));
+    const wait = () => fill(state, h("p", { class: "hint" }, "The cluster has not responded yet…"));
     const look = async () => {
       const waiting = setTimeout(wait, 3000);
       try {
@@ -209,7 +209,7 @@ function busyTable() {
       { title: "Messages/s", cell: (topic) => rate(topic.messagesPerSecond), isNumber: true },
       { title: "Written/s", cell: (topic) => bytes(topic.bytesPerSecond), isNumber: true },
     ],
-    { label: "busiest topics", empty: "Nothing is written at the moment." },
+    { label: "busiest topics", empty: "No messages are being produced." },
   );
   return table;
 }

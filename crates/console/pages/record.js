@@ -104,7 +104,7 @@ function details(topic, message) {
   const uncommitted = {
     isUrgent: false,
     text: "This message is not committed.",
-    remedy: "Its transaction was aborted, or it or an earlier one is still open. Consumers with isolation.level=read_committed do not get it.",
+    remedy: "Its transaction was aborted or is still open, or an earlier transaction is open. Consumers with isolation.level=read_committed do not receive it.",
   };
   return [
     message.isCommitted === false ? concern(uncommitted) : null,
@@ -117,7 +117,7 @@ function details(topic, message) {
       ? [h("h3", null, "Headers"), h("div", { class: "scroll" }, h("table", null, h("tbody", null, headers)))]
       : null,
     message.headersLeftOut ? h("p", { class: "hint" }, `${message.headersLeftOut} more headers are not shown.`) : null,
-    h("p", { class: "hint" }, "The same message as a command:"),
+    h("p", { class: "hint" }, "To read this message from the command line:"),
     commandLine(command),
   ].flat();
 }
@@ -209,7 +209,7 @@ function backToOrigin(topic, { partition, offset }, origin) {
         h(
           "p",
           { class: "hint" },
-          "The message is produced again, without the headers about the failure, and every reader of that topic gets it. The dead letter stays here until its retention ends.",
+          "The message is produced again, without the error headers, and every consumer of that topic receives it. It also remains in the dead-letter topic until retention deletes it.",
         ),
       ],
       command,

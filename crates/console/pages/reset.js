@@ -75,11 +75,11 @@ export function askForReset(group, topics, tool) {
     const wanted = choice();
     asked = JSON.stringify(wanted);
     if (!wanted) {
-      const missing = to.value === "time" ? "A time is missing." : "A number is missing.";
-      fill(preview, h("p", { class: "hint" }, to.value ? missing : "Nothing is chosen yet."));
+      const missing = to.value === "time" ? "Enter a time." : "Enter a number.";
+      fill(preview, h("p", { class: "hint" }, to.value ? missing : "Choose where to reset the offsets."));
       return;
     }
-    fill(preview, h("p", { class: "hint" }, "Asking the cluster…"));
+    fill(preview, h("p", { class: "hint" }, "Loading…"));
     await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
     if (signal.aborted) return;
     try {
@@ -88,7 +88,7 @@ export function askForReset(group, topics, tool) {
       const rows = partitions.filter((/** @type {Row} */ row) => row.offset != null);
       plan = { choice: asked, rows };
       const warning = members
-        ? failure(`The group has ${plural(members, "active member")}: stop them first, or the cluster refuses.`)
+        ? failure(`The group has ${plural(members, "active member")}. Stop its consumers before you reset offsets.`)
         : null;
       fill(preview, warning, table(rows));
       // Makes the dialog call `isReady` again.
@@ -148,7 +148,7 @@ export function askForReset(group, topics, tool) {
 
 /** @param {Row[]} rows */
 function table(rows) {
-  if (rows.length === 0) return h("p", { class: "hint" }, "The group has no committed offsets there.");
+  if (rows.length === 0) return h("p", { class: "hint" }, "The group has no committed offsets in the selected topics.");
   const head = ["Topic", "Partition", "Committed offset", "New offset", "New lag"].map((title, index) =>
     h("th", { class: index ? "number" : null, scope: "col" }, title),
   );

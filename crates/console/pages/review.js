@@ -10,7 +10,7 @@ import { Table } from "./table.js";
 /** @typedef {Decision & {principal: string}} Holder */
 /** @typedef {Decision & {resource: string, name: string, pattern: string, operations: string[], isAll: boolean}} Permission */
 
-export const TOKEN_HINT = "Tokens can put further users into groups. Only the identity provider knows them.";
+export const TOKEN_HINT = "More users may belong to groups through their SSO tokens. Only the identity provider can list those users.";
 
 /** @param {Record<string, string>} query */
 export function reviewPlace(query) {
@@ -31,7 +31,7 @@ export class ReviewPage extends Part {
 
     this.attempt(async () => {
       const answer = await get(["access", query.name ? "resource" : "principal"], query, this.leaving.signal);
-      if (!answer.hasAcls) return fill(shown, h("p", null, "The cluster has no authorizer: everyone may do everything."));
+      if (!answer.hasAcls) return fill(shown, h("p", null, "The cluster has no authorizer: all users have all permissions."));
 
       const isAboutOthers = Boolean(query.name || query.principal);
       fill(shown, query.name ? holders(query, answer.rows) : permissions(answer), answer.hasTokenGroups && isAboutOthers && h("p", { class: "hint" }, TOKEN_HINT));
@@ -80,7 +80,7 @@ function result({ isAllowed, host }) {
 /** @param {Decision} decision */
 function why({ acl, reason, through, isDoubtful }) {
   if (!acl) return reason;
-  return `${described(acl)}${through ? ` (through ${through})` : ""}${isDoubtful ? " (it may mean this user)" : ""}`;
+  return `${described(acl)}${through ? ` (through ${through})` : ""}${isDoubtful ? " (the name is ambiguous and may refer to this user)" : ""}`;
 }
 
 /** @type {import("./table.js").Column<Decision>[]} */
@@ -117,9 +117,9 @@ function permissions(user) {
   const identity = [
     h("h2", null, user.principal),
     line("Source", [user.source]),
-    line("Other spellings", user.otherNames),
+    line("Other names", user.otherNames),
     line("Groups", user.groups.length ? user.groups : ["none"]),
-    line("Only the denials of", user.doubtfulGroups),
+    line("Possible groups and former names (only Deny ACLs apply)", user.doubtfulGroups),
   ];
   if (user.isSuperUser) return [...identity, h("p", null, "This super user may do everything, except change the audit log.")];
   if (user.isDisabled) return [...identity, h("p", { class: "bad" }, "The account is disabled, expired or deleted in the directory.")];

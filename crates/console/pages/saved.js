@@ -48,7 +48,7 @@ export function savedSearches(topic, current) {
       h("a", { href: search.place.startsWith("#/") ? search.place : "#/" }, search.name),
       button("×", () => keep(searches.filter((other) => other !== search)), {
         class: "quiet",
-        "aria-label": `Forget ${search.name}`,
+        "aria-label": `Delete ${search.name}`,
       }),
     ]);
     const form = h("form", { class: "inline", submit: save }, name, h("button", { type: "submit", class: "quiet" }, "Save"));

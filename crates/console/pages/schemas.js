@@ -22,7 +22,7 @@ export class SchemasPage extends Part {
       {
         find: (name) => name,
         label: "subjects",
-        empty: "No schemas are registered. Producers register theirs, or you do it here.",
+        empty: "No schemas are registered. Producers can register them, or you can register one here.",
       },
     );
     const rule = h("p", { class: "hint" });
@@ -40,7 +40,7 @@ export class SchemasPage extends Part {
       const { subjects, compatibility } = await get(["schemas"], {}, this.leaving.signal);
       fill(
         rule,
-        `Global compatibility level: ${compatibility}. A subject may have its own.`,
+        `Global compatibility level: ${compatibility}. A subject can override it.`,
       );
       table.show(subjects);
     });

@@ -27,11 +27,11 @@ export function signIn(done) {
     "form",
     { class: "sign-in", submit },
     h("h1", null, "Sign in"),
-    session.hasProvider && h("p", null, h("a", { href: "oidc/start" }, "Sign in with your company's login")),
+    session.hasProvider && h("p", null, h("a", { href: "oidc/start" }, "Sign in with SSO")),
     h(
       "p",
       { class: "hint" },
-      "Use your SASL name and password for the cluster. Its ACLs decide what you can see and change.",
+      "Use your SASL username and password. The cluster's ACLs decide what you can see and change.",
     ),
     field("Name", name),
     field("Password", password),

@@ -113,7 +113,7 @@ export class Catalog extends Part {
     const opened = new Set([...this.querySelectorAll("details[open]")].map((entry) => entry.id));
     const groups = KINDS.flatMap(([kind, title]) => {
       const found = this.sources.filter((source) => source.kind === kind && source.name.toLowerCase().includes(this.search.value.toLowerCase()));
-      const rest = found.length > SHOWN_MAX && h("p", { class: "hint" }, `The filter finds ${number(found.length - SHOWN_MAX)} more.`);
+      const rest = found.length > SHOWN_MAX && h("p", { class: "hint" }, `Use the filter to find the other ${number(found.length - SHOWN_MAX)}.`);
       return found.length ? [h("h3", null, title), ...found.slice(0, SHOWN_MAX).map((source) => this.entry(source, opened)), rest] : [];
     });
     fill(this.list, groups.length ? groups : h("p", { class: "hint" }, "No streams, tables or topics."));
@@ -134,7 +134,7 @@ export class Catalog extends Part {
         ? button("Insert a query", () => this.insert(this.follow(source.topic).sql), { class: "quiet" })
         : button("Insert the name", () => write(source.name), { class: "quiet" });
       const problem = await this.describe(source).then(() => null, failure);
-      fill(body, problem, source.columns?.map(column), h("p", null, use, h("a", { href: place(["topics", source.topic]) }, "Its messages")));
+      fill(body, problem, source.columns?.map(column), h("p", null, use, h("a", { href: place(["topics", source.topic]) }, "View messages")));
     };
     const id = `${source.kind}:${source.name}`;
     return h("details", { id, open: opened.has(id), toggle }, h("summary", { title: source.name }, source.name), body);

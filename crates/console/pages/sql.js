@@ -26,14 +26,14 @@ const LANGUAGES = {
     href: "#/sql/query",
     key: "question",
     title: "Query any topic",
-    about: "PostgreSQL's SQL over any topic, as it is now. Each topic is a table.",
+    about: "Query the current contents of any topic in the PostgreSQL dialect. Each topic is a table.",
     example: "select table_name from information_schema.tables",
   },
   streaming: {
     href: "#/sql",
     key: "sql",
     title: "Streaming SQL",
-    about: "ksqlDB's SQL over declared streams and tables, whose results stay up to date.",
+    about: "Run continuous queries on declared streams and tables in the ksqlDB dialect.",
     example: "SHOW STREAMS;",
   },
 };
@@ -101,7 +101,7 @@ export class SqlPage extends Part {
       } catch (error) {
         if (this.running !== running) return;
         output.end(running.signal.aborted ? "Stopped." : "");
-        const lost = "The connection to the node was lost. Run it again to see new rows.";
+        const lost = "The connection to the node was lost. Run the query again to see new rows.";
         if (!running.signal.aborted) output.fail(isLost(error) ? lost : error);
       }
       result.append(commandLine(this.team.value ? command.replace(/^ottla \w+/, (start) => `${start} --team ${quote(this.team.value)}`) : command));
@@ -120,7 +120,7 @@ export class SqlPage extends Part {
       this.append(noEngine());
       return;
     }
-    if (!isQuestion && !session.hasSql) this.append(failure("SQL is off on this node. ottla.sql.listener=HOST:PORT turns it on."));
+    if (!isQuestion && !session.hasSql) this.append(failure("Streaming SQL is disabled on this node. To enable it, set ottla.sql.listener=HOST:PORT."));
     const hint = h("span", { class: "hint" }, "or Ctrl-Enter. Tab completes a word.");
     const buttons = h("div", { class: "buttons start" }, button("Run", run, { class: "primary" }), stop, this.team, hint);
     if (session.hasTeams) this.attempt(() => this.loadTeams());
@@ -142,7 +142,7 @@ export class SqlPage extends Part {
       text.value = this.parameters.get("from") === "beginning" ? `SET 'auto.offset.reset' = 'earliest';\n${sql}` : sql;
       // A link may come from anywhere, so it must not create anything.
       if (onlyReads) run();
-      else fill(status, `The topic ${this.topic} has no stream yet. Run creates one, and shows its rows.`);
+      else fill(status, `The topic ${this.topic} has no stream yet. Click Run to create one and see its rows.`);
     });
   }
 
@@ -215,7 +215,7 @@ export class SqlPage extends Part {
             "For all statements: ",
             h("code", null, words.join(" ")),
             " ",
-            button("Forget", forget, { class: "quiet" }),
+            button("Clear", forget, { class: "quiet" }),
           )
         : null,
     );
@@ -249,8 +249,8 @@ function noEngine() {
     const remedy = "For any other cluster, use the command ottla query.";
     return concern({ isUrgent: false, text: "Only the console of a node runs queries over any topic.", remedy });
   }
-  const remedy = "Set ottla.query.listener, such as to postgresql://localhost:5433, and restart the node.";
-  return concern({ isUrgent: false, text: "This node answers no queries.", remedy });
+  const remedy = "Set ottla.query.listener (for example, to postgresql://localhost:5433) and restart the node.";
+  return concern({ isUrgent: false, text: "Queries are disabled on this node.", remedy });
 }
 
 /**
@@ -429,7 +429,7 @@ class Output {
     const rest = this.count > ROWS_MAX && this.chart.hidden ? `, the ${this.isFollowed() ? "last" : "first"} ${number(ROWS_MAX)} are shown` : "";
     const notes = [
       this.rows?.hasMore && "The result has more rows: narrow the query, or save all with ottla query --output.",
-      this.count > KEPT_MAX && this.box === this.table && `${this.views.value === "map" ? "CSV has" : "Charts and CSV have"} the last ${number(KEPT_MAX)}.`,
+      this.count > KEPT_MAX && this.box === this.table && `${this.views.value === "map" ? "The CSV has" : "Charts and the CSV have"} only the last ${number(KEPT_MAX)} rows.`,
       ...(this.chart.hidden ? (this.rows?.notices ?? []) : []),
     ];
     const rows = this.box ? `${plural(this.count, "row")}${rest}. ` : "";

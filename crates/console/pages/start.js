@@ -12,7 +12,7 @@ import { button, fill, h, heading, Part, place, refresh } from "./dom.js";
  * @type {[string, string, (port: Port) => string][]}
  */
 const SERVICES = [
-  ["query", "Queries, by PostgreSQL's protocol", ({ host, port }) => `psql -h ${host} -p ${port}${user("-U")}`],
+  ["query", "Queries (PostgreSQL protocol)", ({ host, port }) => `psql -h ${host} -p ${port}${user("-U")}`],
   ["sql", "Streaming SQL", ({ url }) => `ottla sql --server ${quote(url)}${login()}`],
   ["rest", "REST proxy", ({ url, curl }) => `${curl} ${quote(`${url}/topics`)}`],
   ["registry", "Schema registry", ({ url, curl }) => `${curl} ${quote(`${url}/subjects`)}`],
@@ -66,13 +66,13 @@ export function firstSteps() {
         "Query them",
         "Run a ",
         link("#/sql/query", "query over any topic"),
-        ", or keep results up to date with ",
-        link("#/sql", "streaming SQL"),
+        ", or keep its result up to date in a ",
+        link("#/views", "materialized view"),
         ".",
       ),
-      step("See them live", "Pin a query to a ", link("#/boards", "board"), " as a table, a number, a line, bars or a map, and share its address."),
+      step("See them live", "Pin a query to a ", link("#/boards", "board"), " (dashboard) as a table, number, chart or map, and share its URL."),
     ),
-    h("h2", null, "What runs where"),
+    h("h2", null, "Services and ports"),
     ports(),
   ];
 }
@@ -126,7 +126,7 @@ function demoCommand(...words) {
 }
 
 function askToStart() {
-  const text = "It creates topics, streams and views whose names begin with demo_, and writes a few messages a second until you stop it.";
+  const text = "The demo creates topics, streams and views whose names begin with demo_, and writes a few messages a second until you stop it.";
   return ask({
     title: "Start the demo",
     body: [h("p", null, text)],

@@ -41,7 +41,7 @@ const SAME = "-2";
 
 /** The places of a message, from the oldest to the newest: class, name, and the number of offsets there. */
 const PLACES = /** @type {[string, string, (partition: Partition) => number][]} */ ([
-  ["remote", "only in the store", (each) => each.localStart - each.start],
+  ["remote", "only in remote storage", (each) => each.localStart - each.start],
   ["both", "in both", (each) => each.remoteEnd - each.localStart],
   ["local", "only on disk", (each) => each.end - each.remoteEnd],
 ]);
@@ -78,18 +78,18 @@ export class TopicStorage extends Part {
     if (hasStore === false)
       return [
         state,
-        h("p", null, "This cluster has no store. To keep older messages in S3, GCS, Azure Blob or a folder, start the node with one:"),
+        h("p", null, "This cluster has no remote storage. To keep older messages in S3, GCS, Azure Blob or a directory, start the node with --remote:"),
         commandLine("ottla --remote s3://bucket/prefix"),
         h(
           "p",
           { class: "hint" },
-          "In a cluster, put ottla.remote.storage=s3://bucket/prefix into the file of each broker, and restart them one by one. ",
+          "In a cluster, set ottla.remote.storage=s3://bucket/prefix on each broker, and restart the brokers one at a time. ",
           "Apache Kafka needs remote.log.storage.system.enable=true and a plugin.",
         ),
       ];
     return [
       h("div", { class: "heading" }, state, button("Turn on tiered storage", () => this.configure("Turn on"), { class: "primary" })),
-      h("p", { class: "hint" }, `Full segments are then copied to ${named(stores)}, and can leave the disks earlier. Consumers read them as before.`),
+      h("p", { class: "hint" }, `Full segments are then copied to ${named(stores)}, and can be deleted from local disk earlier. Consumers read them as before.`),
     ];
   }
 
@@ -102,8 +102,8 @@ export class TopicStorage extends Part {
     const remote = sum((each) => each.remoteBytes);
     const isStopped = isTrue(settings["remote.log.copy.disable"]);
     const state = isStopped
-      ? `Copying is stopped; what is in ${named(stores)} stays readable. Retention: ${retention(settings, "")}.`
-      : `Full segments are copied to ${named(stores)}. Retention: ${retention(settings, "")} in all; ${retention(settings, "local.")} on disk.`;
+      ? `Copying is stopped; data in ${named(stores)} remains readable. Retention: ${retention(settings, "")}.`
+      : `Full segments are copied to ${named(stores)}. Retention: ${retention(settings, "")} in total; ${retention(settings, "local.")} on disk.`;
     const action = isStopped ? "Resume copying" : "Change retention";
     return [
       h(
@@ -116,7 +116,7 @@ export class TopicStorage extends Part {
       h(
         "dl",
         { class: "numbers" },
-        remote == null ? null : fact("In the store", bytes(remote)),
+        remote == null ? null : fact("In remote storage", bytes(remote)),
         fact("On disk, with all replicas", bytes(size)),
         waiting == null || isStopped
           ? null
@@ -142,10 +142,10 @@ export class TopicStorage extends Part {
   async configure(action) {
     const { settings, isOn } = this.storage;
     const limits = [
-      limit(settings, "retention.ms", "Days in all", DAY, "for ever"),
-      limit(settings, "retention.bytes", "GB in all, in each partition", GB, "no limit"),
-      limit(settings, "local.retention.ms", "Days on disk", DAY, "as in all"),
-      limit(settings, "local.retention.bytes", "GB on disk, in each partition", GB, "as in all"),
+      limit(settings, "retention.ms", "Total retention in days", DAY, "no limit"),
+      limit(settings, "retention.bytes", "Total retention in GB per partition", GB, "no limit"),
+      limit(settings, "local.retention.ms", "Local retention in days", DAY, "same as total"),
+      limit(settings, "local.retention.bytes", "Local retention in GB per partition", GB, "same as total"),
     ];
     const wanted = () => {
       /** @type {Record<string, string>} */
@@ -155,7 +155,7 @@ export class TopicStorage extends Part {
         if (isTrue(settings[key])) changes[key] = "false";
       return Object.assign(changes, ...limits.map(({ changed }) => changed()));
     };
-    const hint = "A segment leaves the disks only when it is copied. Without a shorter retention on disk, tiered storage frees no space.";
+    const hint = "A segment is deleted from local disk only after it is copied. Tiered storage frees space only if local retention is shorter than total retention.";
     await this.ask(wanted, {
       title: `Tiered storage of ${this.topic}`,
       body: [...limits.map(({ element }) => element), h("p", { class: "hint" }, hint)],
@@ -180,8 +180,8 @@ export class TopicStorage extends Part {
         h(
           "p",
           null,
-          `This deletes the topic's segments in ${named(stores)} for good (remote.log.delete.on.disable). `,
-          h("b", null, `All messages that are only there are lost: ${atLeast}${number(lost)} at the moment.`),
+          `This permanently deletes the topic's segments in ${named(stores)} (remote.log.delete.on.disable). `,
+          h("b", null, `Messages that are only in remote storage will be lost: ${atLeast}${number(lost)} at the moment.`),
         ),
         canStop ? h("p", null, "To keep them readable: ", button("Only stop copying", stop)) : null,
         field("Type the topic's name to confirm", typed),
@@ -199,8 +199,8 @@ export class TopicStorage extends Part {
     return this.ask(() => wanted, {
       title: `Stop copying ${this.topic}`,
       body: [
-        h("p", null, `What is in ${named(stores)} stays readable until retention deletes it.`),
-        h("p", null, `New messages stay on the disks for the whole retention (${retention(settings, "")}), so see that these have room.`),
+        h("p", null, `Data in ${named(stores)} remains readable until retention deletes it.`),
+        h("p", null, `New messages stay on local disk for the total retention (${retention(settings, "")}), so check that the disks have enough space.`),
       ],
       action: "Stop copying",
     });
@@ -233,7 +233,7 @@ function partitionTable() {
       { title: "Partition", cell: (each) => each.index, value: (each) => each.index, isNumber: true },
       { title: "Messages", cell: (each) => (each.error ? null : h("div", { class: "tiers" }, bar([each]))) },
       { title: "Offsets", cell: (each) => (each.error ? h("span", { class: "bad" }, each.error) : each.text) },
-      { title: "In the store", cell: (each) => bytes(each.remoteBytes), value: (each) => each.remoteBytes, isNumber: true },
+      { title: "In remote storage", cell: (each) => bytes(each.remoteBytes), value: (each) => each.remoteBytes, isNumber: true },
       { title: "On disk", cell: (each) => bytes(each.localBytes), value: (each) => each.localBytes, isNumber: true },
     ],
     { label: "storage of partitions" },
@@ -285,13 +285,13 @@ function retention(settings, prefix) {
     const own = settings[prefix + key];
     return Number((own === SAME ? settings[key] : own) ?? -1);
   });
-  const limits = [ms >= 0 && duration(ms), size >= 0 && `${bytes(size)} a partition`];
+  const limits = [ms >= 0 && duration(ms), size >= 0 && `${bytes(size)} per partition`];
   return limits.filter(Boolean).join(" or ") || "no limit";
 }
 
 /** @param {string[]} stores Apache Kafka does not name them */
 function named(stores) {
-  return stores.join(", ") || "the store";
+  return stores.join(", ") || "remote storage";
 }
 
 /** @param {string | null | undefined} value */

@@ -39,12 +39,12 @@ export class TeamsPage extends Part {
     const table = new Table(
       [
         { title: "Team", cell: (team) => [h("a", { href: place(["teams", team.name]) }, team.name), team.isOwn && " (yours)"], value: (team) => team.name },
-        { title: "Names", cell: prefixes },
+        { title: "Prefixes", cell: prefixes },
         { title: "Users", cell: (team) => number(team.users.length), value: (team) => team.users.length, isNumber: true },
         { title: "Limits", cell: limits },
         { title: "", cell: (team) => team.directoryGroups.some((group) => group.problem) && h("span", { class: "warn" }, "A group needs attention") },
       ],
-      { find: (team) => `${team.name} ${team.users.join(" ")}`, label: "teams", empty: "There is no team that you may see." },
+      { find: (team) => `${team.name} ${team.users.join(" ")}`, label: "teams", empty: "No teams are visible to you." },
     );
 
     const command = commandLine(ottla("team", "create", "NAME", "--prefix", "NAME.", "--group", "GROUP"));
@@ -68,9 +68,9 @@ export class TeamPage extends Part {
       /** @type {{teams?: Team[], hasTokenGroups?: boolean}} */
       const { teams, hasTokenGroups } = await get(["teams"], {}, this.leaving.signal);
       const team = teams?.find(({ name }) => name === this.name);
-      if (!team) throw new Error(`There is no team ${this.name} that you may see.`);
+      if (!team) throw new Error(`The team ${this.name} does not exist or is not visible to you.`);
 
-      refresh(summary, h("p", null, `Names: ${prefixes(team)}`), h("p", null, `Limits: ${limits(team)}`), team.directoryGroups.map(groupLine), hasTokenGroups && h("p", { class: "hint" }, TOKEN_HINT));
+      refresh(summary, h("p", null, `Prefixes: ${prefixes(team)}`), h("p", null, `Limits: ${limits(team)}`), team.directoryGroups.map(groupLine), hasTokenGroups && h("p", { class: "hint" }, TOKEN_HINT));
       members.show(team.members.map((name) => ({ name })));
       users.show(team.users.map((name) => ({ name })));
     };
@@ -84,13 +84,13 @@ export class TeamPage extends Part {
         { title: "Member", cell: (row) => row.name, value: (row) => row.name },
         { title: "", cell: (row) => mayChange && button("Remove", () => edit(row.name), { class: "quiet" }) },
       ],
-      { label: "added members", empty: "The cluster keeps no members for this team." },
+      { label: "added members", empty: "No members have been added to this team." },
     );
     /** @type {Table<{name: string}>} */
     const users = new Table([{ title: "User", cell: ({ name }) => h("a", { href: reviewPlace({ principal: `User:${name}` }) }, name), value: (row) => row.name }], {
       find: (row) => row.name,
       label: "users",
-      empty: "The cluster knows no users in this team.",
+      empty: "This team has no known users.",
     });
 
     fill(

@@ -37,8 +37,8 @@ function form(tile) {
     fields: [
       field("Title", title),
       field("Show as", view),
-      field("Seconds between runs", seconds, "A query with EMIT CHANGES is live, and does not need them."),
-      h("label", { class: "check" }, isWide, "Twice as wide"),
+      field("Seconds between runs", seconds, "Does not apply to a query with EMIT CHANGES, which is live."),
+      h("label", { class: "check" }, isWide, "Double width"),
     ],
     values: () => ({ title: title.value, view: view.value, seconds: Number(seconds.value), isWide: isWide.checked }),
   };
@@ -66,7 +66,7 @@ export async function askToPin(query) {
       field("Board", board),
       nameField,
       ...fields,
-      h("p", { class: "hint" }, "All users of the console see this statement. Each gets the rows that their own rights allow."),
+      h("p", { class: "hint" }, "Other users may see this statement. Each viewer sees only the rows that their own permissions allow."),
     ],
     action: "Pin",
     run: async () => {

@@ -31,7 +31,7 @@ export class TopicUse extends Part {
           value: (group) => group.id,
         },
         { title: "State", cell: (group) => state(group.state), value: (group) => group.state },
-        { title: "Lag here", cell: (group) => number(group.lag), value: (group) => group.lag, isNumber: true },
+        { title: "Lag on this topic", cell: (group) => number(group.lag), value: (group) => group.lag, isNumber: true },
       ],
       { label: "groups of the topic", empty: "No group has committed offsets for this topic." },
     );
@@ -40,20 +40,20 @@ export class TopicUse extends Part {
     const users = new Table(
       [
         { title: "User", cell: (row) => row.user, value: (row) => row.user },
-        { title: "May", cell: (row) => row.may },
+        { title: "Permissions", cell: (row) => row.may },
       ],
       { label: "users of the topic", empty: "No ACL applies to this topic." },
     );
     /** @type {Table<Breach>} */
     const breaches = new Table(
       [
-        { title: "Last", cell: (row) => time(row.last), value: (row) => row.last },
-        { title: "Sender", cell: (row) => `${row.client} of ${row.user.replace(/^User:/, "")} at ${row.host}` },
+        { title: "Last seen", cell: (row) => time(row.last), value: (row) => row.last },
+        { title: "Producer", cell: (row) => `${row.client} of ${row.user.replace(/^User:/, "")} at ${row.host}` },
         { title: "Cause", cell: (row) => row.cause },
         { title: "Outcome", cell: (row) => (row.isRefused ? "refused" : "stored") },
         { title: "Records", cell: (row) => number(row.records), value: (row) => row.records, isNumber: true },
       ],
-      { label: "records that broke the contract", empty: "No record has broken it since the brokers started." },
+      { label: "contract violations", empty: "No contract violations since the brokers started." },
     );
     const contract = h("div", null, h("h2", null, "Contract"), breaches.element);
     contract.hidden = true;
@@ -83,7 +83,7 @@ export class TopicUse extends Part {
       contract,
       h("div", { class: "heading" }, h("h2", null, "Traffic"), period),
       graphs,
-      h("h2", null, "Groups that read it"),
+      h("h2", null, "Consumer groups"),
       groups.element,
       session.hasSchemas ? [h("h2", null, "Schemas"), schemas] : [],
       h("div", { class: "heading" }, h("h2", null, "Users"), button("Give access", give)),
@@ -122,7 +122,7 @@ function byUser(acls) {
   for (const { principal, host, operation, permission, name, pattern } of acls) {
     const verb = operation.toLowerCase().replaceAll("_", " ");
     const from = host === "*" ? "" : ` from ${host}`;
-    const rule = pattern === "PREFIXED" ? ` (by ${name}…)` : name === "*" ? " (by the rule for all topics)" : "";
+    const rule = pattern === "PREFIXED" ? ` (prefix ${name})` : name === "*" ? " (ACL for all topics)" : "";
     const isDenied = permission === "DENY";
     const may = operation === "ALL" ? (isDenied ? "nothing" : "everything") : `${isDenied ? "not " : ""}${verb}`;
     const text = `${may}${from}${rule}`;

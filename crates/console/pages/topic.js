@@ -170,7 +170,7 @@ export class TopicPage extends Part {
         h(
           "p",
           { class: "hint" },
-          "New messages of a key may go to another partition than its earlier ones. Partitions cannot be removed later.",
+          "New messages may go to a different partition than earlier messages with the same key. Partitions cannot be removed later.",
         ),
       ],
       command: () => ottla("topics", "--alter", "--topic", this.name, "--partitions", total.value),
@@ -188,7 +188,7 @@ export class TopicPage extends Part {
     const table = new Table(
       [
         {
-          title: "Key",
+          title: "Setting",
           cell: (each) => [
             h("b", { class: each.isOwn ? null : "plain" }, each.name),
             each.about ? h("small", { class: "about" }, each.about) : null,
@@ -223,7 +223,7 @@ export class TopicPage extends Part {
   retention(settings) {
     const value = (/** @type {string} */ name) => Number(settings.find((each) => each.name === name)?.value ?? -1);
     const [ms, size] = [value("retention.ms"), value("retention.bytes")];
-    const period = ms < 0 ? "for ever" : `for ${duration(ms)}`;
+    const period = ms < 0 ? "forever" : `for ${duration(ms)}`;
     const limit = size < 0 ? "" : `, at most ${bytes(size)} in each partition`;
     return h(
       "div",
@@ -239,7 +239,7 @@ export class TopicPage extends Part {
    */
   async changeRetention(ms, size) {
     const shown = (/** @type {number} */ value) => (value < 0 ? "" : String(Math.round(value * 1000) / 1000));
-    const days = h("input", { type: "number", min: 0, step: "any", placeholder: "for ever", value: shown(ms / DAY) });
+    const days = h("input", { type: "number", min: 0, step: "any", placeholder: "forever", value: shown(ms / DAY) });
     const gigabytes = h("input", { type: "number", min: 0, step: "any", placeholder: "no limit", value: shown(size / GB) });
     const number = (/** @type {HTMLInputElement} */ input, /** @type {number} */ unit) =>
       input.value === "" ? "-1" : String(Math.round(Number(input.value) * unit));
@@ -287,7 +287,7 @@ export class TopicPage extends Part {
     const isDone = await ask({
       title: `Empty ${this.name}`,
       body: [
-        h("p", null, "This deletes all its messages for good. The topic and its configuration stay."),
+        h("p", null, "This permanently deletes all messages in the topic. The topic and its configuration are kept."),
         field("Type the topic's name to confirm", typed),
       ],
       command: () => request(["topics", this.name, "empty"], {}, {}),
@@ -306,7 +306,7 @@ export class TopicPage extends Part {
     const isDone = await ask({
       title: `Delete ${this.name}`,
       body: [
-        h("p", null, "This deletes the topic and all its messages for good."),
+        h("p", null, "This permanently deletes the topic and all its messages."),
         field("Type the topic's name to confirm", typed),
       ],
       command: () => ottla("topics", "--delete", "--topic", this.name),

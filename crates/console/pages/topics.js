@@ -93,7 +93,7 @@ export class TopicsPage extends Part {
       h(
         "p",
         { class: "hint" },
-        "Messages are counted by offsets, so markers of transactions and aborted messages count too. With ≤, compaction may have removed many.",
+        "Message counts are based on offsets, so they include transaction markers and aborted messages. ≤ means that compaction may have removed many messages.",
       ),
     );
     this.every(10000, async () => {
@@ -171,7 +171,7 @@ function askForTopic() {
     title: "Create a topic",
     body: [
       field("Name", name),
-      field("Partitions", partitions, "As many consumers of one group can read in parallel."),
+      field("Partitions", partitions, "Limits how many consumers of one group can read in parallel."),
       field("Replication factor", replicas),
       field("Retention in days (retention.ms)", days),
       h("label", { class: "check" }, policy, "Compact (cleanup.policy): keep the latest message of each key"),

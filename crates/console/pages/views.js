@@ -49,10 +49,10 @@ function view(name, rows) {
   const notes = rows.notices.map(note);
   if (rows.count === 0) return [blank(rows.isLive ? "Waiting for rows…" : "No rows."), ...notes];
   if (name === "table") return [...table(rows), ...notes];
-  if (name === "map") return [blank("A map needs columns such as lat and lon, or latitude and longitude. AS renames a column.")];
+  if (name === "map") return [blank("A map needs columns such as lat and lon, or latitude and longitude. Rename columns with AS.")];
   const needsLabel = name === "line" && rows.labels.length === 0;
   if (rows.values.length === 0 || needsLabel) {
-    return [blank(needsLabel ? "A line needs two columns, such as a time and a number." : "No column has numbers.")];
+    return [blank(needsLabel ? "A line chart needs two columns, such as a time and a number." : "The result has no numeric column.")];
   }
   if (name === "number") return [...single(rows), ...notes];
   if (rows.hasMore || rows.hasDropped) {

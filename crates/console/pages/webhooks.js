@@ -39,7 +39,7 @@ export class WebhooksPage extends Part {
           isNumber: true,
         },
       ],
-      { find: ({ name }) => name, label: "webhooks", empty: "There are no webhooks that take events." },
+      { find: ({ name }) => name, label: "webhooks", empty: "There are no incoming webhooks." },
     );
     fill(
       this,
@@ -66,7 +66,7 @@ class OutgoingWebhooks extends Part {
         { title: "State", cell: deliveryOf, value: ({ state }) => state },
         { title: "Dead letters", cell: ({ deadLetters }) => number(deadLetters?.count ?? 0), isNumber: true },
       ],
-      { id: ({ name }) => name, label: "outgoing webhooks", empty: "There are no webhooks that send records." },
+      { id: ({ name }) => name, label: "outgoing webhooks", empty: "There are no outgoing webhooks." },
     );
     fill(
       this,
@@ -87,7 +87,7 @@ customElements.define("outgoing-webhooks", OutgoingWebhooks);
 
 /** @param {Connector} connector */
 function deliveryOf({ state, failures: [first], warnings: [warning] }) {
-  if (first) return h("span", { class: "bad" }, `${first.isRetrying ? "trying again" : "failed"}: ${first.cause}`);
+  if (first) return h("span", { class: "bad" }, `${first.isRetrying ? "retrying" : "failed"}: ${first.cause}`);
   return warning ? h("span", { class: "warn" }, warning) : (state ?? "starting").toLowerCase();
 }
 
@@ -104,8 +104,8 @@ export class WebhookPage extends Part {
       [
         { title: "Cause", cell: ({ cause }) => cause },
         { title: "Status", cell: ({ status }) => status, isNumber: true },
-        { title: "Times", cell: ({ count }) => number(count), isNumber: true },
-        { title: "Last time", cell: ({ at }) => time(at) },
+        { title: "Count", cell: ({ count }) => number(count), isNumber: true },
+        { title: "Last seen", cell: ({ at }) => time(at) },
         { title: "From", cell: ({ address }) => address },
       ],
       { id: ({ cause }) => cause, label: "refused requests", empty: "No request was refused." },
@@ -169,7 +169,7 @@ function summaryOf(webhook) {
       { class: "summary" },
       `${plural(journal.storedCount, "event")} stored in `,
       topicOf(webhook),
-      `, ${plural(journal.repeatedCount, "repeat")} left out.`,
+      `, ${plural(journal.repeatedCount, "duplicate")} skipped.`,
     ),
     url
       ? h("p", { class: "hint" }, "Senders call ", h("code", null, url))

@@ -64,8 +64,8 @@ impl Costs {
             several => Some(format!("Each of the brokers {} {text}.", names(several))),
         };
         let gaps = [
-            gap(absent, "does not answer, so its traffic and its disks are missing"),
-            gap(others, "is of Apache Kafka or of an earlier release, and tells only its disks"),
+            gap(absent, "does not answer, so its traffic and disk usage are not included"),
+            gap(others, "runs Apache Kafka or an earlier Ottla release, and reports only its disk usage"),
         ];
         let stored = |topic: &TopicSummary| StoredTopic {
             name: topic.name.clone(),

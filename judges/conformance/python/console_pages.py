@@ -158,12 +158,12 @@ def use_connectors(page: Page, work: Path) -> Iterator[str]:
     page.check_looks("webhooks")
     page.click("shipping")
     page.click("Edit")
-    page.fill("More configuration, one key per line", "tasks.max=many")
+    page.fill("Additional settings, one per line", "tasks.max=many")
     page.click("Save", "dialog")
     page.browser.element('//dialog//*[@role="alert"][contains(., "tasks.max")]')
     page.check_looks("edit")
 
-    page.fill("More configuration, one key per line", "tasks.max=2")
+    page.fill("Additional settings, one per line", "tasks.max=2")
     page.click("Save", "dialog")
     until(lambda: json.loads(call(opener(), config)[1]) == before | {"tasks.max": "2"}, "the change")
 
@@ -225,7 +225,7 @@ def story(work: Path) -> Iterator[str]:
 
     yield "the bill fits each screen"
     page.open("cost")
-    page.see("This is a calculation")
+    page.see("This is an estimate")
     page.check_looks("cost")
 
 

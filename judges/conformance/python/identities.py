@@ -251,12 +251,12 @@ def console(cluster: Cluster, work: Path) -> Iterator[str]:
     browser = Browser(work)
     browser.ask("/window/rect", {"width": 1400, "height": 1000})
     browser.ask("/url", {"url": "https://localhost:8080/"})
-    browser.click("company")
+    browser.click("SSO")
     browser.write("username", "auditor")
     browser.write("password", f"{PASSWORD}\n")
     browser.see("Sign out")
-    browser.see("graphs need the operation Describe on the cluster")
-    for page, text in [("topics", "payments.orders"), ("topics/payments.orders", "4111"), ("topics/payments.orders/use", "Groups that read it"), ("access", "Group:payments"), ("teams", "payments (yours)"), ("audit", "CreateAcls")]:
+    browser.see("graphs require Describe permission on the cluster")
+    for page, text in [("topics", "payments.orders"), ("topics/payments.orders", "4111"), ("topics/payments.orders/use", "Consumer groups"), ("access", "Group:payments"), ("teams", "payments (yours)"), ("audit", "CreateAcls")]:
         browser.ask("/url", {"url": f"https://localhost:8080/#/{page}"})
         browser.see(text)
 
@@ -270,7 +270,7 @@ def console(cluster: Cluster, work: Path) -> Iterator[str]:
     browser.click("Sign out")
     browser.see("You are logged out")
     browser.ask("/url", {"url": "https://localhost:8080/"})
-    browser.click("company")
+    browser.click("SSO")
     browser.element('//input[@id="kc-login"] | //button[@id="kc-login"]')
     browser.ask("/url", {"url": "about:blank"})
 

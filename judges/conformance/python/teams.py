@@ -198,7 +198,7 @@ def story(work):
     Provider(work, "https://localhost:8080/oidc/callback", {"eve": ["shop"]})
     browser = Browser(work)
     browser.ask("/url", {"url": "https://localhost:8080/#/topics"})
-    browser.click("company")
+    browser.click("SSO")
     browser.write("username", "eve")
     browser.write("password", "eve-secret\n")
     browser.click("Continue")

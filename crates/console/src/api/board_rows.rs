@@ -140,7 +140,7 @@ impl Run<'_> {
                     let failure = if is_own {
                         &error.message
                     } else {
-                        "this tile fails, or you lack the rights on its topics; its owner sees why"
+                        "the tile's query failed, or you lack permissions on its topics; the board's owner can see the cause"
                     };
                     self.send(json!({"end": {"failure": failure}})).await;
                     RETRY
@@ -215,7 +215,10 @@ pub(crate) async fn check_hidden(
             return refusal("a query over any topic could show hidden fields", "ottla.console.masks");
         }
         if query.has_escapes() {
-            return refusal("a backslash or U& could spell a topic with passwords", "ottla.console.roles");
+            return refusal(
+                "a backslash or U& could disguise the name of a topic that contains passwords",
+                "ottla.console.roles",
+            );
         }
         let own = context.services.node_access.as_ref().unwrap_or(&context.access);
         let topics = own.admin.list_topics().await?;
@@ -232,7 +235,7 @@ pub(crate) async fn check_hidden(
     }
     for (name, topic) in names {
         let (cause, key) = if is_secret_topic(&topic) {
-            ("may have passwords", "ottla.console.roles")
+            ("may contain passwords", "ottla.console.roles")
         } else if !context.mask(&topic).is_empty() {
             ("has hidden fields", "ottla.console.masks")
         } else {

@@ -90,9 +90,9 @@ pub(super) async fn need_owner(context: &Context, owner: Option<&str>, what: &st
     if may_change(context, owner).await? {
         return Ok(());
     }
-    let owner = owner.unwrap_or("visitors without a sign-in");
+    let owner = owner.unwrap_or("anonymous users");
     Err(ApiError::new(
         403,
-        format!("{what} belongs to {owner}; others need the operation Alter on the cluster to change it"),
+        format!("{what} belongs to {owner}; other users need Alter permission on the cluster to change it"),
     ))
 }

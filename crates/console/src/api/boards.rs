@@ -87,7 +87,7 @@ fn named_team(context: &Context, fields: &Map<String, Value>) -> Result<Option<S
     let is_administrator =
         caller.is_some_and(|(cluster, caller)| cluster.has_acls() && cluster.is_administrator(caller));
     if !is_administrator && !board_topic::is_owner(context, Some(&owner)) {
-        return Err(ApiError::new(403, format!("you are no member of the team {team}")));
+        return Err(ApiError::new(403, format!("you are not a member of the team {team}")));
     }
     Ok(Some(owner))
 }
@@ -169,7 +169,7 @@ pub(super) async fn remove_tile(context: &Context, id: &str, tile: &str) -> Answ
 
 fn index_of(board: &Board, tile: &str) -> Result<usize, ApiError> {
     let index = board.tiles.iter().position(|known| known.id == tile);
-    index.ok_or_else(|| ApiError::not_found("the board has no such tile any more"))
+    index.ok_or_else(|| ApiError::not_found("the tile no longer exists on this board"))
 }
 
 /// Edits the board as it is now, so that a page that is out of date undoes no change of another user.

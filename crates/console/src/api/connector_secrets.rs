@@ -81,7 +81,7 @@ fn ask(worker: Rest, config: &Value) -> Asked {
         match worker.exchange("PUT", &target, Some(&config), TIMEOUT).await {
             Ok(found) => drop(sender.send_replace(Some(passwords(&found)))),
             Err(error) => {
-                tracing::debug!(%error, class, "the worker does not say which settings are passwords")
+                tracing::debug!(%error, class, "the worker does not report which settings are passwords")
             }
         }
     });

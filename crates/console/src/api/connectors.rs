@@ -28,7 +28,7 @@ pub(super) const LIST: &str = "/connectors?expand=info&expand=status";
 
 /// The Connect worker.
 pub(super) fn worker(context: &Context) -> Result<Rest, ApiError> {
-    let missing = || ApiError::not_found("the node's configuration names no Connect worker");
+    let missing = || ApiError::not_found("no Connect worker is configured; set ottla.console.connect");
     context.access.ports.connect.as_ref().map(|port| Rest::of(port.client.clone())).ok_or_else(missing)
 }
 
@@ -45,7 +45,7 @@ pub(super) async fn answer(context: &Context, path: &[&str], request: &Request) 
         (method @ (Method::Get | Method::Post), [name, "verification"]) => {
             let method = if method == Method::Get { "GET" } else { "POST" };
             if !context.sees_all {
-                let problem = "a verification names the keys of rows, so it needs the role administer";
+                let problem = "verification results show row keys, so it needs the role administer";
                 return Err(ApiError::new(403, problem));
             }
 

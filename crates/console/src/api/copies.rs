@@ -29,7 +29,9 @@ pub(super) async fn start(context: &Context, topic: &str, request: &Request) -> 
     let body = request.object()?;
     let to = body.get("to").and_then(Value::as_str).filter(|to| !to.is_empty()).map(str::to_owned);
     if to.as_deref() == Some(topic) {
-        return Err(ApiError::bad_request("the messages are in this topic already; choose another one"));
+        return Err(ApiError::bad_request(
+            "the target is the same as the source topic; choose another topic",
+        ));
     }
     let regions = regions(context);
     if let Some(to) = &to {
@@ -64,7 +66,7 @@ pub(super) async fn start(context: &Context, topic: &str, request: &Request) -> 
                 if let Some((silent, reason)) = round.silent.first() {
                     return Err(ApiError::new(
                         504,
-                        format!("{silent} cannot be read: {reason}; {sent} messages are copied"),
+                        format!("{silent} cannot be read: {reason}; {sent} messages were copied"),
                     )
                     .into());
                 }

@@ -30,7 +30,7 @@ pub(super) async fn send_back(
     let _permit = context.reader()?;
     let (records, is_committed) = any_record_at(&context.access, &place, offset).await?;
     if !is_committed {
-        let problem = "the message is not committed: its transaction was aborted, or it or an earlier one is still open";
+        let problem = "the message is not committed: its transaction was aborted or is still open, or an earlier transaction is open";
         return Err(ApiError::new(409, problem));
     }
     let record = records.iter().next().ok_or_else(|| no_record(&place, offset))?;
@@ -39,7 +39,9 @@ pub(super) async fn send_back(
         body.get("topic").and_then(Value::as_str).filter(|topic| !topic.is_empty()).map(str::to_owned);
     let target = named.or_else(|| origin(headers.iter().copied()).map(|origin| origin.topic));
     let target = target.ok_or_else(|| {
-        ApiError::bad_request("the headers of the message name no topic that it came from; choose one")
+        ApiError::bad_request(
+            "the message's headers do not contain its original topic; choose a target topic",
+        )
     })?;
     check_region(&regions(context), topic, &target).await?;
 
@@ -96,7 +98,7 @@ async fn original_of(
         let partition = origin.partition.and_then(|partition| i32::try_from(partition).ok());
         let (partition, offset) = partition
             .zip(origin.offset)
-            .ok_or_else(|| ApiError::bad_request("its headers lack its position"))?;
+            .ok_or_else(|| ApiError::bad_request("the headers lack the original partition and offset"))?;
         let place = TopicPartition::new(origin.topic.as_str(), partition);
         let records = record_at(&context.access, &place, offset, IsolationLevel::ReadCommitted).await?;
 
@@ -104,7 +106,9 @@ async fn original_of(
             .iter()
             .next()
             .is_some_and(|found| letter.refers_to(found.key(), found.value(), found.timestamp()));
-        is_meant.then_some(records).ok_or_else(|| ApiError::new(409, "that offset now has a later message"))
+        is_meant
+            .then_some(records)
+            .ok_or_else(|| ApiError::new(409, "the original offset now holds a different message"))
     };
 
     match read.await {
@@ -113,8 +117,8 @@ async fn original_of(
         Err(error) => Err(ApiError::new(
             error.status,
             format!(
-                "the letter has no copy of its message, which cannot be read from {}: {}. With \
-                 errors.deadletterqueue.copy.record.enable=true, the group's later letters have one",
+                "the dead-letter record has no copy of the original message, which cannot be read from {}: {}. To include a copy in future \
+                 dead-letter records, set errors.deadletterqueue.copy.record.enable=true on the group",
                 origin.topic, error.message
             ),
         )),

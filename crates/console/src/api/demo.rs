@@ -75,7 +75,7 @@ async fn start(
 ) -> Result<(), ApiError> {
     if context.access.ports.sql.is_none() || context.services.questions.is_none() {
         return Err(ApiError::not_found(
-            "SQL is off on this node; the demo needs both ottla.sql.listener and ottla.query.listener",
+            "SQL is disabled on this node; the demo needs both ottla.sql.listener and ottla.query.listener",
         ));
     }
     let mut demo =
@@ -121,7 +121,7 @@ async fn check_names(
             _ => continue,
         };
         let problem = format!(
-            "the {kind} {name} exists and is not the demo's; remove it, or run the demo on another cluster"
+            "the {kind} {name} exists and does not belong to the demo; remove it, or run the demo on another cluster"
         );
         return Err(ApiError::new(409, problem));
     }
@@ -218,7 +218,7 @@ async fn remove(
     });
     if let Some(source) = foreign {
         let problem = format!(
-            "the stream or table {} uses the topic {}, so nothing is removed; drop it first",
+            "the stream or table {} uses the topic {}, so nothing was removed; drop it first",
             source.name, source.topic
         );
         return Err(ApiError::new(409, problem));
@@ -264,7 +264,7 @@ async fn own_views(
         } else if let Some(topic) = sources.split(", ").find(|topic| demo.owns_topic(topic, existing)) {
             return Err(ApiError::new(
                 409,
-                format!("the view {name} reads {topic}, so nothing is removed; drop it first"),
+                format!("the view {name} reads {topic}, so nothing was removed; drop it first"),
             ));
         }
     }
@@ -279,7 +279,7 @@ async fn check_unused(sources: &[(&str, &str)], server: &Server) -> Result<(), A
             answers.iter().find_map(|answer| demo::foreign_query(&answer["sourceDescription"]))
         {
             let problem = format!(
-                "the query {query} uses {name}, so nothing is removed; end it first: ottla sql -e 'TERMINATE {query};'"
+                "the query {query} uses {name}, so nothing was removed; end it first: ottla sql -e 'TERMINATE {query};'"
             );
             return Err(ApiError::new(409, problem));
         }

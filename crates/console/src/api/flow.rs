@@ -82,7 +82,9 @@ async fn part<T: Default>(
         Ok(Ok(found)) => return found,
         Ok(Err(error)) if matches!(error.status, 403 | 404) => {}
         Ok(Err(error)) => notes.push(format!("{name} are missing: {}", error.message)),
-        Err(_) => notes.push(format!("{name} are missing: no answer in {} seconds.", TIMEOUT.as_secs())),
+        Err(_) => {
+            notes.push(format!("{name} are missing: no response within {} seconds.", TIMEOUT.as_secs()))
+        }
     }
     T::default()
 }
@@ -96,10 +98,11 @@ async fn producers(admin: &Admin, view: &ClusterView, notes: &mut Vec<String>) -
     for (broker, found) in admin.describe_log_dirs_with(&brokers, &asked).await {
         match found.map(|found| ProducerReport::within(&found.fields)) {
             Ok(Some(report)) => producers.extend(report.producers),
-            Ok(None) => notes
-                .push("Brokers of Apache Kafka or an older Ottla do not report their producers.".to_owned()),
+            Ok(None) => notes.push(
+                "Apache Kafka brokers and older Ottla brokers do not report their producers.".to_owned(),
+            ),
             Err(error) if error.code() == ErrorCode::ClusterAuthorizationFailed => {
-                notes.push("Seeing producers needs the operation Describe on the cluster.".to_owned());
+                notes.push("Seeing producers requires Describe permission on the cluster.".to_owned());
             }
             Err(error) => notes.push(format!("The producers of broker {broker} are missing: {error}")),
         }

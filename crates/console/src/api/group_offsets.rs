@@ -157,7 +157,7 @@ fn check_shown(target: Target, plan: &[Planned], shown: Option<Offsets>) -> Resu
         _ => false,
     };
     if planned.count() != shown.len() || !plan.iter().all(holds) {
-        let problem = "the new offsets have changed since they were shown; look at them again";
+        let problem = "the new offsets have changed since the preview; review them again";
         return Err(ApiError::new(409, problem));
     }
     Ok(shown)

@@ -128,8 +128,12 @@ pub(super) async fn show(context: &Context, group: &str) -> Answer {
         causes = vec![cause];
     }
     if !unknown.is_empty() {
-        let text = format!("The lag is unknown, since no leader tells the end offset: {}", names(&unknown));
-        causes.insert(0, Concern::urgent(text, "The overview names brokers that are down or do not answer."));
+        let text = format!(
+            "The lag is unknown, because no leader reported the end offset of these partitions: {}",
+            names(&unknown)
+        );
+        causes
+            .insert(0, Concern::urgent(text, "The overview lists brokers that are down or not responding."));
     }
     causes.extend(deleted(&committed, &starts));
     let letters = context.access.view().await.map(|view| dead_letter_topics(&view, group, &partitions));

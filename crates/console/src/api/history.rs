@@ -21,7 +21,7 @@ const OF_NODE: [(&str, &str); 7] = [
 /// Needs a permission check: these values do not come from the user's clients, and include all topics.
 pub(super) async fn of_node(context: &Context, request: &Request) -> Answer {
     if !context.access.may_describe_cluster().await? {
-        return Err(ApiError::new(403, "the node's graphs need the operation Describe on the cluster"));
+        return Err(ApiError::new(403, "the node's graphs require Describe permission on the cluster"));
     }
     let history = context.access.history().await.lock();
     let mut series = Map::new();

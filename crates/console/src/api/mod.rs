@@ -102,13 +102,13 @@ impl Context {
         let cause = match () {
             () if self.sees_all => return Ok(()),
             () if !has_acls || self.access.ports.sql.as_ref().is_some_and(|port| !port.checks_rights) => {
-                "without the ACLs of a node, SQL could show topics with passwords"
+                "SQL is not restricted by ACLs here and could show topics that contain passwords"
             }
             () if !hides_fields && !self.services.masks.is_empty() => {
-                "this SQL could show the fields of ottla.console.masks"
+                "this SQL could show fields that ottla.console.masks hides"
             }
             () if let Some(topic) = self.open_secret_topic() => {
-                &format!("no ACL keeps your SQL from {topic}, which may have passwords")
+                &format!("your ACLs let SQL access {topic}, which may contain passwords")
             }
             () => return Ok(()),
         };
@@ -154,7 +154,7 @@ fn check_secrets(topic: &str, sees_all: bool) -> Result<(), ApiError> {
         return Ok(());
     }
     let problem = format!(
-        "{topic} may have passwords, so its messages need the role administer: see ottla.console.roles"
+        "{topic} may contain passwords, so its messages need the role administer: see ottla.console.roles"
     );
     Err(ApiError::new(403, problem))
 }

@@ -28,7 +28,7 @@ impl Wanted {
         let factor = parse(factor, "the replication factor")?;
         if factor == 0 || factor > nodes.len() {
             return Err(ApiError::bad_request(format!(
-                "a replication factor of {factor} needs at least as many nodes, and {} are chosen",
+                "a replication factor of {factor} needs at least as many nodes, but you selected {}",
                 nodes.len()
             )));
         }

@@ -106,7 +106,7 @@ pub(super) fn named<T: Copy>(values: &[T], name: fn(T) -> &'static str, wanted: 
     let found = values.iter().copied().find(|value| name(*value).eq_ignore_ascii_case(wanted));
     found.ok_or_else(|| {
         let names: Vec<&str> = values.iter().map(|value| name(*value)).collect();
-        ApiError::bad_request(format!("'{wanted}' is none of {}", names.join(", ")))
+        ApiError::bad_request(format!("'{wanted}' is not one of {}", names.join(", ")))
     })
 }
 
@@ -126,7 +126,9 @@ fn acls_from(body: &Map<String, Value>) -> Result<BTreeSet<AccessRule>, ApiError
         named(&[Permission::Allow, Permission::Deny], Permission::name, &or("permission", "ALLOW"))?;
     let principal = text(body, "principal")?;
     if !matches!(principal.split_once(':'), Some(("User" | "Group", name)) if !name.is_empty()) {
-        return Err(ApiError::bad_request(format!("'{principal}' is no principal such as User:ann")));
+        return Err(ApiError::bad_request(format!(
+            "'{principal}' is not a valid principal; use the form User:ann"
+        )));
     }
     let rule = |operation: &str| {
         Ok(AccessRule {
@@ -208,7 +210,7 @@ pub(super) async fn set_quotas(context: &Context, request: &Request) -> Answer {
         .collect();
     let value = |(name, value): (&String, &Value)| {
         if !QUOTAS.contains(&name.as_str()) {
-            return Err(ApiError::bad_request(format!("'{name}' is none of {}", QUOTAS.join(", "))));
+            return Err(ApiError::bad_request(format!("'{name}' is not one of {}", QUOTAS.join(", "))));
         }
         Ok((KafkaString::from(name.as_str()), value.as_f64()))
     };
@@ -245,11 +247,11 @@ mod tests {
         for (text, expected) in [
             (
                 r#"{"principal": "ann", "operation": "read", "resource": "topic", "name": "t"}"#,
-                "'ann' is no principal such as User:ann",
+                "'ann' is not a valid principal; use the form User:ann",
             ),
             (
                 r#"{"principal": "User:ann", "operation": "read", "resource": "table", "name": "t"}"#,
-                "'table' is none of TOPIC, GROUP, CLUSTER, TRANSACTIONAL_ID, DELEGATION_TOKEN, USER",
+                "'table' is not one of TOPIC, GROUP, CLUSTER, TRANSACTIONAL_ID, DELEGATION_TOKEN, USER",
             ),
             (
                 r#"{"principal": "User:ann", "operation": "read", "resource": "topic"}"#,

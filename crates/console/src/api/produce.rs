@@ -71,7 +71,7 @@ async fn part(
     let (id, schema) = latest_schema(context, subject).await?;
     let bytes = schema.encode(text, Form::Plain);
     let bytes = bytes.map_err(|error| {
-        ApiError::bad_request(format!("the {name} does not fit the schema of {subject}: {error}"))
+        ApiError::bad_request(format!("the {name} does not match the schema of {subject}: {error}"))
     })?;
     Ok(Some(frame(id, &bytes)))
 }

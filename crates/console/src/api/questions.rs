@@ -12,7 +12,7 @@ use crate::server::lines::respond;
 /// The rows of an answer. The page saves them all as CSV.
 const ROWS_MAX: usize = 10_000;
 
-const NO_ENGINE: &str = "queries need the console of a node that has ottla.query.listener";
+const NO_ENGINE: &str = "queries are available only in the console of a node that sets ottla.query.listener";
 
 /// `{"sql": "select * from orders limit 10"}`. The response has the [`lines_of`] the answer, or one with an error.
 pub(super) fn run(context: &Context, request: &Request) -> Answer {
@@ -26,7 +26,7 @@ pub(super) fn views(context: &Context) -> Answer {
     let may_query = context.role >= Some(Role::Develop) && context.check_sql(false).is_ok();
     let texts = match context.sees_all || may_query {
         true => "problem, definition",
-        false => "CASE WHEN problem <> '' THEN 'An administrator sees the cause.' END AS problem",
+        false => "CASE WHEN problem <> '' THEN 'Only administrators can see the cause.' END AS problem",
     };
     let columns = "name, state, behind, left_out, late, key, partitions, owner, query_id, sources, watermark";
     write_lines(context, &format!("SELECT {columns}, {texts} FROM pg_stat_views ORDER BY 1"))

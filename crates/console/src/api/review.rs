@@ -70,7 +70,7 @@ pub(super) async fn explain(context: &Context, request: &Request) -> Answer {
         }),
     };
     Ok(reply(&explained.unwrap_or_else(
-        || json!({"isAllowed": true, "reason": "The cluster has no authorizer: everyone may do everything."}),
+        || json!({"isAllowed": true, "reason": "The cluster has no authorizer: all users have all permissions."}),
     )))
 }
 
@@ -88,7 +88,7 @@ fn by_acls(
 
     match authorizer.explain(principal, host.unwrap_or(Authorizer::OTHER_HOST), *operation, *resource, name) {
         decision if decision.reason == Reason::NoAcls && configured.is_none() => {
-            json!({"isAllowed": null, "reason": "There are no ACLs for it, so allow.everyone.if.no.acl.found of the nodes decides.", "acl": null})
+            json!({"isAllowed": null, "reason": "The resource has no ACLs, so the result depends on the broker setting allow.everyone.if.no.acl.found.", "acl": null})
         }
         decision => decision.to_json(),
     }

@@ -63,8 +63,8 @@ pub(super) async fn need_cluster(context: &Context, purpose: Purpose, what: &str
     Err(ApiError::new(
         403,
         format!(
-            "{what} needs the operation {operation} on the cluster, which an administrator can allow: \
-             ottla acls --add --allow-principal User:NAME --operation {operation} --cluster"
+            "{what} requires {operation} permission on the cluster, which an administrator can grant: ottla acls --add --allow-principal \
+             User:NAME --operation {operation} --cluster"
         ),
     ))
 }
@@ -79,10 +79,10 @@ pub(super) async fn need_subject(context: &Context, purpose: Purpose, subject: &
     let cluster = if purpose == Purpose::Look { "Describe" } else { "Alter" };
     let problem = match topic_of(subject) {
         Some(topic) => format!(
-            "the schemas of {subject} need the operation {operation} on the topic {topic}, which must exist, or {cluster} on the cluster"
+            "the schemas of {subject} require {operation} permission on the topic {topic}, which must exist, or {cluster} on the cluster"
         ),
         None => {
-            format!("{subject} belongs to no topic: its schemas need the operation {cluster} on the cluster")
+            format!("{subject} belongs to no topic: its schemas require {cluster} permission on the cluster")
         }
     };
     Err(ApiError::new(403, problem))

@@ -120,7 +120,7 @@ impl Scan {
             let thread = std::thread::Builder::new().name("console-search".to_owned());
             let started = thread.spawn(move || scan.run(tools));
             started.map_err(|error: io::Error| {
-                ApiError::new(503, format!("no thread to search with: {error}"))
+                ApiError::new(503, format!("cannot start a search thread: {error}"))
             })?;
         }
         Ok(receiver)

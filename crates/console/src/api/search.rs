@@ -186,7 +186,7 @@ async fn may_read(access: &ClusterAccess, topic: &str) -> bool {
 async fn next(receiver: &mut mpsc::Receiver<Done>) -> Result<Option<Done>, ApiError> {
     match timeout(PROGRESS, receiver.recv()).await {
         Ok(Some(done)) => Ok(Some(done)),
-        Ok(None) => Err(ApiError::new(500, "the search failed; the node's log says why")),
+        Ok(None) => Err(ApiError::new(500, "the search failed; see the node's log for the cause")),
         Err(_) => Ok(None),
     }
 }

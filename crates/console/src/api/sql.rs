@@ -88,7 +88,9 @@ pub(crate) struct Source {
 impl Server {
     /// The server as this user may call it.
     pub(crate) async fn of(context: &Context) -> Result<Self, ApiError> {
-        let off = || ApiError::not_found("SQL is off on this node; ottla.sql.listener turns it on");
+        let off = || {
+            ApiError::not_found("streaming SQL is disabled on this node; set ottla.sql.listener to enable it")
+        };
         let port = context.access.ports.sql.clone().ok_or_else(off)?;
         if !port.checks_rights {
             // The server may read and write all topics.
@@ -139,7 +141,7 @@ impl Server {
     }
 
     fn unreachable(&self, error: &io::Error) -> ApiError {
-        ApiError::new(503, format!("the SQL server at {} does not answer: {error}", self.client.host()))
+        ApiError::new(503, format!("the SQL server at {} is not responding: {error}", self.client.host()))
     }
 
     pub(crate) async fn statements(&self, sql: &str) -> Result<Vec<Value>, ApiError> {
@@ -148,7 +150,8 @@ impl Server {
         let mut answer = self.post("/ksql", &body).await?;
         let text = answer.text().await.map_err(|error| self.unreachable(&error))?;
         let answers = serde_json::from_str(&text);
-        answers.map_err(|error| ApiError::new(502, format!("the SQL server's answer is no list: {error}")))
+        answers
+            .map_err(|error| ApiError::new(502, format!("the SQL server's response is not a list: {error}")))
     }
 
     /// Starts a query. The server refuses all other statements at this path.
@@ -181,7 +184,7 @@ impl Server {
 
 /// The next line of a query's response that is not empty.
 pub(crate) async fn next_line(answer: &mut HttpStream) -> Result<Option<String>, ApiError> {
-    let broken = |error: io::Error| ApiError::new(503, format!("the query broke off: {error}"));
+    let broken = |error: io::Error| ApiError::new(503, format!("the query was interrupted: {error}"));
     while let Some(line) = answer.line().await.map_err(broken)? {
         if !line.trim().is_empty() {
             return Ok(Some(line.trim().to_owned()));

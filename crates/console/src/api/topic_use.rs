@@ -82,10 +82,12 @@ async fn breaches(
     for (broker, found) in admin.describe_log_dirs_with(&brokers, &asked).await {
         match found.map(|found| BreachReport::within(&found.fields)) {
             Ok(Some(report)) => breaches.extend(report.breaches.into_iter().map(|breach| (broker, breach))),
-            Ok(None) => {
-                failures.push(format!("broker {broker} does not report on contracts, and may not check them"))
+            Ok(None) => failures.push(format!(
+                "broker {broker} does not report contract violations, and may not enforce contracts"
+            )),
+            Err(error) => {
+                failures.push(format!("cannot list the contract violations on broker {broker}: {error}"))
             }
-            Err(error) => failures.push(format!("broken contracts on broker {broker}: {error}")),
         }
     }
     breaches.sort_by_key(|(_, breach)| std::cmp::Reverse(breach.last_time_ms));
@@ -94,7 +96,7 @@ async fn breaches(
     let to_json = |(broker, breach): &(i32, Breach)| {
         json!({
             "broker": broker, "user": breach.principal.as_str(), "client": breach.client_id.as_str(), "host": breach.host.as_str(),
-            "cause": if is_hidden { "hidden, as some fields of this topic are" } else { breach.cause.as_str() },
+            "cause": if is_hidden { "hidden, because this topic has hidden fields" } else { breach.cause.as_str() },
             "isRefused": breach.is_refused, "records": breach.records, "last": breach.last_time_ms,
         })
     };

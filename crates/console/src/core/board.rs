@@ -103,7 +103,7 @@ impl StoredBoards {
             || id.starts_with('.')
         {
             return Err(format!(
-                "the name of a board has up to {} letters, digits, '-', '_' and '.'",
+                "a board name must have at most {} letters, digits, '-', '_' and '.'",
                 2 * TITLE_CHARS_MAX
             ));
         }
@@ -143,7 +143,7 @@ impl Board {
             tiles: Vec::new(),
         };
         for tile in tiles {
-            let fields = tile.as_object().ok_or("a tile is no object")?;
+            let fields = tile.as_object().ok_or("a tile must be an object")?;
             board.add(Tile::read(text(fields, "id")?, fields)?)?;
         }
         Ok(board)
@@ -173,7 +173,7 @@ impl Board {
         fields.extend(changes.clone());
         let tile = Tile::read(&self.tiles[index].id, &fields)?.checked()?;
         let position = match changes.get("position") {
-            Some(position) => position.as_u64().ok_or("'position' must be an integer from 0 on")?,
+            Some(position) => position.as_u64().ok_or("'position' must be a non-negative integer")?,
             None => index as u64,
         };
         self.tiles.remove(index);
@@ -186,7 +186,7 @@ impl Tile {
     fn read(id: &str, fields: &Map<String, Value>) -> Result<Self, String> {
         let sql = text(fields, "sql")?;
         if sql.len() > SQL_BYTES_MAX {
-            return Err(format!("the query of a tile has at most {} KiB", SQL_BYTES_MAX >> 10));
+            return Err(format!("the query of a tile is limited to {} KiB", SQL_BYTES_MAX >> 10));
         }
         let choice =
             |key: &str, default| if fields.contains_key(key) { text(fields, key) } else { Ok(default) };
@@ -248,7 +248,7 @@ fn text<'a>(fields: &'a Map<String, Value>, key: &str) -> Result<&'a str, String
 pub(crate) fn title(fields: &Map<String, Value>) -> Result<String, String> {
     let title = text(fields, "title")?.trim();
     if !(1..=TITLE_CHARS_MAX).contains(&title.chars().count()) {
-        return Err(format!("a title has 1 to {TITLE_CHARS_MAX} characters"));
+        return Err(format!("a title must have 1 to {TITLE_CHARS_MAX} characters"));
     }
     Ok(title.to_owned())
 }

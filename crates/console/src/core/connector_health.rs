@@ -38,7 +38,7 @@ pub(crate) fn concerns(name: &str, status: &Value, letters: Option<&DeadLetters>
     if let Some(cause) = cause("FAILED") {
         found.push(Concern::urgent(format!("Connector {name} has failed."), cause));
     } else if let Some(cause) = cause("RESTARTING") {
-        found.push(Concern::mild(format!("Connector {name} keeps trying again."), cause));
+        found.push(Concern::mild(format!("Connector {name} is retrying after an error."), cause));
     }
     match warnings(status)[..] {
         [] => {}
@@ -46,13 +46,17 @@ pub(crate) fn concerns(name: &str, status: &Value, letters: Option<&DeadLetters>
         ref all @ [first, ..] => {
             found.push(Concern::mild(
                 format!("Connector {name} has {} warnings.", all.len()),
-                format!("The first: {first}"),
+                format!("First warning: {first}"),
             ));
         }
     }
     if let Some(DeadLetters { topic, count, .. }) = letters {
         let text = format!("Connector {name} has dead letters: {} in {topic}.", grouped(*count));
-        found.push(Concern::mild(text, "Their headers have the cause. Mend it and retry them on the page Connectors, or dismiss them there."));
+        found.push(Concern::mild(
+            text,
+            "The headers of each dead-letter message contain the cause. Fix it, then retry or dismiss the \
+            messages on the Connectors page.",
+        ));
     }
     found.iter_mut().for_each(|concern| concern.connector = Some(name.to_owned()));
     found
@@ -64,7 +68,7 @@ pub(crate) fn shortened(mut concerns: Vec<Concern>) -> Vec<Concern> {
     if concerns.len() > NAMES_MAX + 1 {
         let rest = concerns.split_off(NAMES_MAX);
         let text = format!("Connectors have {}.", count(rest.len(), "more problem", "more problems"));
-        concerns.push(Concern::mild(text, "The page Connectors shows all."));
+        concerns.push(Concern::mild(text, "The Connectors page lists all problems."));
     }
     concerns
 }
@@ -78,7 +82,7 @@ pub(crate) fn waiting(status: &Value) -> Option<String> {
     };
     let until = tasks.iter().find_map(|task| task["waiting"]["until"].as_str())?;
     let records: i64 = tasks.iter().filter_map(|task| task["waiting"]["records"].as_i64()).sum();
-    tasks.iter().all(is_well).then(|| format!("Messages that wait: {}, until {until}.", grouped(records)))
+    tasks.iter().all(is_well).then(|| format!("Buffered messages: {}, until {until}.", grouped(records)))
 }
 
 /// Whether a warning is only about the groups of sinks that wait to fill a file or batch.

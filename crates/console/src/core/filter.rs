@@ -32,11 +32,11 @@ enum Wanted {
 /// The search is malformed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum InvalidFilter {
-    #[error("the regular expression is wrong: {0}")]
+    #[error("the regular expression is invalid: {0}")]
     Pattern(String),
     #[error(transparent)]
     Path(#[from] InvalidPath),
-    #[error("'{0}' is no kind of search; text, regex or path would be right")]
+    #[error("'{0}' is not a valid search kind; use text, regex or path")]
     Kind(String),
 }
 
@@ -197,10 +197,10 @@ mod tests {
     #[test]
     fn errors_of_malformed_searches() {
         let problem = |kind, text| Filter::new(None, kind, text).unwrap_err().to_string();
-        assert_eq!(problem("regex", "(a"), "the regular expression is wrong: unclosed group");
-        assert_eq!(problem("glob", "a*"), "'glob' is no kind of search; text, regex or path would be right");
+        assert_eq!(problem("regex", "(a"), "the regular expression is invalid: unclosed group");
+        assert_eq!(problem("glob", "a*"), "'glob' is not a valid search kind; use text, regex or path");
         assert!(
-            problem("regex", &"(a{1000}){1000}".repeat(3)).starts_with("the regular expression is wrong")
+            problem("regex", &"(a{1000}){1000}".repeat(3)).starts_with("the regular expression is invalid")
         );
     }
 }

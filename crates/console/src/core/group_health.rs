@@ -140,12 +140,12 @@ pub(crate) fn concerns(mut groups: Vec<GroupHealth>) -> Vec<Concern> {
         .collect();
     if stuck.len() > NAMES_MAX {
         let rest: Vec<&GroupHealth> = stuck.iter().skip(NAMES_MAX).map(|(group, _)| *group).collect();
-        let remedy = "Their pages name the partitions.";
+        let remedy = "Each group's page lists the stuck partitions.";
         found.push(about(&rest, |is_one| if is_one { "is stuck, too" } else { "are stuck, too" }, remedy));
     }
     let stopped: Vec<&GroupHealth> = groups.iter().filter(|group| group.is_empty && group.lag > 0).collect();
     if !stopped.is_empty() {
-        let remedy = "Start the consumers. A group that is not needed any more can be deleted.";
+        let remedy = "Start the consumers. If a group is no longer needed, delete it.";
         found.push(about(
             &stopped,
             |is_one| if is_one { "has no members" } else { "have no members" },

@@ -10,8 +10,8 @@ use super::partition_health::DegradedPartition;
 use super::tiers::Tiers;
 
 /// What brings back a metadata quorum.
-pub const QUORUM_REMEDY: &str = "Start the controllers until a majority runs. If most are gone for good, stop a surviving node, and see what \
-                                 it has left: ottla recover --config FILE";
+pub const QUORUM_REMEDY: &str = "Start controllers until a majority is running. If the majority is permanently lost, stop a surviving node \
+                                 and check what can be recovered: ottla recover --config FILE";
 
 /// Percent of free disk space below which there is a warning.
 const FREE_PERCENT_MIN: i64 = 10;
@@ -88,7 +88,7 @@ impl ClusterView {
         let down = self.down_nodes(now_ms);
         found.extend(self.down(&down));
         found.extend(self.silent.iter().filter(|broker| !down.contains(broker)).map(|broker| {
-            let remedy = "See its log, and check that clients can reach its advertised address.";
+            let remedy = "Check the broker's log, and check that clients can reach its advertised address.";
             Concern::urgent(format!("Broker {broker} does not answer."), remedy)
         }));
         found.extend(self.partition_concerns());
@@ -115,20 +115,20 @@ impl ClusterView {
         let first = match tiered.max_by_key(|topic| topic.bytes) {
             None => String::new(),
             Some(topic) if self.tiers.failures(Some(&topic.name)).any(|failure| failure.holds_segments()) => {
-                "First follow the warning about tiered storage: segments stay on the disk until they are copied, whatever local.retention.bytes says. ".to_owned()
+                "Resolve the tiered storage warning first: segments stay on disk until they are copied, regardless of local.retention.bytes. ".to_owned()
             }
             Some(topic) if topic.local_retention_bytes == Some(0) => String::new(),
             Some(topic) => format!(
-                "Keep less of a tiered topic on the disk; its records stay in the store: ottla configs --alter --topic {} --add-config \
-                 local.retention.bytes={}. ",
+                "Lower the local retention of a tiered topic; its records remain in remote storage: ottla configs --alter --topic {} \
+                 --add-config local.retention.bytes={}. ",
                 topic.name,
                 topic.sizes.iter().max().map_or(0, |bytes| topic.local_retention_bytes.unwrap_or(i64::MAX).min(*bytes) / 2)
             ),
         };
         format!(
-            "{first}Enlarge the volume, or remove other files from it. Or move partitions to brokers with room, after adding one with ottla \
-             join if none has any: ottla balance. The last resort loses older records, also in tiered storage: ottla configs --alter \
-             --topic TOPIC --add-config retention.ms=MS"
+            "{first}Enlarge the volume, or remove other files from it. Or move partitions to brokers with free space: ottla balance. If no \
+             broker has space, first add one with ottla join. As a last resort, lower the retention, which loses older records, including \
+             those in tiered storage: ottla configs --alter --topic TOPIC --add-config retention.ms=MS"
         )
     }
 
@@ -149,11 +149,11 @@ impl ClusterView {
     fn down(&self, nodes: &[i32]) -> Option<Concern> {
         let text = match nodes {
             [] => return None,
-            [node] => format!("Node {node} is down, or does not reach the controllers."),
-            _ => format!("The nodes {} are down, or do not reach the controllers.", names(nodes)),
+            [node] => format!("Node {node} is down, or cannot reach the controllers."),
+            _ => format!("The nodes {} are down, or cannot reach the controllers.", names(nodes)),
         };
-        let remedy = "Start each, or see its log. After a lost disk: ottla join ADDRESS --id ID. To remove a broker for good: \
-                      ottla drain ID --unregister";
+        let remedy = "Start each affected node, or check its log. After a lost disk: ottla join ADDRESS --id ID. To remove a broker \
+                      permanently: ottla drain ID --unregister";
         let is_urgent = self.topics.iter().any(|topic| !topic.leaderless.is_empty());
         Some(Concern { is_urgent, ..Concern::mild(text, remedy) })
     }
@@ -163,7 +163,8 @@ impl ClusterView {
             Ok(Some(quorum)) => quorum,
             Ok(None) => return Vec::new(),
             Err(error) => {
-                let remedy = format!("Nothing can be changed, and no leaders are elected. {QUORUM_REMEDY}");
+                let remedy =
+                    format!("Metadata cannot be changed, and no leaders can be elected. {QUORUM_REMEDY}");
                 return vec![Concern::urgent(format!("The controllers do not answer: {error}"), remedy)];
             }
         };
@@ -192,8 +193,10 @@ impl ClusterView {
             .collect();
         if !behind.is_empty() {
             let text = format!("Controllers that lag behind the metadata quorum: {}", names(&behind));
-            found
-                .push(Concern::mild(text, "Check that they run, and that they reach the other controllers."));
+            found.push(Concern::mild(
+                text,
+                "Check that they are running and can reach the other controllers.",
+            ));
         }
         found
     }
@@ -204,7 +207,7 @@ impl ClusterView {
         let replicas: usize = self.topics.iter().flat_map(|topic| topic.replicas_by_broker.values()).sum();
         let is_empty = |id: &i32| self.topics.iter().all(|topic| !topic.replicas_by_broker.contains_key(id));
         let empty: Vec<i32> = running().filter(is_empty).collect();
-        let remedy = "Spread the partitions over all brokers: ottla balance. A drained broker leaves with: ottla drain ID --unregister";
+        let remedy = "Spread the partitions over all brokers: ottla balance. To remove a drained broker: ottla drain ID --unregister";
         (!empty.is_empty() && replicas >= 2 * running().count())
             .then(|| Concern::mild(format!("Brokers without partitions: {}", names(&empty)), remedy))
     }
@@ -473,7 +476,7 @@ mod tests {
         view.topics.insert(0, offsets);
         let found: Vec<String> = view.concerns(NOW, &[]).into_iter().map(|concern| concern.text).collect();
         let expected = [
-            "Node 2 is down, or does not reach the controllers.",
+            "Node 2 is down, or cannot reach the controllers.",
             "1 partition and 1 internal partition are under-replicated: orders-0, __consumer_offsets-0",
         ];
         assert_eq!(found, expected);

@@ -76,9 +76,10 @@ impl Incidents {
             own.join(", "),
             since.text
         );
-        let remedy = "A replica that was out of sync, had a new or damaged disk, or had lost power became the leader; new records take these offsets. Records in \
-                      tiered storage are kept. Produce the others again, or get them from a backup: ottla restore URL --until TIME \
-                      --topics TOPIC --rename TOPIC=COPY. If read_committed consumers are stalled, run ottla transactions find-hanging. This is shown for 24 hours.";
+        let remedy = "A replica that was out of sync, had a new or damaged disk, or had lost power became the leader; new records reuse \
+                      these offsets. Records in tiered storage are kept. Produce the lost records again, or restore them from a backup: \
+                      ottla restore URL --until TIME --topics TOPIC --rename TOPIC=COPY. If read_committed consumers are stalled, run \
+                      ottla transactions find-hanging. This warning is shown for 24 hours.";
         Some(Concern { since: Some(since), ..Concern::urgent(text, remedy) })
     }
 }
@@ -92,14 +93,14 @@ pub(super) fn is_of_brokers(topic: &str) -> bool {
 fn restore(OpenRestore { name, source, topics }: &OpenRestore) -> Concern {
     let rest = format!("To give up the missing records instead: ottla mirror promote {name} --now");
     let remedy = match name.as_str() {
-        "recover-tiers" => "run it again: ottla recover tiers --config FILE. Deleting these topics would delete their records in the store.".to_owned(),
+        "recover-tiers" => "run it again: ottla recover tiers --config FILE. Deleting these topics would delete their records in remote storage.".to_owned(),
         // Earlier releases have stored the backup without the options, under a name with one number.
         short if short.matches('-').count() < 2 => format!("run the same restore from {source} again. {rest}"),
         _ => format!("continue it: `ottla restore {source}`. {rest}"),
     };
     let text = format!(
         "{} no writes until a restore has ended: {}",
-        count(topics.len(), "topic takes", "topics take"),
+        count(topics.len(), "topic accepts", "topics accept"),
         names(topics)
     );
     Concern::urgent(text, format!("If the command has stopped, {remedy}"))
@@ -113,7 +114,7 @@ fn security((problem, nodes): (&SecurityIncident, &Vec<i32>)) -> Concern {
 fn certificate(problem: &CertificateProblem, nodes: &[i32]) -> Concern {
     let noun = if nodes.len() == 1 { "node" } else { "the nodes" };
     let text = format!("On {noun} {}, {}. Ports: {}", names(nodes), problem.text, names(&problem.ports));
-    let remedy = "Replace the file. A node reads it within seconds, and keeps its old certificates until the new ones can be used.";
+    let remedy = "Replace the file. The node reloads it within seconds, and keeps its old certificates until the new ones are usable.";
     Concern { is_urgent: problem.is_expired, ..Concern::mild(text, remedy) }
 }
 

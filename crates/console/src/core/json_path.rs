@@ -80,7 +80,7 @@ const OPERATORS: [(&str, Operator); 7] = [
 
 /// The condition is malformed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the path is wrong at '{0}'; $.customer.id = 7 or items[*].name would be right")]
+#[error("the path is invalid at '{0}'; use a form such as $.customer.id = 7 or items[*].name")]
 pub(crate) struct InvalidPath(String);
 
 impl PathCondition {

@@ -79,19 +79,19 @@ pub(crate) fn causes(state: &str, members: usize, partitions: &[PartitionLag]) -
         let text = "The group has no members.";
         return vec![Concern::urgent(
             text,
-            "Start its consumers. If they run, see their logs: they may have failed to join.",
+            "Start its consumers. If they are running, check their logs: they may have failed to join.",
         )];
     }
     if state.contains("Rebalance") {
-        let remedy = "This ends once all members have joined. If it happens again and again, members take longer than \
-                      max.poll.interval.ms for the messages of one poll.";
+        let remedy = "The rebalance ends when all members have joined. Repeated rebalances mean that members take longer than \
+                      max.poll.interval.ms to process the messages of one poll.";
         return vec![Concern::mild("The group is rebalancing, and may read nothing meanwhile.", remedy)];
     }
     let found = [unread(&behind), stuck(partitions), skewed(&behind, partitions.len())];
     let found: Vec<Concern> = found.into_iter().flatten().collect();
     if found.is_empty() {
         let remedy = "If the lag grows, messages are produced faster than the group reads them: start more members, up to one for each partition.";
-        return vec![Concern::mild("The group reads, but has not caught up.", remedy)];
+        return vec![Concern::mild("The group is consuming, but has not caught up.", remedy)];
     }
     found
 }
@@ -145,8 +145,7 @@ pub(crate) fn stuck(partitions: &[PartitionLag]) -> Option<Concern> {
             member.client,
             member.host.trim_start_matches('/')
         );
-        let remedy =
-            "Look at the message at that offset: a consumer that fails on it tries it again and again.";
+        let remedy = "Inspect the message at that offset: the consumer may be failing on it and retrying indefinitely.";
         return Some(Concern::urgent(text, remedy));
     }
     let (first, member, late_ms) =
@@ -158,7 +157,8 @@ pub(crate) fn stuck(partitions: &[PartitionLag]) -> Option<Concern> {
         minutes(late_ms),
         member.client
     );
-    let remedy = "Its turn comes when the member is done with those, unless the message at that offset fails again and again.";
+    let remedy = "The member returns to this partition when it has processed its other partitions, unless it keeps failing on the message \
+        at that offset.";
     Some(Concern::mild(text, remedy))
 }
 
@@ -264,7 +264,10 @@ mod tests {
 
     #[test]
     fn slow_or_rebalancing_group() {
-        assert_eq!(texts("Stable", 1, &[partition(0, 5, 9)]), ["The group reads, but has not caught up."]);
+        assert_eq!(
+            texts("Stable", 1, &[partition(0, 5, 9)]),
+            ["The group is consuming, but has not caught up."]
+        );
         assert!(
             texts("PreparingRebalance", 1, &[partition(0, 5, 9)])[0].starts_with("The group is rebalancing")
         );

@@ -35,7 +35,7 @@ impl MemoryReports {
             let text = match report.waiting_readers {
                 _ if percent(report) >= WARNING_PERCENT => format!("Node {node} is near its memory limit: {}", usage(report)),
                 0 => return None,
-                count => format!("Readers of large records wait for memory on node {node}: {count}"),
+                count => format!("Readers of large records are waiting for memory on node {node}: {count}"),
             };
             Some(Concern::mild(text, "Give the node more memory (ottla.memory), or spread the clients of its services over more nodes."))
         })

@@ -93,7 +93,7 @@ fn is_exponent(bytes: &[u8], at: usize) -> bool {
 impl AnyCase {
     /// `text` must be ASCII, and not empty.
     pub(crate) fn new(text: &str) -> Self {
-        assert!(text.is_ascii() && !text.is_empty(), "'{text}' is no text of ASCII");
+        assert!(text.is_ascii() && !text.is_empty(), "'{text}' is not ASCII text");
         let text = text.to_ascii_lowercase().into_bytes();
         let rarity =
             |byte: u8| FREQUENT.iter().position(|frequent| *frequent == byte).unwrap_or(FREQUENT.len());

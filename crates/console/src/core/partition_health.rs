@@ -46,12 +46,13 @@ impl ClusterView {
         };
         let found = [
             leaderless(&waiting).map(|text| {
-                let last = "Only if its data are gone for good, elect another replica, which loses the records that it lacks";
+                let last = "Only if that broker's data is permanently lost, elect an out-of-sync replica, which loses the records that the \
+                    replica lacks";
                 Concern::urgent(text, format!("{} {last}: {ELECTION} --topic TOPIC --partition N", way_back(&waiting)))
             }),
             leaderless(&stranded).map(|text| Concern::urgent(text, election(&stranded, &waiting))),
             sentence(&refusing, ["is", "are"], "below min.insync.replicas, so producers with acks=all fail").map(|text| {
-                let last = "If writing matters more than a second copy: ottla configs --alter --topic TOPIC --add-config min.insync.replicas=1";
+                let last = "If availability matters more than durability: ottla configs --alter --topic TOPIC --add-config min.insync.replicas=1";
                 Concern::urgent(text, format!("{} {last}", way_back(&refusing)))
             }),
             sentence(&behind, ["is", "are"], "under-replicated").map(|text| Concern::mild(text, way_back(&behind))),
@@ -66,7 +67,7 @@ impl ClusterView {
             partitions.iter().flat_map(|(_, partition)| partition.absent.iter().copied()).collect();
         if let Some(gone) = absent.iter().find(|id| self.cluster.nodes.iter().all(|node| node.id != **id)) {
             return Some(format!(
-                "Broker {gone} is not in the cluster. Start it, or, if it is gone for good, move its replicas: `ottla drain {gone}`."
+                "Broker {gone} is not in the cluster. Start it, or, if it will not return, move its replicas: `ottla drain {gone}`."
             ));
         }
         let down: Vec<i32> =
@@ -87,7 +88,7 @@ impl ClusterView {
         let single: Vec<&str> = single.map(|topic| topic.name.as_str()).collect();
         let brokers = self.cluster.nodes.iter().filter(|node| !node.is_fenced).count();
         (brokers > 1 && !single.is_empty()).then(|| {
-            let text = format!("Internal topics with one replica, which fail with a single broker: {}", names(&single));
+            let text = format!("Internal topics with one replica, which become unavailable if one broker fails: {}", names(&single));
             Concern::mild(text, "Add replicas: ottla balance. For the other topics, too: ottla balance --replication-factor N")
         })
     }
@@ -103,8 +104,8 @@ fn election(stranded: &[Named<'_>], waiting: &[Named<'_>]) -> String {
         _ => stranded.iter().take(NAMES_MAX).map(one).collect::<Vec<_>>().join(", "),
     };
     format!(
-        "All their brokers run, but none is known to have all records. If this lasts, and no old disk can come back, elect the best \
-         replica that is left, which loses the records that it lacks: {commands}"
+        "All brokers of these partitions are running, but no replica is known to have all records. If this persists and no old disk can be \
+         recovered, elect the best remaining replica, which loses the records that the replica lacks: {commands}"
     )
 }
 

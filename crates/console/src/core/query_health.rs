@@ -14,7 +14,7 @@ pub(crate) fn concerns(queries: &Value, sees_causes: bool) -> Vec<Concern> {
             "Queries have {}.",
             count(found.split_off(NAMES_MAX).len(), "more problem", "more problems")
         );
-        found.push(Concern::mild(text, "The page SQL shows all."));
+        found.push(Concern::mild(text, "The SQL page lists all queries."));
     }
     found
 }
@@ -28,11 +28,11 @@ fn concern(query: &Value, sees_causes: bool) -> Option<Concern> {
     let id = query["id"].as_str()?;
     let cause = |field: &str, title: &str| match query[field].as_str().filter(|_| sees_causes) {
         Some(cause) => format!("{title}: {cause}"),
-        None => "An administrator sees the cause with SHOW QUERIES.".to_owned(),
+        None => "An administrator can see the cause with SHOW QUERIES.".to_owned(),
     };
     let subject = view_of(id).map_or_else(|| format!("Query {id}"), |view| format!("View {view}"));
     let concern = if query["state"] == "ERROR" {
-        Concern::urgent(format!("{subject} does not run."), cause("error", "The cause"))
+        Concern::urgent(format!("{subject} is not running."), cause("error", "Cause"))
     } else {
         let skipped = grouped(query["skippedRecords"].as_i64().filter(|skipped| *skipped > 0)?);
         if query["lateRecords"] == query["skippedRecords"] {
@@ -43,7 +43,7 @@ fn concern(query: &Value, sees_causes: bool) -> Option<Concern> {
         } else {
             Concern::mild(
                 format!("{subject} has skipped messages or values: {skipped}."),
-                cause("lastProblem", "The last"),
+                cause("lastProblem", "Last problem"),
             )
         }
     };
@@ -71,8 +71,8 @@ mod tests {
         let lines: Vec<String> =
             found.iter().map(|concern| format!("{} {}", concern.text, concern.remedy)).collect();
         let expected = [
-            "Query D does not run. The cause: no topic 4711",
-            "Query B has skipped messages or values: 3. The last: '4711' is no date",
+            "Query D is not running. Cause: no topic 4711",
+            "Query B has skipped messages or values: 3. Last problem: '4711' is no date",
             "Query C has skipped late messages: 2. A longer GRACE PERIOD would include them.",
         ];
         assert_eq!(lines, expected);

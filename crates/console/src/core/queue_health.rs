@@ -16,8 +16,8 @@ pub(crate) fn causes(members: usize, partitions: &BTreeMap<TopicPartition, Queue
         partitions.iter().filter(|(_, state)| state.lag.is_none()).map(|(at, _)| at).collect();
     let mut found = Vec::new();
     if !unknown.is_empty() {
-        let text = format!("The lag is unknown, since no leader answers for {}.", names(&unknown));
-        found.push(Concern::urgent(text, "The overview names brokers that are down or do not answer."));
+        let text = format!("The lag is unknown, because no leader responded for {}.", names(&unknown));
+        found.push(Concern::urgent(text, "The overview lists brokers that are down or not responding."));
     }
 
     if partitions.values().any(|state| state.lag > Some(0)) {
@@ -40,7 +40,7 @@ pub(crate) fn dead_letters(topic: &str, groups: &[String], count: i64) -> Option
     };
     let noun = if count == 1 { "dead letter" } else { "dead letters" };
     let text = format!("{subject} {} {noun} from the last 24 hours in {topic}.", grouped(count));
-    let remedy = "Each letter names its cause. Open it in that topic to send it back.";
+    let remedy = "Each dead-letter message contains the cause. Open a message in that topic to send it back to the queue.";
 
     let groups = groups.iter().take(NAMES_MAX).cloned().collect();
     (count > 0).then(|| Concern { groups, ..Concern::mild(text, remedy) })
@@ -61,7 +61,7 @@ mod tests {
         assert!(texts(0, Some(0)).is_empty());
         assert_eq!(texts(0, Some(5)), ["The queue has no members."]);
         assert_eq!(texts(2, Some(5)), ["The queue has not caught up."]);
-        assert_eq!(texts(2, None), ["The lag is unknown, since no leader answers for jobs-0."]);
+        assert_eq!(texts(2, None), ["The lag is unknown, because no leader responded for jobs-0."]);
     }
 
     #[test]

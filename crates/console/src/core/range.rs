@@ -20,9 +20,7 @@ pub(crate) enum Start {
 
 /// The start is malformed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "'{0}' is no place to read from; beginning, newest, end, offset:17 or time:1795603412140 would be right"
-)]
+#[error("'{0}' is not a valid start position; use beginning, newest, end, offset:17 or time:1795603412140")]
 pub(crate) struct InvalidStart(String);
 
 impl Start {
@@ -62,7 +60,7 @@ pub(crate) struct PagePositions(pub(crate) BTreeMap<i32, i64>);
 
 /// The positions are malformed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("'{0}' is no page; the text after \"next\" in the last line of the page before would be right")]
+#[error("'{0}' is not a valid page token; use the value of \"next\" in the last line of the previous page")]
 pub(crate) struct InvalidPagePositions(String);
 
 impl PagePositions {

@@ -18,7 +18,7 @@ pub(crate) enum Target {
 /// The target is malformed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "'{0}' is no offset to reset to; earliest, latest, offset:17, shift:-10 or time:1795603412140 would be right"
+    "'{0}' is not a valid reset target; use earliest, latest, offset:17, shift:-10 or time:1795603412140"
 )]
 pub(crate) struct InvalidTarget(String);
 

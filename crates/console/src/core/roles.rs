@@ -67,7 +67,7 @@ pub struct Roles(Vec<(Role, Vec<String>)>);
 /// A text that names no roles.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "'{0}' is no role; write roles as look:*;produce:ann,bob;operate:carl;develop:Group:analysts;administer:root"
+    "'{0}' is not a valid role; write roles as look:*;produce:ann,bob;operate:carl;develop:Group:analysts;administer:root"
 )]
 pub struct InvalidRoles(String);
 

@@ -53,8 +53,8 @@ impl ScrubReports {
 
         let text =
             format!("{} damaged: {}.", count(replicas.len(), "replica is", "replicas are"), names(&replicas));
-        let remedy = "Brokers copy the missing records from the other replicas, so start any that is stopped. If one is gone for good, \
-                      reassign its partitions. ottla scrub --status lists all damaged replicas.";
+        let remedy = "Brokers copy the missing records from the other replicas, so start any broker that is stopped. If a broker will not \
+                      return, reassign its partitions. ottla scrub --status lists all damaged replicas.";
         Some(Concern::urgent(text, remedy))
     }
 
@@ -69,8 +69,9 @@ impl ScrubReports {
         let ranges = Some(ranges.collect::<Vec<_>>()).filter(|ranges| !ranges.is_empty())?;
 
         let text = format!("Records were lost: {}.", names(&ranges));
-        let remedy = "No replica had an intact copy, or a shorter log became the leader. Produce the records again, or get them from a backup: ottla restore URL --topics TOPIC \
-                      --rename TOPIC=COPY. ottla scrub --status lists all lost ranges. This is shown for 24 hours.";
+        let remedy = "No replica had an intact copy, or a replica with a shorter log became the leader. Produce the records again, or \
+                      restore them from a backup: ottla restore URL --topics TOPIC --rename TOPIC=COPY. ottla scrub --status lists all \
+                      lost ranges. This warning is shown for 24 hours.";
         let has_schemas = lost.iter().any(|(topic, ..)| *topic == "_schemas");
         Some(Concern::urgent(text, [if has_schemas { LOST_SCHEMAS } else { "" }, remedy].concat()))
     }

@@ -183,7 +183,7 @@ impl StoreFailure {
             "list" => return self.message.clone(),
             "keep" => {
                 return format!(
-                    "A disk ran out of space at {since}, so segments that are in {store} have left it early."
+                    "A disk ran out of space at {since}, so segments that are in {store} were deleted from the disk early."
                 );
             }
             "resume" => format!("Comparing a new leader's log with {store}"),
@@ -206,14 +206,17 @@ impl StoreFailure {
     pub fn effect(&self) -> String {
         let effect = match self.action.as_str() {
             "copy" => "Segments stay on the disks until they are copied, so the disks fill. ",
-            "read" => "Consumers of offsets that are only in the store wait; others are not delayed. ",
-            "delete" => "Expired segments stay in the store. ",
-            "erase" => "Records that ottla forget is to erase stay in the store. ",
-            "metadata" => "Segments may not be copied, deleted or read from the store meanwhile. ",
+            "read" => {
+                "Consumers of offsets that are only in remote storage must wait; other consumers are not delayed. "
+            }
+            "delete" => "Expired segments remain in remote storage. ",
+            "erase" => "Records that ottla forget should erase remain in remote storage. ",
+            "metadata" => "Copying, deleting and reading remote segments may fail in the meantime. ",
             "resume" => {
-                "Clients wait, since new records would hide those in the store. First bring back the store, and the replicas of \
-                 __remote_log_metadata, or lower that topic's min.insync.replicas: this loses nothing. The last resort can give up \
-                 records in the store: set remote.log.copy.disable=true,local.retention.ms=-2,local.retention.bytes=-2 for a moment. "
+                "Clients must wait, because new records would hide records in remote storage. First restore access to remote storage, and \
+                 bring back the replicas of __remote_log_metadata or lower that topic's min.insync.replicas: this loses no data. As a \
+                 last resort, which can lose records in remote storage, briefly set \
+                 remote.log.copy.disable=true,local.retention.ms=-2,local.retention.bytes=-2. "
             }
             _ => "",
         };
@@ -224,8 +227,8 @@ impl StoreFailure {
         let at_least = if self.is_cut { "at least " } else { "" };
         if self.action == "list" {
             return format!(
-                "List the store's segments again, with the file of {brokers}: ottla recover tiers --config FILE. If the store lacks \
-                 them too, delete-records lets consumers go on behind them."
+                "Rebuild the list of remote segments with the configuration file of {brokers}: ottla recover tiers --config FILE. If \
+                 remote storage also lacks the records, use delete-records so that consumers can continue after them."
             );
         }
         if self.action == "keep" {
@@ -235,9 +238,9 @@ impl StoreFailure {
             );
         }
         if partitions.is_empty() {
-            return format!("{effect}It is tried again on {brokers}.");
+            return format!("{effect}The operation is retried on {brokers}.");
         }
-        format!("{effect}It is tried again on {brokers}, for {at_least}{partitions}.")
+        format!("{effect}The operation is retried on {brokers}, for {at_least}{partitions}.")
     }
 
     /// The whole message of the first failure, unless the headline has all of it.
@@ -380,7 +383,7 @@ mod tests {
     #[test]
     fn waiting_leader_gets_the_harmless_advice_first() {
         let effect = reported(vec![vec![problem("resume", 0, 0, "no list")]]).failures[0].effect();
-        let steps = ["min.insync.replicas", "give up", "remote.log.copy.disable"];
+        let steps = ["min.insync.replicas", "can lose records", "remote.log.copy.disable"];
         assert!(steps.map(|step| effect.find(step).unwrap()).is_sorted(), "{effect}");
     }
 }

@@ -77,7 +77,8 @@ impl TileQuery {
 }
 
 fn streaming(text: &str) -> Result<TileQuery, String> {
-    let refusal = || "a tile only reads: it takes one SELECT, with SET and DEFINE before it".to_owned();
+    let refusal =
+        || "a tile only reads: it accepts one SELECT, optionally preceded by SET and DEFINE".to_owned();
     let mut parts = parts(text);
     let Some(Part::Query(sql)) = parts.pop() else { return Err(refusal()) };
     let mut session = SqlSession::default();
@@ -95,7 +96,7 @@ fn streaming(text: &str) -> Result<TileQuery, String> {
     let query = TileQuery { is_live: is_push_query(&sql), sql, session };
     match query.model_function() {
         Some(function) => Err(format!(
-            "a tile only reads, and {function} would ask a model for each viewer: call it in CREATE STREAM … AS SELECT, and pin a query on that stream"
+            "a tile only reads, and {function} would call a model for each viewer: call it in CREATE STREAM … AS SELECT, and pin a query on that stream"
         )),
         None => Ok(query),
     }
@@ -118,7 +119,7 @@ pub(crate) fn check_question(text: &str, starts: &[&str], runner: &str) -> Resul
     };
     if tokens(text).any(is_unclear) {
         return Err(format!(
-            "{runner} takes no $ or ` outside of strings, no \\' in them, and no nested comments"
+            "{runner} does not accept $ or ` outside strings, \\' inside strings, or nested comments"
         ));
     }
     let code = code(text);
@@ -127,7 +128,7 @@ pub(crate) fn check_question(text: &str, starts: &[&str], runner: &str) -> Resul
     if !is_reading {
         let words = WRITING_WORDS.join(", ");
         return Err(format!(
-            "{runner} only reads: it takes one SELECT, in which names such as {words} have double quotes"
+            "{runner} only reads: it accepts one SELECT, in which names such as {words} must be in double quotes"
         ));
     }
     Ok(())

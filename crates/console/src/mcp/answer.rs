@@ -46,7 +46,7 @@ impl Answer {
         Self {
             fields,
             rows_max: usize::MAX,
-            remedy: "the console shows all",
+            remedy: "use the console to see everything",
             has_page: false,
             is_whole: false,
         }
@@ -64,7 +64,8 @@ impl Answer {
 
     /// For the plan of a change: the user must see all that would be written.
     pub(super) const fn whole(mut self) -> Self {
-        (self.is_whole, self.remedy) = (true, "make a change that is too large to show in the console");
+        (self.is_whole, self.remedy) =
+            (true, "the change is too large to preview, so make it in the console");
         self
     }
 
@@ -80,7 +81,7 @@ impl Answer {
 
     /// The text. The error says that not even the fields outside of lists fit.
     pub(super) fn text(&self) -> Result<String, String> {
-        let too_long = || format!("the answer has more than {CHARACTERS_MAX} characters; {}", self.remedy);
+        let too_long = || format!("the response has more than {CHARACTERS_MAX} characters; {}", self.remedy);
         Ok(visible(&self.fitted().ok_or_else(too_long)?.to_string()))
     }
 

@@ -91,7 +91,7 @@ impl Arguments {
         for (name, value) in given {
             let Some(parameter) = parameters.iter().find(|known| known.name == name) else {
                 let names: Vec<&str> = parameters.iter().map(|known| known.name).collect();
-                return Err(format!("this tool has no argument {name}; it takes [{}]", names.join(", ")));
+                return Err(format!("this tool has no argument {name}; it accepts [{}]", names.join(", ")));
             };
             if value.is_null() || value == "" && !matches!(parameter.kind, Kind::Content) {
                 continue;

@@ -60,12 +60,12 @@ impl Confirmations {
         let is_it =
             |waiting: &Waiting| waiting.confirmation == confirmation && waiting.intent.user == intent.user;
         let index = self.0.iter().position(is_it).ok_or(
-            "nothing was changed: this server does not know the confirmation. It counts once, for 5 minutes, for the same user, and only \
-             on the node that gave it. Call that node, or call again without a confirmation",
+            "nothing was changed: this server does not know the confirmation. A confirmation is valid once, for 5 minutes, for the same \
+             user, and only on the node that issued it. Call that node, or call again without a confirmation",
         )?;
         if self.0[index].intent != *intent {
             return Err(
-                "nothing was changed: the confirmation is for another tool or other arguments; repeat those of the first call",
+                "nothing was changed: the confirmation is for another tool or other arguments; repeat the arguments of the first call",
             );
         }
         Ok(self.0.remove(index).map(|waiting| waiting.plan).unwrap_or_default())

@@ -107,7 +107,7 @@ impl McpServer {
         let _turn = timeout(CALL_TIMEOUT, self.turns.acquire()).await.map_err(busy)?;
         let late = |_| {
             let remedy = match arguments.text("confirmation") {
-                Some(_) => "the change may still happen, so look before you repeat it",
+                Some(_) => "the change may still happen, so check the result before you repeat it",
                 None => "its brokers or services may be down or overloaded",
             };
             let (servers, seconds) = (&visit.context.services.bootstrap_servers, CALL_TIMEOUT.as_secs());

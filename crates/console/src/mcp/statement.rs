@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::core::script::{SqlSession, is_push_query, tokens};
 use crate::core::tile_query::TileQuery;
 
-const ONLY_READS: &str = "run_sql only reads: it takes one SELECT, SHOW, DESCRIBE or EXPLAIN SELECT";
+const ONLY_READS: &str = "run_sql only reads: it accepts one SELECT, SHOW, DESCRIBE or EXPLAIN SELECT";
 
 /// A statement that only reads.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -100,7 +100,8 @@ impl Similarity<'_> {
         };
         let column =
             column.ok_or_else(|| format!("the argument column must be one of {}", vectors.join(", ")))?;
-        let unknown = || format!("the model of {column} is not known; name it in the argument model");
+        let unknown =
+            || format!("the embedding model of {column} is not known; specify it in the argument model");
         let model = self.model.or_else(|| model_of(column)).ok_or_else(unknown)?;
         let [model, text] = [model, self.text].map(|text| quoted(text, "'"));
         let distance = format!("VECTOR_DISTANCE({}, AI_EMBEDDING({model}, {text}))", quoted(column, "`"));
@@ -177,7 +178,7 @@ mod tests {
         assert_eq!(error(&["V", "W"], None), "the argument column must be one of V, W");
         assert_eq!(
             error(&["V", "W"], Some("w")),
-            "the model of W is not known; name it in the argument model"
+            "the embedding model of W is not known; specify it in the argument model"
         );
     }
 }

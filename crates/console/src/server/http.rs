@@ -357,8 +357,8 @@ async fn by_provider(
         let [state, code, error] =
             ["state", "code", "error"].map(|name| request.parameter(name).unwrap_or_default());
         let grant = match token(&head.headers, &name).filter(|secret| !secret.is_empty()) {
-            None => Err("this browser has not begun a sign-in in the last ten minutes".to_owned()),
-            Some(_) if code.is_empty() => Err(format!("the provider answers {error:.100}")),
+            None => Err("this browser has not started a sign-in in the last ten minutes".to_owned()),
+            Some(_) if code.is_empty() => Err(format!("the identity provider responded with {error:.100}")),
             Some(secret) => oidc.finish(secret, &callback, state, code).await,
         };
         let token = console.sessions.sign_in_by_provider(head, grant).await;
@@ -559,7 +559,7 @@ mod tests {
             ("POST", "connect-configs/messages", r#"{"value":"{}"}"#),
         ] {
             let (status, answer) = ask(&console, method, &format!("/api/topics/{path}"), body).await;
-            assert!(status == 403 && answer.contains("may have passwords"), "{path}: {answer}");
+            assert!(status == 403 && answer.contains("may contain passwords"), "{path}: {answer}");
         }
     }
 

@@ -56,7 +56,7 @@ async fn answer(console: &Console, head: &Parts, body: Body) -> Result<Option<Re
     if head.method != Method::POST {
         return Err(ApiError::new(
             405,
-            "this is an MCP server, which takes POST requests; give its address to an assistant",
+            "this is an MCP server, which accepts only POST requests; give its address to an assistant",
         ));
     }
     let body = read_body(body, &BODY_LIMITS).await.map_err(|error| match error {
@@ -84,7 +84,8 @@ async fn visit(console: &Console, head: &Parts) -> Result<Visit, ApiError> {
     let visitor = console.sessions.visitor(head, None).await.map_err(|error| match error.status {
         401 => ApiError::new(
             401,
-            format!("{error}: send the header Authorization with the password or token of a Kafka user. A standalone console and further clusters take none: use ottla mcp --command-config"),
+            format!("{error}: send the header Authorization with the password or token of a Kafka user. A standalone console and \
+                additional clusters do not accept this header: use ottla mcp --command-config"),
         ),
         _ => error,
     })?;

@@ -41,13 +41,13 @@ async fn text(
 ) -> Result<(&'static str, String), ApiError> {
     let none = || {
         ApiError::not_found(
-            "this console runs standalone; with ottla.metrics.listener a node serves its metrics",
+            "this console runs standalone; to get a node's metrics, set ottla.metrics.listener on the node",
         )
     };
     let node = Arc::clone(node.ok_or_else(none)?);
     let access = sessions.visitor(head, token).await?.access;
     if !access.may_describe_cluster().await? {
-        return Err(ApiError::new(403, "metrics need the operation Describe on the cluster"));
+        return Err(ApiError::new(403, "metrics require Describe permission on the cluster"));
     }
     let accepted = head.headers.get_all(header::ACCEPT).iter().filter_map(|value| value.to_str().ok());
     let accepted = accepted.collect::<Vec<_>>().join(",");

@@ -75,7 +75,7 @@ fn add_user_info(claims: &mut Map<String, Value>, info: Value) -> Result<(), Str
             info.into_iter().for_each(|(name, value)| _ = claims.entry(name).or_insert(value));
             Ok(())
         }
-        _ => Err("the provider's UserInfo is about another user than its ID token".to_owned()),
+        _ => Err("the provider's UserInfo describes a different user than its ID token".to_owned()),
     }
 }
 
@@ -114,7 +114,7 @@ impl OidcConfig {
         code: &str,
     ) -> Result<Grant, String> {
         if state != derived(secret, "state") {
-            return Err("this browser has not begun this sign-in".to_owned());
+            return Err("this browser has not started this sign-in".to_owned());
         }
         let fields = [
             ("grant_type", "authorization_code"),
@@ -123,8 +123,10 @@ impl OidcConfig {
             ("code_verifier", secret),
         ];
         let mut tokens = self.tokens(&fields).await?;
-        let (claims, expires) =
-            tokens.identity.take().ok_or("the provider has sent no ID token: the scope must have openid")?;
+        let (claims, expires) = tokens
+            .identity
+            .take()
+            .ok_or("the provider has sent no ID token: the scope must include openid")?;
         if claims.get("nonce").and_then(Value::as_str) != Some(&derived(secret, "nonce")) {
             return Err("the ID token is for another sign-in".to_owned());
         }
@@ -246,7 +248,7 @@ impl OidcConfig {
             return Err(failed(&"has no valid URL"));
         };
         if !is_encrypted && !ottla_service::ServiceClient::new(url).is_loopback() {
-            return Err(failed(&"must have https"));
+            return Err(failed(&"must use https"));
         }
         let options = HttpOptions {
             headers: login.into_iter().collect(),
@@ -282,11 +284,11 @@ impl OidcConfig {
 }
 
 fn json(bytes: &[u8]) -> Result<Value, String> {
-    serde_json::from_slice(bytes).map_err(|_| "the provider's answer is no JSON".to_owned())
+    serde_json::from_slice(bytes).map_err(|_| "the provider's response is not valid JSON".to_owned())
 }
 
 fn endpoint<'a>(provider: &'a Value, name: &str) -> Result<&'a str, String> {
-    provider[name].as_str().ok_or_else(|| format!("the provider names no {name}"))
+    provider[name].as_str().ok_or_else(|| format!("the provider's discovery document has no {name}"))
 }
 
 #[cfg(test)]

@@ -188,11 +188,11 @@ async def changes():
         write = {"topic": "inbox", "key": "k", "value": "<private>", "headers": {"a": "b"}}
         confirmation = (await bob.call("write_record", **write))["next"]["confirmation"]
         await root.refused("nothing was changed", "write_record", **write, confirmation=confirmation)
-        await other.refused("only on the node that gave it", "write_record", **write, confirmation=confirmation)
+        await other.refused("only on the node that issued it", "write_record", **write, confirmation=confirmation)
         await bob.refused("other arguments", "write_record", **{**write, "value": "else"}, confirmation=confirmation)
         assert SECURED.values("inbox") == []
         assert (await bob.call("write_record", **write, confirmation=confirmation))["offset"] == 0
-        await bob.refused("counts once", "write_record", **write, confirmation=confirmation)
+        await bob.refused("is valid once", "write_record", **write, confirmation=confirmation)
         assert SECURED.values("inbox") == [b"<private>"]
         assert (await bob.call("read_record", topic="inbox", partition=0, offset=0))["headers"] == [["a", "b"]]
 

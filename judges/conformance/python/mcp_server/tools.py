@@ -106,7 +106,7 @@ async def every_tool(way, mode, revision):
         assert "series" in await call("read_history", what="lag", name="billing")
 
         await assistant.refused("UNKNOWN_TOPIC_OR_PARTITION", "find_records", topic="nothing")
-        await assistant.refused("may have passwords", "find_records", topic="connect-configs")
+        await assistant.refused("may contain passwords", "find_records", topic="connect-configs")
         assert not any("<token>" in text for text in assistant.texts)
 
 

@@ -124,7 +124,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     report.check("names, keys and values with HTML are shown as text", || show_html(bed, &setup, &browser));
     report.check("a cluster without a store says how to get one", || {
         browser.open(&format!("{page}#/topics/orders/storage"))?;
-        browser.see("This cluster has no store.")
+        browser.see("This cluster has no remote storage.")
     });
     report.check("keys go to pages, filters and messages", || use_keys(&browser));
     if let Some(registry) = setup.registry {
@@ -135,7 +135,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
             browser.open(&format!("{page}#/cost/orders"))?;
             browser.see("Set broker.rack")?;
             browser.see("$0.00 a month")?;
-            browser.write("A GiB on disk, a month", "100000000\t")?;
+            browser.write("Disk, per GiB-month", "100000000\t")?;
             browser.see("ottla cost orders --prices disk=100000000")?;
             let text = browser.run("return document.querySelector('.summary b').innerText")?;
             ensure!(text != "$0.00", "the sum stays {text}");
@@ -241,7 +241,7 @@ fn use_keys(browser: &Browser) -> anyhow::Result<()> {
 /// Resets the offsets of a group with a lag of `count`, after a preview of the new offsets.
 fn reset_group(browser: &Browser, count: usize) -> anyhow::Result<()> {
     browser.click("Reset offsets")?;
-    browser.see("Nothing is chosen yet.")?;
+    browser.see("Choose where to reset the offsets.")?;
     let button = "return [...document.querySelectorAll('dialog [type=submit]')].at(-1).disabled";
     ensure!(browser.run(button)? == true, "a group can be reset although nothing is chosen");
     // Enter is pressed before the preview arrives, which must not replace the result.
@@ -374,7 +374,7 @@ fn connectors<'a>(
         browser.write("file", &file.display().to_string())?;
         // The keys are not JSON.
         let other = "key.converter=org.apache.kafka.connect.storage.StringConverter";
-        browser.write("More configuration, one key per line", other)?;
+        browser.write("Additional settings, one per line", other)?;
         browser.write("tasks.max", "many")?;
         browser.click("Create")?;
         browser.see("Not a number of type INT")?;
@@ -427,7 +427,7 @@ fn ask_sql(browser: &Browser) -> anyhow::Result<()> {
     };
     browser.click("SQL")?;
     browser.click("Streaming SQL")?;
-    browser.see("ksqlDB's SQL")?;
+    browser.see("in the ksqlDB dialect")?;
     run("CREATE STREAM numbers (n BIGINT, d DECIMAL(9, 2)) WITH (KAFKA_TOPIC='numbers', VALUE_FORMAT='JSON', PARTITIONS=1);
         INSERT INTO numbers VALUES (73314510714175488, 10.10);
         SET 'auto.offset.reset' = 'earliest';
@@ -438,7 +438,7 @@ fn ask_sql(browser: &Browser) -> anyhow::Result<()> {
     run("SELECT n AS again FROM numbers EMIT CHANGES LIMIT 1;")?;
     browser.see("AGAIN")?;
     browser.see("1 row. Done.")?;
-    browser.click("Forget")
+    browser.click("Clear")
 }
 
 /// Measures the first contentful paint in a window without cache.

@@ -116,7 +116,7 @@ impl Flow {
             vertex.detail = Some(count(topic.partitions, "partition", "partitions"));
             vertex.rate = rate(&topic.name);
             vertex.has_dead_letters = is_for_dead_letters(&topic.name);
-            let remedy = "The overview names the nodes.";
+            let remedy = "The overview lists the affected nodes.";
             if !topic.leaderless.is_empty() {
                 let partitions = count(topic.leaderless.len(), "partition has", "partitions have");
                 vertex.concerns.push(Concern::urgent(format!("{partitions} no leader."), remedy));

@@ -7,8 +7,9 @@ use super::{Answer, ApiError, Call, Run, Tool, pick, rows, time_text};
 
 pub(super) const HEALTH: Tool = Tool {
     name: "cluster_health",
-    about: "What deserves attention in the Kafka cluster, with remedies: nodes that are down, partitions without a leader, full disks, groups \
-            that are stuck, connectors that have failed. Also nodes, disks, the busiest topics and the current time. failures says what the user may not see.",
+    about: "Reports problems in the Kafka cluster, with remedies: nodes that are down, partitions without a leader, full disks, stuck \
+            consumer groups and failed connectors. Also returns nodes, disks, the busiest topics and the current time. The field failures \
+            lists what the user has no permission to see.",
     parameters: &[],
     run: Run::Read(|call| Box::pin(health(call))),
 };

@@ -7,12 +7,13 @@ use crate::mcp::Visit;
 
 pub(super) const LIST: Tool = Tool {
     name: "list_connectors",
-    about: "The connectors of Kafka Connect with their state, tasks, warnings and dead letters, and for failures the cause and what helps. Those that have failed come first.",
+    about: "Lists Kafka Connect connectors with their state, tasks, warnings and dead-letter records. Failed connectors come first, with \
+        the cause and a remedy.",
     parameters: &[
         Parameter::optional(
             "name",
             Kind::Text,
-            "Only this connector, with its settings. Secrets are hidden.",
+            "Return only this connector, with its settings. Secrets are hidden.",
         ),
         MATCH,
     ],
@@ -21,7 +22,7 @@ pub(super) const LIST: Tool = Tool {
 
 pub(super) const RESTART: Tool = Tool {
     name: "restart_connector",
-    about: "Restarts the parts of a connector that have failed. The first call only says which these are.",
+    about: "Restarts a failed connector or its failed tasks. The first call only reports what would be restarted.",
     parameters: &[Parameter::required("name", Kind::Text, "The name of the connector."), CONFIRMATION],
     run: Run::Change {
         role: Role::Operate,
@@ -33,7 +34,7 @@ pub(super) const RESTART: Tool = Tool {
 async fn all(visit: &Visit) -> Result<Vec<Value>, ApiError> {
     let known = visit.get(&["connectors"], &[]).await?;
     match known["missingWorker"].as_str() {
-        Some(host) => Err(ApiError::new(503, format!("no Connect worker answers at {host}"))),
+        Some(host) => Err(ApiError::new(503, format!("no Connect worker responds at {host}"))),
         None => Ok(rows(&known["connectors"]).to_vec()),
     }
 }
@@ -55,7 +56,7 @@ async fn list(Call { visit, arguments, .. }: Call<'_>) -> Result<Answer, ApiErro
     known.retain(|connector| arguments.matches(&connector["name"]));
     known.sort_by_key(|connector| rows(&connector["failures"]).is_empty());
     let connectors: Value = known.iter().map(summary).collect();
-    Ok(Answer::new(json!({"connectors": connectors})).with_remedy("narrow match, or give name"))
+    Ok(Answer::new(json!({"connectors": connectors})).with_remedy("narrow match, or specify name"))
 }
 
 /// Causes and warnings may quote records, so they are under `value`.
@@ -89,12 +90,13 @@ async fn plan(Call { visit, arguments, .. }: Call<'_>) -> Result<Value, ApiError
     }
     let mut plan = summary(&known);
     plan["change"] =
-        "Restarts the parts whose state is FAILED. They go on from their committed offsets.".into();
+        "Restarts the connector and tasks whose state is FAILED. They resume from their committed offsets."
+            .into();
     Ok(plan)
 }
 
 async fn restart(Call { visit, arguments, .. }: Call<'_>) -> Result<Value, ApiError> {
     let name = arguments.name("name");
     visit.post(&["connectors", name, "restart"], &json!({})).await?;
-    Ok(json!({"name": name, "notes": ["The restart has begun. list_connectors shows whether it helps."]}))
+    Ok(json!({"name": name, "notes": ["The restart has begun. list_connectors shows whether it succeeded."]}))
 }

@@ -16,32 +16,39 @@ const GROUP: Parameter = Parameter::required("group", Kind::Text, "The id of the
 
 pub(super) const LIST: Tool = Tool {
     name: "list_groups",
-    about: "The consumer groups with their state and lag, the largest lag first. A group without a lag field has no committed offsets that the user may see.",
-    parameters: &[MATCH, Parameter::optional("behind", Kind::Flag, "Only groups with a lag."), LIMIT],
+    about: "Lists consumer groups with their state and lag, largest lag first. A group without a lag field has no committed offsets that \
+        the user may see.",
+    parameters: &[
+        MATCH,
+        Parameter::optional("behind", Kind::Flag, "Return only groups that have lag."),
+        LIMIT,
+    ],
     run: Run::Read(|call| Box::pin(list(call))),
 };
 
 pub(super) const EXPLAIN: Tool = Tool {
     name: "explain_lag",
-    about: "Why a consumer group lags: causes with remedies, its members, the lag of each partition, and the message that it must read next where it is stuck or lags most.",
+    about: "Explains why a consumer group lags. Returns causes with remedies, the members, the lag of each partition, and the next message \
+        in the partition that is stuck or lags most.",
     parameters: &[GROUP],
     run: Run::Read(|call| Box::pin(explain(call))),
 };
 
 pub(super) const RESET: Tool = Tool {
     name: "reset_offsets",
-    about: "Sets the committed offsets of a group without members, which then skips messages or reads them again. The first call only shows the new offsets.",
+    about: "Resets the committed offsets of a consumer group that has no members, so that it skips or rereads messages. The first call \
+        only previews the new offsets.",
     parameters: &[
         GROUP,
         Parameter::required(
             "to",
             Kind::Text,
-            "earliest, latest, offset:17, shift:-10 or time:2026-01-31T12:00:00Z.",
+            "The reset target: earliest, latest, offset:17, shift:-10 or time:2026-01-31T12:00:00Z.",
         ),
         Parameter::optional(
             "topic",
             Kind::Text,
-            "By default all topics in which the group has committed offsets.",
+            "The topic to reset. Default: all topics in which the group has committed offsets.",
         ),
         CONFIRMATION,
     ],
@@ -140,10 +147,11 @@ async fn plan(Call { visit, arguments, .. }: Call<'_>) -> Result<Value, ApiError
         rows(&plan["partitions"]).iter().filter(|row| !row["offset"].is_null()).collect();
     if moved.is_empty() {
         return Err(ApiError::bad_request(format!(
-            "the group {group} has no committed offsets to move; name a topic, and no shift"
+            "the group {group} has no committed offsets to move; specify a topic, and a target other than shift"
         )));
     }
-    let change = "Sets each committed offset to offset. lag is the new lag.";
+    let change =
+        "Sets each committed offset to the value in the field offset. The field lag is the resulting lag.";
     Ok(json!({"change": change, "group": group, "to": to, "partitions": moved}))
 }
 

@@ -10,17 +10,18 @@ const VALUES_MAX: usize = 60;
 
 pub(super) const READ: Tool = Tool {
     name: "read_history",
-    about: "Numbers over time, the oldest first: up to 60 means for each series, with the lowest and highest sample. null is a gap. They are in \
-            memory, and begin when the console starts.",
+    about: "Returns metrics over time, oldest first: up to 60 averages for each series, with the lowest and highest sample. null marks a \
+            gap. The history is kept in memory and begins when the console starts.",
     parameters: &[
         Parameter::required(
             "what",
             Kind::Choice(&["traffic", "topic", "lag", "node"]),
-            "traffic: messages and bytes a second into all topics. topic: the same for one, and its size in bytes. lag: that of a group. node: \
-             this node's messages and bytes a second, and its produce and fetch latency in milliseconds.",
+            "traffic: messages and bytes produced per second to all topics. topic: the same rates for one topic, and its size in bytes. \
+             lag: the lag of a consumer group. node: this node's messages and bytes per second, and its produce and fetch latency in \
+             milliseconds.",
         ),
-        Parameter::optional("name", Kind::Text, "The topic or the group."),
-        Parameter::optional("hours", Kind::Integer(1, 24), "How far back; 1 by default."),
+        Parameter::optional("name", Kind::Text, "The name of the topic or consumer group."),
+        Parameter::optional("hours", Kind::Integer(1, 24), "The number of hours to look back. Default: 1."),
     ],
     run: Run::Read(|call| Box::pin(read(call))),
 };
@@ -32,7 +33,7 @@ async fn read(Call { visit, arguments, .. }: Call<'_>) -> Result<Answer, ApiErro
         ("traffic", None) => vec!["traffic"],
         ("node", None) if visit.context.access.cluster_operations().await? & DESCRIBE != 0 => vec!["history"],
         ("node", None) => {
-            return Err(ApiError::new(403, "the node's numbers need the operation Describe on the cluster"));
+            return Err(ApiError::new(403, "the node's metrics require Describe permission on the cluster"));
         }
         (what @ ("topic" | "lag"), Some(name)) => {
             let folder = if what == "topic" { "topics" } else { "groups" };
@@ -41,7 +42,7 @@ async fn read(Call { visit, arguments, .. }: Call<'_>) -> Result<Answer, ApiErro
         }
         _ => {
             return Err(ApiError::bad_request(
-                "topic and lag need the argument name; traffic and node take none",
+                "topic and lag need the argument name; traffic and node do not accept it",
             ));
         }
     };
@@ -49,9 +50,8 @@ async fn read(Call { visit, arguments, .. }: Call<'_>) -> Result<Answer, ApiErro
     let series = known.as_object().into_iter().flatten();
     let series: Map<_, _> =
         series.filter_map(|(name, points)| Some((name.clone(), thinned(points, hours)?))).collect();
-    let notes = series
-        .is_empty()
-        .then_some(["There are no numbers yet. Samples are taken from now on; ask again in a minute."]);
+    let notes =
+        series.is_empty().then_some(["There is no data yet. Sampling has started; call again in a minute."]);
     Ok(Answer::new(json!({"series": series, "notes": notes})))
 }
 

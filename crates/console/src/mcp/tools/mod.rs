@@ -40,19 +40,21 @@ pub(super) const TOOLS: &[Tool] = &[
 ];
 
 const TOPIC: Parameter = Parameter::required("topic", Kind::Text, "The name of the topic.");
-const MATCH: Parameter = Parameter::optional("match", Kind::Text, "Only names with this text, in any case.");
+const MATCH: Parameter =
+    Parameter::optional("match", Kind::Text, "Return only names that contain this text (case-insensitive).");
 const LIMIT: Parameter =
-    Parameter::optional("limit", Kind::Integer(1, 1000), "The most rows; 100 by default.");
+    Parameter::optional("limit", Kind::Integer(1, 1000), "The maximum number of rows. Default: 100.");
 const ROWS_DEFAULT: usize = 100;
 const SKIP: Parameter = Parameter::optional(
     "skip",
     Kind::Integer(0, i32::MAX as i64),
-    "Characters of a long value to skip, from next of the answer before.",
+    "The number of characters of a long value to skip. Use the field next of the previous response.",
 );
 const CONFIRMATION: Parameter = Parameter::optional(
     "confirmation",
     Kind::Text,
-    "Leave it out at first: the answer says what would change, and has the confirmation for a second call with the same arguments.",
+    "Omit this in the first call, which previews the change and returns a confirmation. Pass that confirmation in a second call with the \
+     same arguments.",
 );
 
 /// A tool.

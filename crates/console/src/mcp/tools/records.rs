@@ -17,29 +17,35 @@ const RECORDS_DEFAULT: usize = 10;
 
 pub(super) const FIND: Tool = Tool {
     name: "find_records",
-    about: "Lists or searches the messages of a topic, decoded by their schemas. Without find and key it lists the newest first. A search goes \
-            forwards for up to 9 s. Keys and values are cut after 500 characters; read_record shows a whole value. It commits no offsets.",
+    about: "Lists or searches the messages of a topic, decoded by their schemas. Without find and key it lists the newest first. A search \
+            reads forward for up to 9 seconds. Keys and values are truncated to 500 characters; read_record returns a whole value. No \
+            offsets are committed.",
     parameters: &[
         TOPIC,
-        Parameter::optional("find", Kind::Text, "What to search for; kind says how it is read."),
+        Parameter::optional(
+            "find",
+            Kind::Text,
+            "The search expression. The argument kind sets how it is interpreted.",
+        ),
         Parameter::optional(
             "kind",
             Kind::Choice(&["text", "regex", "path"]),
-            "text (default, in any case) and regex look in keys, values and headers. path is one condition on a JSON value, such as \
+            "text (default, case-insensitive) and regex search keys, values and headers. path is one condition on a JSON value, such as \
              $.customer.id = 7 or items[*].name = \"tea\".",
         ),
-        Parameter::optional("key", Kind::Text, "Only messages with exactly this key."),
+        Parameter::optional("key", Kind::Text, "Return only messages with exactly this key."),
         Parameter::optional(
             "from",
             Kind::Text,
-            "beginning (default of a search), newest (default of a list), offset:17, time:2026-01-31T12:00:00Z, or minutes:15 for the last 15 minutes.",
+            "Where to start: beginning (default for a search), newest (default for a list), offset:17, time:2026-01-31T12:00:00Z, or \
+             minutes:15 for the last 15 minutes.",
         ),
-        Parameter::optional("partition", PARTITION, "Only this partition."),
-        Parameter::optional("limit", Kind::Integer(1, 200), "The most messages; 10 by default."),
+        Parameter::optional("partition", PARTITION, "Read only this partition."),
+        Parameter::optional("limit", Kind::Integer(1, 200), "The maximum number of messages. Default: 10."),
         Parameter::optional(
             "page",
             Kind::Text,
-            "From next of the answer before, with the other arguments as they were.",
+            "To get the next page, pass the field next of the previous response, and keep the other arguments unchanged.",
         ),
     ],
     run: Run::Read(|call| Box::pin(find(call))),
@@ -47,11 +53,11 @@ pub(super) const FIND: Tool = Tool {
 
 pub(super) const READ: Tool = Tool {
     name: "read_record",
-    about: "One message, decoded by its schema. A very long value comes in parts.",
+    about: "Returns one message, decoded by its schema. A very long value is returned in parts.",
     parameters: &[
         TOPIC,
-        Parameter::required("partition", PARTITION, "Its partition."),
-        Parameter::required("offset", OFFSET, "Its offset."),
+        Parameter::required("partition", PARTITION, "The partition of the message."),
+        Parameter::required("offset", OFFSET, "The offset of the message."),
         SKIP,
     ],
     run: Run::Read(|call| Box::pin(read(call))),
@@ -59,7 +65,7 @@ pub(super) const READ: Tool = Tool {
 
 pub(super) const WRITE: Tool = Tool {
     name: "write_record",
-    about: "Produces one message to an existing topic. It cannot be taken back. The first call only says what would be written.",
+    about: "Produces one message to an existing topic. This cannot be undone. The first call only previews the message.",
     parameters: &[
         TOPIC,
         Parameter::optional("key", Kind::Content, "The key as text."),
@@ -68,12 +74,16 @@ pub(super) const WRITE: Tool = Tool {
             Kind::Content,
             "The value as text. Without it the message is a tombstone.",
         ),
-        Parameter::optional("headers", Kind::Texts, "The headers."),
-        Parameter::optional("partition", PARTITION, "By default the producer chooses it."),
+        Parameter::optional("headers", Kind::Texts, "The message headers."),
+        Parameter::optional(
+            "partition",
+            PARTITION,
+            "The partition to write to. By default, the producer chooses it.",
+        ),
         Parameter::optional(
             "subject",
             Kind::Text,
-            "The value is JSON, and is written with the latest schema of this subject.",
+            "A schema registry subject. The value must be JSON, and is serialized with the subject's latest schema.",
         ),
         CONFIRMATION,
     ],
@@ -89,7 +99,7 @@ fn check_secrets(topic: &str) -> Result<(), ApiError> {
     if is_secret_topic(topic) {
         return Err(ApiError::new(
             403,
-            format!("{topic} may have passwords, so no tool reads or writes its messages"),
+            format!("{topic} may contain passwords, so no tool reads or writes its messages"),
         ));
     }
     Ok(())
@@ -124,7 +134,7 @@ async fn find(Call { visit, arguments, deadline }: Call<'_>) -> Result<Answer, A
     let from = place(arguments.text("from").unwrap_or(if is_search { "beginning" } else { "newest" }));
     if from == "end" || is_search && from == "newest" {
         return Err(ApiError::bad_request(
-            "this reads forwards, so from must lie before the end, as minutes:15 does",
+            "this call reads forward, so from must be a position before the end, such as minutes:15",
         ));
     }
     let partition = arguments.count("partition").map(|index| index.to_string()).unwrap_or_default();
@@ -151,14 +161,16 @@ fn listing(Found { records, end, progress }: &Found) -> Answer {
     if end.is_null() {
         let left =
             progress["left"].as_i64().map_or_else(String::new, |left| format!(" with {left} offsets unread"));
-        notes.push(format!("The time ran out{left}, so there may be more. Narrow it by from or partition."));
+        notes.push(format!(
+            "The time ran out{left}, so there may be more messages. Narrow the search with from or partition."
+        ));
     }
     if records.iter().any(|record| record.get("cut").is_some()) {
         notes.push("read_record shows a whole value.".to_owned());
     }
     let next = end["next"].as_str().filter(|page| page.len() <= PAGE_MAX);
     if next.is_none() && end["isAll"] == false && rows(&end["missing"]).is_empty() {
-        notes.push("There are more. Narrow it by partition to get pages.".to_owned());
+        notes.push("There are more messages. Specify a partition to page through them.".to_owned());
     }
     Answer::new(json!({
         "records": records,
@@ -167,7 +179,7 @@ fn listing(Found { records, end, progress }: &Found) -> Answer {
         "notes": notes,
         "failures": rows(&end["missing"]),
     }))
-    .with_remedy("read_record shows each")
+    .with_remedy("read_record returns each message")
 }
 
 /// A record of the API with the beginning of its key and value. `cut` has the bytes of those that are longer.
@@ -236,7 +248,7 @@ async fn plan(Call { visit, arguments, .. }: Call<'_>) -> Result<Value, ApiError
     }
     let operations = visit.context.access.topic_operations(&[topic].into()).await?;
     if operations.get(topic).is_some_and(|bits| bits & access::WRITE == 0) {
-        return Err(ApiError::new(403, format!("this needs the operation Write on the topic {topic}")));
+        return Err(ApiError::new(403, format!("this requires Write permission on the topic {topic}")));
     }
     let (mut notes, usual) = (Vec::new(), format!("{topic}-value"));
     if arguments.text("value").is_none() {
@@ -244,7 +256,7 @@ async fn plan(Call { visit, arguments, .. }: Call<'_>) -> Result<Value, ApiError
     } else if let Some(subject) = arguments.text("subject") {
         visit.get(&["schemas", subject, "latest"], &[]).await?;
     } else if visit.get(&["schemas", &usual, "latest"], &[]).await.is_ok() {
-        notes.push(format!("The topic has a schema, and its consumers may fail on plain text. The subject {usual} writes with it."));
+        notes.push(format!("The topic has a schema, and its consumers may fail on plain text. To serialize with the schema, pass the subject {usual}."));
     }
     let mut plan = json!({"change": "Produces this message.", "notes": notes});
     for name in ["topic", "partition", "subject", "key", "value", "headers"] {

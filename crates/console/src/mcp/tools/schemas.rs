@@ -8,14 +8,18 @@ use crate::mcp::difference::only_in;
 
 pub(super) const GET: Tool = Tool {
     name: "get_schema",
-    about: "A schema of the registry, with what was added and removed since the version before. Without a subject it lists the subjects.",
+    about: "Returns a schema from the registry, with what was added and removed since the previous version. Without a subject, it lists the subjects.",
     parameters: &[
         Parameter::optional(
             "subject",
             Kind::Text,
-            "Usually the name of a topic with -value or -key behind it.",
+            "The subject, usually a topic name followed by -value or -key.",
         ),
-        Parameter::optional("version", Kind::Integer(1, i32::MAX as i64), "The latest by default."),
+        Parameter::optional(
+            "version",
+            Kind::Integer(1, i32::MAX as i64),
+            "The schema version. Default: the latest.",
+        ),
         SKIP,
         MATCH,
     ],
@@ -54,5 +58,5 @@ async fn get(Call { visit, arguments, .. }: Call<'_>) -> Result<Answer, ApiError
         shown["versionBefore"] = before.into();
         (shown["added"], shown["removed"]) = (parts(only_in(text, old)), parts(only_in(old, text)));
     }
-    Ok(Answer::new(shown).with_page().with_remedy("version shows each schema"))
+    Ok(Answer::new(shown).with_page().with_remedy("specify version to get each schema"))
 }

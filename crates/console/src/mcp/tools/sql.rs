@@ -23,22 +23,22 @@ const MORE_ROWS: &str = "select fewer columns, or narrow it with WHERE";
 
 pub(super) const RUN: Tool = Tool {
     name: "run_sql",
-    about: "Runs one SELECT, SHOW, DESCRIBE or EXPLAIN. It cannot change anything. In the language postgres each topic is a table, with the fields of \
-            its messages and _key, _time, _partition and _offset as columns, and latest('topic') has the last message of each key. The language \
-            streaming is that of ksqlDB, over declared streams and tables: SHOW STREAMS and SHOW TABLES list them. In the answer, headers has \
-            the columns, and each row has its cells as text under value.",
+    about: "Runs one SELECT, SHOW, DESCRIBE or EXPLAIN. It cannot change anything. In the language postgres each topic is a table, with \
+            the fields of its messages and _key, _time, _partition and _offset as columns, and latest('topic') has the last message of \
+            each key. The language streaming is the ksqlDB dialect, for declared streams and tables: SHOW STREAMS and SHOW TABLES list \
+            them. In the response, headers lists the columns, and each row has its cells as text under value.",
     parameters: &[
-        Parameter::required("statement", Kind::Text, "One statement."),
+        Parameter::required("statement", Kind::Text, "One SQL statement."),
         Parameter::optional(
             "language",
             Kind::Choice(&["postgres", "streaming"]),
-            "By default postgres if the server offers it to the user, else streaming. The answer names it.",
+            "The SQL dialect. Default: postgres if it is available to the user, otherwise streaming. The response reports the dialect used.",
         ),
         LIMIT,
         Parameter::optional(
             "seconds",
             Kind::Integer(1, 9),
-            "How long it may run: 9 by default, and 3 with EMIT CHANGES.",
+            "The time limit in seconds. Default: 9, or 3 with EMIT CHANGES.",
         ),
     ],
     run: Run::Read(|call| Box::pin(run(call))),
@@ -46,21 +46,21 @@ pub(super) const RUN: Tool = Tool {
 
 pub(super) const SEARCH: Tool = Tool {
     name: "search_similar",
-    about: "The rows of a table of streaming SQL that are nearest in meaning to a text, the nearest first, with their cosine distance. The table needs a \
-            column that AI_EMBEDDING has filled. The text goes to the model of that column.",
+    about: "Runs a semantic search: returns the rows of a streaming SQL table that are closest in meaning to a text, closest first, with \
+            their cosine distance. The table needs a column filled by AI_EMBEDDING. The text is sent to that column's embedding model.",
     parameters: &[
         Parameter::required(
             "table",
             Kind::Text,
-            "The name of the table; run_sql lists them with SHOW TABLES in the language streaming.",
+            "The name of the table; to list tables, call run_sql with SHOW TABLES in the language streaming.",
         ),
-        Parameter::required("text", Kind::Text, "What to look for."),
-        Parameter::optional("limit", Kind::Integer(1, 100), "The most rows; 5 by default."),
+        Parameter::required("text", Kind::Text, "The text to search for."),
+        Parameter::optional("limit", Kind::Integer(1, 100), "The maximum number of rows. Default: 5."),
         Parameter::optional("column", Kind::Text, "The column with the vectors, if the table has several."),
         Parameter::optional(
             "model",
             Kind::Text,
-            "The model that has made the vectors, if the table does not know it.",
+            "The embedding model that produced the vectors, if the table's definition does not show it.",
         ),
     ],
     run: Run::Read(|call| Box::pin(search(call))),
@@ -110,7 +110,7 @@ async fn refuse_secret_topics(Call { visit, arguments, .. }: Call<'_>) -> Result
     match names.find(|name| visit.context.sees_all && is_secret_topic(name)) {
         Some(name) => Err(ApiError::new(
             403,
-            format!("{name} may have passwords, which a model would pass on; read it in the console"),
+            format!("{name} may contain passwords, which a model could disclose; read it in the console"),
         )),
         None => Ok(()),
     }

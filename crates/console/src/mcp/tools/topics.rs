@@ -9,7 +9,8 @@ use super::{
 
 pub(super) const LIST: Tool = Tool {
     name: "list_topics",
-    about: "The topics by name, with partitions, replication factor, bytes of all replicas, and messages a second once these are measured.",
+    about: "Lists topics by name, with partition count, replication factor, size of all replicas in bytes, and messages per second once \
+        the rate has been measured.",
     parameters: &[
         MATCH,
         LIMIT,
@@ -20,8 +21,8 @@ pub(super) const LIST: Tool = Tool {
 
 pub(super) const DESCRIBE: Tool = Tool {
     name: "describe_topic",
-    about: "One topic: the settings that differ from the cluster's defaults, its latest schemas, the groups that read it with their lag, and its \
-            partitions with leader, replicas, start offset and end offset.",
+    about: "Describes one topic: the settings that differ from the cluster's defaults, its latest schemas, the groups that read it with \
+            their lag, and its partitions with leader, replicas, start offset and end offset.",
     parameters: &[TOPIC],
     run: Run::Read(|call| Box::pin(describe(call))),
 };

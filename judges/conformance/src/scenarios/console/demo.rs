@@ -137,7 +137,7 @@ fn pin(browser: &Browser) -> anyhow::Result<()> {
     let titles = || texts(browser, ".tile h2");
     browser.click("SQL")?;
     browser.click("Streaming SQL")?;
-    browser.see("ksqlDB's SQL")?;
+    browser.see("in the ksqlDB dialect")?;
     browser.see("Running queries")?;
     browser.run(&format!("document.querySelector('textarea').value = {}", json!(QUERY)))?;
     browser.click("Run")?;
@@ -239,7 +239,7 @@ fn remove(site: &Site<'_>, browser: &Browser) -> anyhow::Result<()> {
     browser.click("Start the demo")?;
     topics(&["--create", "--topic", "demo_orders"])?;
     browser.click("Start")?;
-    browser.see("the topic demo_orders exists and is not the demo's")?;
+    browser.see("the topic demo_orders exists and does not belong to the demo")?;
     let mut command = Command::new(&site.bed.pair.ottla);
     command.args(["demo", "remove", "--console", &format!("127.0.0.1:{}", site.console)]);
     execute_ok(command, "")?;

@@ -70,7 +70,7 @@ pub(super) fn check(
         browser.click("Older messages")?;
         first(COUNT - 51)?;
         browser.run("document.querySelector('tbody a').click()")?;
-        browser.see("The same message as a command")?;
+        browser.see("To read this message from the command line")?;
         let title = browser.run("return document.title")?;
         ensure!(title.as_str().is_some_and(|title| title.ends_with(" · clock · Ottla")), "{title}");
         browser.run("history.back()")?;

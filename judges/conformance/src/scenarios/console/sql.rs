@@ -46,7 +46,7 @@ fn follow_ships(browser: &Browser, page: &str) -> anyhow::Result<()> {
     browser.see("2 marks, one for each ROWKEY. 1 row had no valid position.")?;
     let scale = texts(browser, ".ruler")?.concat();
     ensure!(["10 km", "20 km", "50 km"].contains(&&*scale), "across the date line, the scale is {scale}");
-    browser.click("Forget")?;
+    browser.click("Clear")?;
     let sql = "SET 'auto.offset.reset' = 'earliest'; SELECT * FROM ships_at_sea EMIT CHANGES;";
     post("boards", json!({"title": "Ships", "tiles": [{"title": "Now", "view": "map", "sql": sql}]}))?;
     browser.open(&format!("{page}boards/ships"))?;

@@ -48,10 +48,10 @@ pub(super) fn check(bed: &TestBed, report: &mut Report, browser: &Browser) -> an
     report.check("tiered storage is turned on, and the page and ottla disk show what lies where", || {
         open("topics/logs/storage")?;
         browser.click("Turn on tiered storage")?;
-        browser.write("GB on disk, in each partition", "0")?;
+        browser.write("Local retention in GB per partition", "0")?;
         browser.click("Turn on")?;
         browser.see("local from 3,500")?;
-        browser.see("3,500 messages only in the store")?;
+        browser.see("3,500 messages only in remote storage")?;
         let shown = disk(&["logs"])?;
         ensure!(shown.contains("remote 0 to 3,499 · local from 3,500"), "ottla disk prints:\n{shown}");
         Ok(())
@@ -80,7 +80,7 @@ pub(super) fn check(bed: &TestBed, report: &mut Report, browser: &Browser) -> an
     report.check("turning tiered storage off says what is lost, and offers to stop copying", || {
         open("topics/logs/storage")?;
         browser.click("Turn off")?;
-        browser.see("are lost: 3,500 at the moment")?;
+        browser.see("will be lost: 3,500 at the moment")?;
         browser.click("Only stop copying")?;
         browser.click("Stop copying")?;
         browser.see("Copying is stopped")?;

@@ -53,7 +53,7 @@ pub(super) fn check(bed: &TestBed, report: &mut Report, browser: &Browser) -> an
             ensure!(status == 403, "{method} {path} of a user without rights has status {status}");
         }
         browser.click("Connectors")?;
-        browser.see("seeing connectors needs the operation Describe on the cluster")?;
+        browser.see("seeing connectors requires Describe permission on the cluster")?;
         browser.click("Sign out")
     });
     report.check("users with rights on the cluster do", || {

@@ -19,7 +19,7 @@ pub(super) fn explain_refusal(
     browser: &Browser,
 ) -> anyhow::Result<()> {
     browser.click("Webhooks")?;
-    browser.see("There are no webhooks")?;
+    browser.see("There are no incoming webhooks")?;
     let webhook = |arguments: &[&str]| {
         let mut ottla = Command::new(&bed.pair.ottla);
         ottla.arg("webhook").args(arguments).args(["-b", &node.bootstrap()]);
