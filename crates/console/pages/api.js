@@ -89,12 +89,13 @@ export async function text(path, query) {
  * @param {"POST" | "DELETE"} method
  * @param {(string | number)[]} path
  * @param {unknown} [body]
+ * @param {string} [team] the team as which the user acts
  * @returns {Promise<any>}
  */
-export async function change(method, path, body) {
+export async function change(method, path, body, team) {
   const response = await request(address(path), {
     method,
-    headers: { "content-type": "application/json" },
+    headers: { "content-type": "application/json", ...(team && { "ottla-team": team }) },
     body: JSON.stringify(body ?? {}),
   });
   return response.json();

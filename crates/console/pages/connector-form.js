@@ -4,6 +4,7 @@ import { change, get } from "./api.js";
 import { ottla } from "./command.js";
 import { ask } from "./dialog.js";
 import { concern, failure, field, fill, h, select } from "./dom.js";
+import { ownerChoice } from "./owner.js";
 
 /** @typedef {{class: string, type: string, version: string}} Plugin */
 /**
@@ -25,6 +26,7 @@ import { concern, failure, field, fill, h, select } from "./dom.js";
 export async function askForConnector(signal) {
   /** @type {{plugins: Plugin[]}} */
   const { plugins } = await get(["connector-plugins"], {}, signal);
+  const owner = await ownerChoice(signal);
   const name = h("input", { name: "name", required: true });
   const kind = select(
     [["", "Choose"], ...plugins.map(({ class: id, type }) => /** @type {[string, string]} */ ([id, `${short(id)} (${type})`]))],
@@ -58,7 +60,7 @@ export async function askForConnector(signal) {
    */
   const check = async (chosen) => {
     /** @type {{settings: Setting[], warnings: string[], refusal: string | null}} */
-    const { settings: known, warnings, refusal } = await change("POST", ["connector-plugins", kind.value], { settings: chosen });
+    const { settings: known, warnings, refusal } = await change("POST", ["connector-plugins", kind.value], { settings: chosen }, owner.team());
     for (const { name: key, type } of known) if (type === "PASSWORD") passwords.add(key);
     return { known, warnings, refusal };
   };
@@ -93,6 +95,7 @@ export async function askForConnector(signal) {
     title: "Create a connector",
     body: [
       field("Name", name),
+      owner.field,
       field("Plugin", kind, "Sink presets (the lowercase names, such as s3) detect the message format. To add plugins, run ottla connect install."),
       fields,
       field("Additional settings, one per line", more),
@@ -103,7 +106,7 @@ export async function askForConnector(signal) {
       const words = Object.entries(others).map(
         ([key, value]) => `${key}=${passwords.has(key) ? "PASSWORD" : value}`,
       );
-      return ottla("connector", "create", name.value || "NAME", id || "CONNECTOR", ...words);
+      return ottla("connector", "create", name.value || "NAME", id || "CONNECTOR", ...words, ...owner.options());
     },
     action: "Create",
     run: async () => {
@@ -120,7 +123,7 @@ export async function askForConnector(signal) {
         seen = JSON.stringify(warnings);
         throw new Error("Read the warnings above. To create the connector anyway, click Create again.");
       }
-      await change("POST", ["connectors"], { name: name.value, settings: chosen });
+      await change("POST", ["connectors"], { name: name.value, settings: chosen }, owner.team());
     },
   });
 }

@@ -5,6 +5,7 @@ import { ottla } from "./command.js";
 import { ask } from "./dialog.js";
 import { button, failure, field, fill, h, plainTable, refresh, select } from "./dom.js";
 import { number, plural } from "./format.js";
+import { ownerChoice } from "./owner.js";
 
 /**
  * @typedef {object} Comparison the result for one table
@@ -23,7 +24,8 @@ import { number, plural } from "./format.js";
 const POLL_MS = 500;
 
 /** Shows the form; returns whether a pipeline was created. */
-export function askForPipeline() {
+export async function askForPipeline() {
+  const owner = await ownerChoice();
   const address = (/** @type {string} */ placeholder) => h("input", { required: true, autocomplete: "off", spellcheck: false, placeholder });
   const name = h("input", { name: "name", required: true, pattern: "[A-Za-z0-9_\\-]+" });
   const from = address("postgres://USER:PASSWORD@HOST/DATABASE");
@@ -34,7 +36,7 @@ export function askForPipeline() {
 
   const send = (/** @type {boolean} */ isTrial) => {
     const [source, target] = [from.value.trim(), to.value.trim()];
-    return change("POST", ["pipelines"], { name: name.value, from: source, to: target, tables: tables.value.trim(), format: format.value, isTrial });
+    return change("POST", ["pipelines"], { name: name.value, from: source, to: target, tables: tables.value.trim(), format: format.value, isTrial }, owner.team());
   };
   const check = async () => {
     if (!name.form?.reportValidity()) return;
@@ -45,17 +47,18 @@ export function askForPipeline() {
   return ask({
     title: "Create a pipeline",
     body: [
-      field("Name", name, "Its topics begin with it."),
+      field("Name", name, "The names of the pipeline's topics begin with this name."),
+      owner.field,
       field("Source", from, "PostgreSQL, MySQL, MariaDB or MongoDB."),
-      field("Target", to, "Also iceberg+http, postgres, mysql, mariadb, snowflake, bigquery, redshift, opensearch+http and redis."),
+      field("Target", to, "Other URL schemes: iceberg+http, postgres, mysql, mariadb, snowflake, bigquery, redshift, opensearch+http and redis."),
       field("Tables", tables, "Names or regular expressions, separated by commas."),
-      field("Format of its topics", format),
+      field("Topic format", format),
       h("p", null, button("Check both databases", check)),
       report,
     ],
     command: () => {
       const options = [["--from", withoutPassword(from.value) || "SOURCE"], ["--to", withoutPassword(to.value) || "TARGET"], ["--tables", tables.value.trim()]];
-      return ottla("pipeline", "create", name.value || "NAME", ...options.filter(([, value]) => value).flat(), "--format", format.value);
+      return ottla("pipeline", "create", name.value || "NAME", ...options.filter(([, value]) => value).flat(), "--format", format.value, ...owner.options());
     },
     action: "Create",
     run: async () => {
@@ -94,7 +97,7 @@ export function verifyPipeline(name, sink) {
     "dialog",
     { close: () => (closed.abort(), dialog.remove()) },
     h("h2", null, `Verify ${name}`),
-    h("p", null, "This reads all rows of each table in both databases, and compares them. It changes nothing."),
+    h("p", null, "Verification reads all rows of each table in both databases and compares them. It changes nothing."),
     results,
     h("div", { class: "buttons" }, button("Close", () => dialog.close()), start),
   );
@@ -120,7 +123,7 @@ async function showProgress(name, connector, element, signal) {
     element,
     rows.length > 0 && h("div", { class: "scroll" }, plainTable(titles, rows)),
     running?.topic ? h("p", { class: "hint" }, `${running.topic}: ${plural(running.rows, "row")} read…`) : h("p", null, `Done: ${plural(tables.length, "table")}.`),
-    differs && h("p", { class: "hint" }, "To copy the differing tables again: ", h("code", null, ottla("pipeline", "verify", name, "--mend"))),
+    differs && h("p", { class: "hint" }, "To re-snapshot the tables that differ: ", h("code", null, ottla("pipeline", "verify", name, "--repair"))),
   );
   return Boolean(running?.topic);
 }
@@ -128,13 +131,13 @@ async function showProgress(name, connector, element, signal) {
 /** @param {Comparison} table */
 function resultOf({ state, cause, rows = 0, differing, is_counted, changed_meanwhile, inexact_columns, losses, named }) {
   const level = state === "differs" ? "bad" : state === "unknown" ? "warn" : null;
-  let text = state === "unknown" ? `equal only in what events can hold, ${plural(rows, "row")}` : `equal, ${plural(rows, "row")}`;
+  let text = state === "unknown" ? `equal in the values that change events carry, ${plural(rows, "row")}` : `equal, ${plural(rows, "row")}`;
   if (differing) text = `differs in ${is_counted ? "" : "at least "}${number(differing)} of ${plural(rows, "row")}`;
   if (cause) text = `${state === "differs" ? "differs" : "not compared"}: ${cause}`;
 
   const notes = [
-    changed_meanwhile && `Changed meanwhile, and not compared: ${number(changed_meanwhile)}`,
-    inexact_columns?.length && `Not compared exactly: ${inexact_columns.join(", ")}`,
+    changed_meanwhile && `Rows that changed during verification and were not compared: ${number(changed_meanwhile)}`,
+    inexact_columns?.length && `Columns not compared exactly: ${inexact_columns.join(", ")}`,
     ...(losses ?? []),
     ...(named ?? []).map(({ fault, key }) => `${fault} ${key}`),
   ];

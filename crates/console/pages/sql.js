@@ -1,11 +1,12 @@
 // Runs queries over any topic and statements of streaming SQL, and shows the rows of queries as they arrive.
 
-import { address, change, get, lines, session } from "./api.js";
+import { address, change, lines, session } from "./api.js";
 import { commandLine, ottla, quote } from "./command.js";
 import { button, concern, failure, fill, h, heading, Part, place, plainTable, refresh, select } from "./dom.js";
 import { downloadRows } from "./download.js";
 import { number, plural } from "./format.js";
 import { isLost } from "./live.js";
+import { ownTeams } from "./owner.js";
 import { isNumber, Rows } from "./rows.js";
 import { Catalog } from "./sql-catalog.js";
 import { Editor } from "./sql-editor.js";
@@ -191,10 +192,7 @@ export class SqlPage extends Part {
 
   /** Offers the user's teams, which then own what a statement creates. */
   async loadTeams() {
-    const { teams = [] } = await get(["teams"], {}, this.leaving.signal);
-    for (const { name, isOwn } of teams) {
-      if (isOwn) this.team.append(h("option", { value: name }, `as the team ${name}`));
-    }
+    for (const name of await ownTeams(this.leaving.signal)) this.team.append(h("option", { value: name }, `as the team ${name}`));
     this.team.hidden = this.team.length === 1;
   }
 

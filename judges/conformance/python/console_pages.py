@@ -12,8 +12,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from checking import until
-from login_servers import Browser, call, opener, serve
+from login_servers import Browser, call, opener, serve, stop
 from machines import run, tell
+from secured_cluster import Cluster
 
 BINARY = sys.argv[2]
 CONSOLE = "http://127.0.0.1:8080"
@@ -38,9 +39,10 @@ def psql(database: str, sql: str) -> str:
 class Page:
     def __init__(self, work: Path) -> None:
         self.browser = Browser(work)
+        self.console = CONSOLE
 
     def open(self, path: str) -> None:
-        self.browser.ask("/url", {"url": f"{CONSOLE}/#/{path}"})
+        self.browser.ask("/url", {"url": f"{self.console}/#/{path}"})
 
     def see(self, *texts: str) -> None:
         for text in texts:
@@ -53,6 +55,17 @@ class Page:
         field = self.browser.element(f'//dialog//label[span="{label}"]/*[self::input or self::textarea]')
         self.browser.ask(field + "/clear", {})
         self.browser.ask(field + "/value", {"text": text})
+
+    def choose(self, label: str, text: str) -> None:
+        self.browser.ask(self.browser.element(f'//dialog//label[span="{label}"]//option[starts-with(., "{text}")]') + "/click", {})
+
+    def sign_in(self, user: str, password: str) -> None:
+        self.open("")
+        self.browser.ask("/goog/cdp/execute", {"cmd": "Network.clearBrowserCookies", "params": {}})
+        self.browser.ask("/refresh", {})
+        self.browser.ask(self.browser.element('//input[@autocomplete="username"]') + "/value", {"text": user})
+        self.browser.ask(self.browser.element('//input[@type="password"]') + "/value", {"text": password + "\n"})
+        self.see("Topics")
 
     def script(self, script: str) -> object:
         return self.browser.ask("/execute/sync", {"script": script, "args": []})
@@ -210,10 +223,53 @@ def use_pipeline(page: Page) -> Iterator[str]:
     page.check_looks("verification")
 
 
+def use_as_member(page: Page) -> Iterator[str]:
+    yield "the page Access shows who belongs to a team"
+    run(BINARY, "tls", "certificates", "localhost")
+    cluster = Cluster(BINARY, {})
+    cluster.tool("configs --alter --entity-type users --entity-name ann --add-config SCRAM-SHA-512=[password=ann-secret]")
+    cluster.tool("team create loans --prefix loans. --user ann")
+    cluster.tool("topics --create --topic loans.requests")
+
+    page.console = "https://localhost:8080"
+    page.sign_in("admin", cluster.password)
+    page.open("access")
+    page.browser.element('//tr[contains(., "ann")][contains(., "act as a member of")][contains(., "loans")]')
+    page.check_looks("access")
+
+    yield "a member creates a pipeline and a connector that belong to the team"
+    psql("postgres", "CREATE DATABASE of_team")
+    page.sign_in("ann", "ann-secret")
+    page.open("connectors")
+    page.click("Create a pipeline")
+    page.fill("Name", "loans")
+    page.choose("Owner", "Team loans")
+    page.fill("Source", f"{DATABASE}/shop")
+    page.fill("Target", f"{DATABASE}/of_team")
+    page.see("--team loans")
+    page.check_looks("pipeline-of-team")
+    page.click("Create", "dialog")
+    page.see("Pipeline loans")
+    until(lambda: psql("of_team", "SELECT count(*) FROM pg_class WHERE relkind = 'r' AND relname LIKE '%items'") == "1", "the copy", 90)
+
+    page.click("Create a connector")
+    page.fill("Name", "loans.hook")
+    page.choose("Owner", "Team loans")
+    page.choose("Plugin", "http ")
+    page.fill("Additional settings, one per line", "topics=loans.requests\nhttp.url=http://localhost:9/")
+    page.check_looks("connector-of-team")
+    page.click("Create", "dialog")
+    until(lambda: "loans.hook" in cluster.tool("connector list"), "the connector")
+
+    cluster.tool("export exported")
+    for file in ["pipelines.yaml", "connectors.yaml"]:
+        assert "team: loans" in Path("exported", file).read_text(), file
+
+
 def story(work: Path) -> Iterator[str]:
     os.chdir(work)
     run("ip", "link", "set", "lo", "up")
-    serve([BINARY], Path("node.log"), 9092)
+    node = serve([BINARY], Path("node.log"), 9092)
     until(lambda: "Ready" in Path("node.log").read_text(), "the start page")
     page = Page(work)
     page.emulate(*LOOKS[0])
@@ -227,6 +283,9 @@ def story(work: Path) -> Iterator[str]:
     page.open("cost")
     page.see("This is an estimate")
     page.check_looks("cost")
+
+    stop(node)
+    yield from use_as_member(page)
 
 
 tell(story)

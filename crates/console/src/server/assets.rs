@@ -49,6 +49,7 @@ const FILES: &[File] = files! {
     "/connector-edit.js" SCRIPT "connector-edit.js",
     "/materialized.js" SCRIPT "materialized.js",
     "/names.js" SCRIPT "names.js",
+    "/owner.js" SCRIPT "owner.js",
     "/pipeline-form.js" SCRIPT "pipeline-form.js",
     "/connector-form.js" SCRIPT "connector-form.js",
     "/connector-letters.js" SCRIPT "connector-letters.js",
