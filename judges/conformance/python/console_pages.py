@@ -7,18 +7,17 @@ import base64
 import json
 import os
 import sys
-import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
 from checking import until
 from login_servers import Browser, call, opener, serve, stop
 from machines import run, tell
+from postgres_server import DATABASE, psql, start_postgres
 from secured_cluster import Cluster
 
 BINARY = sys.argv[2]
 CONSOLE = "http://127.0.0.1:8080"
-DATABASE = "postgres://postgres:sesame@localhost"
 
 LOOKS = [("light", 1280, 800), ("dark", 1280, 800), ("light", 390, 800)]
 
@@ -30,10 +29,6 @@ return Math.max(...boxes.map((box) => box.scrollWidth - box.clientWidth));
 
 def ottla(words: str, *more: str, stdin: str = "") -> str:
     return str(run(BINARY, *words.split(), *more, stdin=stdin).stdout)
-
-
-def psql(database: str, sql: str) -> str:
-    return str(run("psql", f"{DATABASE}/{database}", "-Atc", sql).stdout.strip())
 
 
 class Page:
@@ -83,19 +78,6 @@ class Page:
             Path(f"{name}-{scheme}-{width}.png").write_bytes(base64.b64decode(image))
             assert self.script(OVERFLOW) == 0, f"{name} is wider than {width} pixels"
         self.emulate(*LOOKS[0])
-
-
-def start_postgres() -> None:
-    # Its user may have no access to the work directory.
-    data = Path(tempfile.mkdtemp())
-    programs = sorted(Path("/usr/lib/postgresql").glob("*/bin"))[-1]
-    run("mount", "-t", "tmpfs", "tmpfs", data)
-    run("chown", "postgres", data)
-
-    as_postgres = ["runuser", "-u", "postgres", "--"]
-    run(*as_postgres, programs / "initdb", "--auth=trust", data / "data")
-    serve([*as_postgres, programs / "postgres", "-D", data / "data", "-k", data, "-c", "wal_level=logical"], Path("postgres.log"), 5432)
-    until(lambda: run("pg_isready", "-h", "localhost", status=None).returncode == 0, "PostgreSQL")
 
 
 def use_views(page: Page) -> Iterator[str]:

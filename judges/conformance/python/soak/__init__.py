@@ -1,0 +1,1 @@
+"""The parts of the soak test; see soak_story.py."""
