@@ -26,13 +26,13 @@ entries! {
     NEW_POD: "kubernetes.md", "The new pod formats its empty volume";
     NEW_CLUSTER: "cluster.md", "ottla storage format --cluster-id ID --config server.properties";
     RENEW: "security.md", "replace the file";
-    STOP_CLIENTS: "backup.md", "Start producers only after the restore";
-    RESTORE: "backup.md", "ottla restore URL";
+    STOP_CLIENTS: "restore.md", "Start producers only after the restore";
+    RESTORE: "restore.md", "ottla restore URL";
     VERIFY: "backup.md", "ottla backup verify";
     FULL_RUN: "backup.md", "ottla backup URL --full";
     RECOVER_QUORUM: "recover.md", "ottla recover quorum --config";
     RECOVER_REJOIN: "recover.md", "ottla recover rejoin --config";
-    RECOVER_TIERS: "recover.md", "ottla recover tiers --config";
+    RECOVER_TIERS: "recover-tiers.md", "ottla recover tiers --config";
 }
 
 #[cfg(test)]
