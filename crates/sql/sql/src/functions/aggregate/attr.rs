@@ -6,7 +6,7 @@ use crate::types::Value;
 
 pub(super) const ATTR: Aggregate = Aggregate {
     name: "ATTR",
-    help: "The value, if all rows have the same; otherwise null.",
+    help: "Returns the value if it is the same in all rows of the group, and null otherwise.",
     signatures: &["(T) T"],
     examples: &[("ATTR(X)", "'a', 'a'", "\"a\""), ("ATTR(X)", "'a', 'b'", "null")],
     start: |_| Value::Map(Vec::new()),

@@ -7,7 +7,7 @@ const ZERO: Value = Value::Double(0.0);
 
 pub(super) const AVG: Aggregate = Aggregate {
     name: "AVG",
-    help: "The mean of all values that are not null; 0 if there are none.",
+    help: "Returns the average of the non-null values, or 0 if there are none.",
     signatures: &["(DOUBLE) DOUBLE", "(DECIMAL) DOUBLE"],
     examples: &[("AVG(X)", "1, 2, null", "1.5"), ("AVG(X::DECIMAL)", "20, 19.99", "19.995")],
     start: |_| state(ZERO, 0),

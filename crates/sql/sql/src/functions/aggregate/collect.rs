@@ -9,7 +9,8 @@ const ITEMS_MAX: usize = 1000;
 
 pub(super) const COLLECT_LIST: Aggregate = Aggregate {
     name: "COLLECT_LIST",
-    help: "All values in order, including nulls; at most 1000, or ksql.functions.collect_list.limit in a persistent query.",
+    help: "Returns an array of all values in order, including nulls. The array has at most 1000 elements. In a persistent \
+           query, the property ksql.functions.collect_list.limit changes this limit.",
     signatures: &["(T) ARRAY<T>"],
     examples: &[("COLLECT_LIST(X)", "1, 2, 1", "[1,2,1]")],
     start: |_| Value::Array(Vec::new()),
@@ -27,7 +28,8 @@ pub(super) const COLLECT_LIST: Aggregate = Aggregate {
 
 pub(super) const COLLECT_SET: Aggregate = Aggregate {
     name: "COLLECT_SET",
-    help: "The distinct values; at most 1000, or ksql.functions.collect_set.limit in a persistent query.",
+    help: "Returns an array of the distinct values. The array has at most 1000 elements. In a persistent query, the property \
+           ksql.functions.collect_set.limit changes this limit.",
     signatures: &["(T) ARRAY<T>"],
     examples: &[("COLLECT_SET(X)", "1, 2, 1", "[1,2]")],
     start: |_| Value::Array(Vec::new()),

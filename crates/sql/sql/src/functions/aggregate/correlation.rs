@@ -5,7 +5,7 @@ use crate::types::Value;
 
 pub(super) const CORRELATION: Aggregate = Aggregate {
     name: "CORRELATION",
-    help: "Pearson's correlation coefficient of two columns; rows with a null in one of them do not count.",
+    help: "Returns the Pearson correlation coefficient of two columns. Rows in which either column is null are ignored.",
     signatures: &["(DOUBLE, DOUBLE) DOUBLE"],
     examples: &[(
         "CORRELATION(X, Y)",

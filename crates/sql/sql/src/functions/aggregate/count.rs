@@ -5,7 +5,7 @@ use crate::types::Value;
 
 pub(super) const COUNT: Aggregate = Aggregate {
     name: "COUNT",
-    help: "Number of rows, or of those in which the argument is not null.",
+    help: "Returns the number of rows, or the number of rows in which the argument is not null.",
     signatures: &["() BIGINT", "(T) BIGINT"],
     examples: &[("COUNT(X)", "1, 2, null", "2"), ("COUNT(*)", "1, 2, null", "3")],
     start: |_| Value::Bigint(0),

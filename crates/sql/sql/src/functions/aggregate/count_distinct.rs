@@ -18,7 +18,8 @@ const _: () = assert!(HASHES_MAX * size_of::<u64>() < REGISTERS);
 
 pub(super) const COUNT_DISTINCT: Aggregate = Aggregate {
     name: "COUNT_DISTINCT",
-    help: "Number of distinct values that are not null; above 1000 an estimate, accurate to about 1 %.",
+    help: "Returns the number of distinct non-null values. Above 1000 values, the result is an estimate that is accurate to \
+           about 1%.",
     signatures: &["(T) BIGINT"],
     examples: &[("COUNT_DISTINCT(X)", "'a', 'b', 'a', null", "2")],
     start: |_| Value::Bytes([].into()),

@@ -5,7 +5,7 @@ use crate::types::Value;
 
 pub(super) const STDDEV_SAMPLE: Aggregate = Aggregate {
     name: "STDDEV_SAMPLE",
-    help: "The sample standard deviation of all values that are not null.",
+    help: "Returns the sample standard deviation of the non-null values.",
     signatures: &["(DOUBLE) DOUBLE"],
     examples: &[("STDDEV_SAMPLE(X)", "1, 3, 5", "2.0")],
     start: |_| state(0.0, 0.0, 0.0),
@@ -17,7 +17,7 @@ pub(super) const STDDEV_SAMPLE: Aggregate = Aggregate {
 
 pub(super) const STDDEV_SAMP: Aggregate = Aggregate {
     name: "STDDEV_SAMP",
-    help: "The sample variance, which has this name in ksqlDB; STDDEV_SAMPLE is its root.",
+    help: "Returns the sample variance, despite its name, as in ksqlDB. For the standard deviation, use STDDEV_SAMPLE.",
     signatures: &["(DOUBLE) DOUBLE"],
     examples: &[("STDDEV_SAMP(X)", "1, 3, 5", "4.0")],
     start: |_| state(0.0, 0.0, 0.0),

@@ -7,7 +7,7 @@ use crate::types::{Value, meaning, ranked};
 
 pub(super) const MIN: Aggregate = Aggregate {
     name: "MIN",
-    help: "The smallest value that is not null.",
+    help: "Returns the smallest non-null value.",
     signatures: &["(T) T"],
     examples: &[("MIN(X)", "2, 1, null", "1")],
     start: |_| Value::Null,
@@ -19,7 +19,7 @@ pub(super) const MIN: Aggregate = Aggregate {
 
 pub(super) const MAX: Aggregate = Aggregate {
     name: "MAX",
-    help: "The largest value that is not null.",
+    help: "Returns the largest non-null value.",
     signatures: &["(T) T"],
     examples: &[("MAX(X)", "2, 1, null", "2")],
     start: |_| Value::Null,

@@ -6,7 +6,7 @@ use crate::types::Value;
 
 pub(super) const HISTOGRAM: Aggregate = Aggregate {
     name: "HISTOGRAM",
-    help: "Number of rows with each text, for at most 1000 texts.",
+    help: "Returns a map from each distinct string to the number of rows that contain it, for at most 1000 distinct strings.",
     signatures: &["(VARCHAR) MAP<VARCHAR, BIGINT>"],
     examples: &[("HISTOGRAM(X)", "'a', 'b', 'a'", r#"{"a":2,"b":1}"#)],
     start: |_| Value::Map(Vec::new()),

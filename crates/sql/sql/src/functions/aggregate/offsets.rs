@@ -11,7 +11,8 @@ const SIGNATURES: &[&str] = &["(T) T", "(T, BOOLEAN) T", "(T, INT) ARRAY<T>", "(
 
 pub(super) const LATEST_BY_OFFSET: Aggregate = Aggregate {
     name: "LATEST_BY_OFFSET",
-    help: "The last value, or an array of the given number of last values. Nulls count only if the last argument is false.",
+    help: "Returns the last value in offset order, or an array of the last n values if you pass a number n. Nulls are ignored \
+           unless the last argument is false.",
     signatures: SIGNATURES,
     examples: &[
         ("LATEST_BY_OFFSET(X)", "1, 2, null", "2"),
@@ -36,7 +37,8 @@ pub(super) const LATEST_BY_OFFSET: Aggregate = Aggregate {
 
 pub(super) const EARLIEST_BY_OFFSET: Aggregate = Aggregate {
     name: "EARLIEST_BY_OFFSET",
-    help: "The first value, or an array of the given number of first values. Nulls count only if the last argument is false.",
+    help: "Returns the first value in offset order, or an array of the first n values if you pass a number n. Nulls are \
+           ignored unless the last argument is false.",
     signatures: SIGNATURES,
     examples: &[
         ("EARLIEST_BY_OFFSET(X)", "null, 1, 2", "1"),

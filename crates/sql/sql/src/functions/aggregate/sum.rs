@@ -5,7 +5,7 @@ use crate::types::{Decimal, SqlType, Value, rounded_to_fit};
 
 pub(super) const SUM: Aggregate = Aggregate {
     name: "SUM",
-    help: "The sum of all values that are not null.",
+    help: "Returns the sum of the non-null values.",
     signatures: &["(N) N"],
     examples: &[("SUM(X)", "1, 2, null", "3")],
     start: zero,
@@ -17,7 +17,7 @@ pub(super) const SUM: Aggregate = Aggregate {
 
 pub(super) const SUM_LIST: Aggregate = Aggregate {
     name: "SUM_LIST",
-    help: "The sum of all items of arrays that are not null.",
+    help: "Returns the sum of the non-null elements of the arrays in all rows.",
     signatures: &["(ARRAY<N>) N"],
     examples: &[("SUM_LIST(X)", "ARRAY[1, 2], ARRAY[3]", "6")],
     start: zero,

@@ -11,8 +11,8 @@ const ITEMS_MAX: usize = 1000;
 
 pub(super) const TOPK: Aggregate = Aggregate {
     name: "TOPK",
-    help: "The largest values, largest first. The last argument is their number. With more columns before it, each item is a struct \
-           of the value and these columns: SORT_COL, COL0, COL1 and so on.",
+    help: "Returns the k largest values in descending order, where k is the last argument. If you pass additional columns \
+           before k, each element is a struct with the value in SORT_COL and the additional columns in COL0, COL1 and so on.",
     signatures: &["(T, INT) ARRAY<T>", "(T, COLUMNS..., INT) ARRAY<STRUCT>"],
     examples: &[
         ("TOPK(X, 2)", "3, 1, 5", "[5,3]"),
@@ -31,7 +31,7 @@ pub(super) const TOPK: Aggregate = Aggregate {
 
 pub(super) const TOPKDISTINCT: Aggregate = Aggregate {
     name: "TOPKDISTINCT",
-    help: "The largest distinct values, largest first. The second argument is their number.",
+    help: "Returns the k largest distinct values in descending order, where k is the second argument.",
     signatures: &["(T, INT) ARRAY<T>"],
     examples: &[("TOPKDISTINCT(X, 2)", "3, 5, 5", "[5,3]")],
     start: |_| state(Value::Null, Vec::new()),

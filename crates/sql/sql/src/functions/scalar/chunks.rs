@@ -14,9 +14,10 @@ fn text_chunks(values: &[Value]) -> Result<Value, Fault> {
 
 pub(super) const ALL: &[Function] = &[Function {
     name: "TEXT_CHUNKS",
-    help: "The text in parts of up to this many tokens, split at paragraphs, else at sentences, else at words. A token is four letters of a \
-           Latin word, two digits, or another visible character. With a third argument, each part repeats up to so many tokens of the one \
-           before; without it, the parts together are the text.",
+    help: "Splits a string into chunks of at most the given number of tokens, preferring paragraph boundaries, then \
+           sentences, then words. Four letters of a word in Latin script, two digits, or any other visible character count as \
+           one token. The optional third argument is the maximum number of tokens that each chunk repeats from the previous \
+           chunk. Without it, the chunks add up to the original string.",
     signatures: &["(VARCHAR, INT) ARRAY<VARCHAR>", "(VARCHAR, INT, INT) ARRAY<VARCHAR>"],
     examples: &[
         ("TEXT_CHUNKS('It came late. The box was wet.', 6)", r#"["It came late. ","The box was wet."]"#),

@@ -43,14 +43,14 @@ const LENGTH_MAX: i64 = 1 << 20;
 pub(super) const ALL: &[Function] = &[
     Function {
         name: "ARRAY_LENGTH",
-        help: "Number of items.",
+        help: "Returns the number of elements in an array.",
         signatures: &["(ARRAY<T>) INT"],
         examples: &[("ARRAY_LENGTH(ARRAY[1, 2, 3])", "3")],
         call: Call::Strict(|values| Ok(Value::Integer(items(&values[0]).len() as i32))),
     },
     Function {
         name: "ARRAY_CONTAINS",
-        help: "Whether an item is in an array.",
+        help: "Returns true if an array contains the given value.",
         signatures: &["(ARRAY<T>, T) BOOLEAN"],
         examples: &[("ARRAY_CONTAINS(ARRAY[1, 2], 2)", "true"), ("ARRAY_CONTAINS(ARRAY[1, 2], 3)", "false")],
         call: Call::Lenient(|values| {
@@ -59,14 +59,14 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "ARRAY_DISTINCT",
-        help: "The items, each once.",
+        help: "Returns an array without its duplicate elements.",
         signatures: &["(ARRAY<T>) ARRAY<T>"],
         examples: &[("ARRAY_DISTINCT(ARRAY[1, 2, 1])", "[1,2]")],
         call: Call::Strict(|values| Ok(Value::Array(distinct(items(&values[0]).iter())))),
     },
     Function {
         name: "ARRAY_CONCAT",
-        help: "The items of the first array, then those of the second.",
+        help: "Returns the elements of the first array, followed by the elements of the second array.",
         signatures: &["(ARRAY<T>, ARRAY<T>) ARRAY<T>"],
         examples: &[("ARRAY_CONCAT(ARRAY[1], ARRAY[2, 1])", "[1,2,1]")],
         call: Call::Lenient(|values| {
@@ -78,14 +78,14 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "ARRAY_UNION",
-        help: "The items of both arrays, each once.",
+        help: "Returns the distinct elements of both arrays.",
         signatures: &["(ARRAY<T>, ARRAY<T>) ARRAY<T>"],
         examples: &[("ARRAY_UNION(ARRAY[1, 2], ARRAY[2, 3])", "[1,2,3]")],
         call: Call::Strict(|values| Ok(Value::Array(distinct(values.iter().flat_map(items))))),
     },
     Function {
         name: "ARRAY_INTERSECT",
-        help: "The items that are in both arrays, each once.",
+        help: "Returns the distinct elements that are in both arrays.",
         signatures: &["(ARRAY<T>, ARRAY<T>) ARRAY<T>"],
         examples: &[("ARRAY_INTERSECT(ARRAY[1, 2, 2], ARRAY[2, 3])", "[2]")],
         call: Call::Strict(|values| {
@@ -95,7 +95,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "ARRAY_EXCEPT",
-        help: "The items of the first array that are not in the second, each once.",
+        help: "Returns the distinct elements of the first array that are not in the second array.",
         signatures: &["(ARRAY<T>, ARRAY<T>) ARRAY<T>"],
         examples: &[("ARRAY_EXCEPT(ARRAY[1, 2, 1], ARRAY[2])", "[1]")],
         call: Call::Strict(|values| {
@@ -105,7 +105,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "ARRAY_REMOVE",
-        help: "The array without the items that are equal to the second argument.",
+        help: "Returns an array without the elements that are equal to the second argument.",
         signatures: &["(ARRAY<T>, T) ARRAY<T>"],
         examples: &[("ARRAY_REMOVE(ARRAY[1, 2, 1], 1)", "[2]")],
         call: Call::Lenient(|values| {
@@ -118,21 +118,22 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "ARRAY_MIN",
-        help: "The smallest item that is not null.",
+        help: "Returns the smallest non-null element of an array.",
         signatures: &["(ARRAY<T>) T"],
         examples: &[("ARRAY_MIN(ARRAY[2, 1, 3])", "1")],
         call: Call::Strict(|values| Ok(extreme(values, Ordering::Less))),
     },
     Function {
         name: "ARRAY_MAX",
-        help: "The largest item that is not null.",
+        help: "Returns the largest non-null element of an array.",
         signatures: &["(ARRAY<T>) T"],
         examples: &[("ARRAY_MAX(ARRAY[2, 1, 3])", "3")],
         call: Call::Strict(|values| Ok(extreme(values, Ordering::Greater))),
     },
     Function {
         name: "ARRAY_SORT",
-        help: "The items sorted, ascending or with 'DESC' descending, nulls last; null for any other word.",
+        help: "Sorts an array in ascending order, or in descending order if the second argument is 'DESC'. Nulls come last. \
+               Returns null if the second argument is not a valid sort direction.",
         signatures: &["(ARRAY<T>) ARRAY<T>", "(ARRAY<T>, VARCHAR) ARRAY<T>"],
         examples: &[
             ("ARRAY_SORT(ARRAY[2, 1, 3])", "[1,2,3]"),
@@ -157,7 +158,8 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "ARRAY_JOIN",
-        help: "The items joined to one text, separated by commas or by the second argument.",
+        help: "Joins the elements of an array into one string. The second argument is the separator, which is a comma by \
+               default.",
         signatures: &["(ARRAY<T>) VARCHAR", "(ARRAY<T>, VARCHAR) VARCHAR"],
         examples: &[
             ("ARRAY_JOIN(ARRAY['a', 'b'], '-')", "\"a-b\""),
@@ -179,8 +181,8 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "SLICE",
-        help: "The items from one position to another, inclusive and counted from 1; null if the array has no such position. A null \
-               means the first or the last position.",
+        help: "Returns the elements of an array between two positions, inclusive and counting from 1. A null position means \
+               the start or the end of the array. Returns null if a position is outside the array.",
         signatures: &["(ARRAY<T>, INT, INT) ARRAY<T>"],
         examples: &[
             ("SLICE(ARRAY[1, 2, 3, 4], 2, 3)", "[2,3]"),
@@ -200,7 +202,8 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "GENERATE_SERIES",
-        help: "The integers from the first to the second argument, in steps of the third.",
+        help: "Returns an array of the integers from the first argument to the second, inclusive. The optional third argument \
+               is the step.",
         signatures: &[
             "(INT, INT) ARRAY<INT>",
             "(INT, INT, INT) ARRAY<INT>",
@@ -231,7 +234,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "MAP_KEYS",
-        help: "The keys of a map.",
+        help: "Returns the keys of a map.",
         signatures: &["(MAP<K, V>) ARRAY<K>"],
         examples: &[("MAP_KEYS(MAP('a' := 1))", "[\"a\"]")],
         call: Call::Strict(|values| {
@@ -240,7 +243,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "MAP_VALUES",
-        help: "The values of a map.",
+        help: "Returns the values of a map.",
         signatures: &["(MAP<K, V>) ARRAY<V>"],
         examples: &[("MAP_VALUES(MAP('a' := 1))", "[1]")],
         call: Call::Strict(|values| {
@@ -249,7 +252,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "MAP_UNION",
-        help: "The entries of both maps. If both have a key, the second map's value is used.",
+        help: "Merges two maps. If both maps have the same key, the value from the second map is used.",
         signatures: &["(MAP<K, V>, MAP<K, V>) MAP<K, V>"],
         examples: &[("MAP_UNION(MAP('a' := 1), MAP('a' := 2, 'b' := 3))", r#"{"a":2,"b":3}"#)],
         call: Call::Lenient(|values| {
@@ -268,7 +271,8 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "ENTRIES",
-        help: "The entries of a map as structs of K and V, sorted by key if the second argument is true.",
+        help: "Returns the entries of a map as an array of structs with the fields K and V. If the second argument is true, \
+               the entries are sorted by key.",
         signatures: &["(MAP<VARCHAR, V>, BOOLEAN) ARRAY<STRUCT<K VARCHAR, V V>>"],
         examples: &[("ENTRIES(MAP('b' := 1, 'a' := 2), true)", r#"[{"K":"a","V":2},{"K":"b","V":1}]"#)],
         call: Call::Strict(|values| {
@@ -283,7 +287,8 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "SPLIT_TO_MAP",
-        help: "A map from a text. The second argument separates entries, the third separates keys from values.",
+        help: "Splits a string into a map. The second argument is the delimiter between entries, and the third is the \
+               delimiter between a key and its value.",
         signatures: &["(VARCHAR, VARCHAR, VARCHAR) MAP<VARCHAR, VARCHAR>"],
         examples: &[("SPLIT_TO_MAP('a:1,b:2', ',', ':')", r#"{"a":"1","b":"2"}"#)],
         call: Call::Strict(|values| {
@@ -305,7 +310,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "AS_MAP",
-        help: "A map from an array of keys and an array of values; keys without a value get null.",
+        help: "Builds a map from an array of keys and an array of values. A key without a matching value maps to null.",
         signatures: &["(ARRAY<VARCHAR>, ARRAY<V>) MAP<VARCHAR, V>"],
         examples: &[
             ("AS_MAP(ARRAY['a', 'b'], ARRAY[1, 2])", r#"{"a":1,"b":2}"#),
@@ -329,7 +334,8 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "ELT",
-        help: "The argument at a position, counted from 1 after the first argument.",
+        help: "Returns the nth of the string arguments, where n is the first argument and counts from 1. Returns null if \
+               there is no such argument.",
         signatures: &["(INT, VARCHAR...) VARCHAR"],
         examples: &[("ELT(2, 'a', 'b')", "\"b\""), ("ELT(3, 'a', 'b')", "null")],
         call: Call::Lenient(|values| {
@@ -339,7 +345,8 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "FIELD",
-        help: "The position of the first argument among the others, counted from 1; 0 if it is not found.",
+        help: "Returns the position of the first argument among the remaining arguments, counting from 1. Returns 0 if it is \
+               not found.",
         signatures: &["(VARCHAR, VARCHAR...) INT"],
         examples: &[("FIELD('b', 'a', 'b')", "2"), ("FIELD('c', 'a', 'b')", "0")],
         call: Call::Lenient(|values| {

@@ -64,14 +64,14 @@ fn number<const N: usize>(values: &[Value]) -> Result<[u8; N], Fault> {
 pub(super) const ALL: &[Function] = &[
     Function {
         name: "TO_BYTES",
-        help: "The bytes of a text in an encoding: hex, utf8, ascii or base64.",
+        help: "Converts a string in the given encoding (hex, utf8, ascii or base64) to bytes.",
         signatures: &["(VARCHAR, VARCHAR) BYTES"],
         examples: &[("TO_BYTES('4142', 'hex')", "\"QUI=\"")],
         call: Call::Strict(|values| Ok(Value::Bytes(decode(text(&values[0]), text(&values[1]))?.into()))),
     },
     Function {
         name: "FROM_BYTES",
-        help: "The text of bytes in an encoding: hex, utf8, ascii or base64.",
+        help: "Converts bytes to a string in the given encoding: hex, utf8, ascii or base64.",
         signatures: &["(BYTES, VARCHAR) VARCHAR"],
         examples: &[("FROM_BYTES(TO_BYTES('ab', 'utf8'), 'hex')", "\"6162\"")],
         call: Call::Strict(|values| match text(&values[1]) {
@@ -83,7 +83,8 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "ENCODE",
-        help: "A text converted from one encoding to another: hex, utf8, ascii or base64.",
+        help: "Converts a string from the encoding in the second argument to the encoding in the third argument. The \
+               encodings are hex, utf8, ascii and base64.",
         signatures: &["(VARCHAR, VARCHAR, VARCHAR) VARCHAR"],
         examples: &[
             ("ENCODE('4142', 'hex', 'utf8')", "\"AB\""),
@@ -95,28 +96,28 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "MD5",
-        help: "The MD5 digest of a text, in hexadecimal digits.",
+        help: "Returns the MD5 hash of a string, in hexadecimal.",
         signatures: &["(VARCHAR) VARCHAR"],
         examples: &[("MD5('')", "\"d41d8cd98f00b204e9800998ecf8427e\"")],
         call: Call::Strict(|values| Ok(Value::text(hex::encode(Md5::digest(text(&values[0])))))),
     },
     Function {
         name: "INT_FROM_BYTES",
-        help: "The INT in four bytes, in big-endian order unless the second argument is 'LITTLE_ENDIAN'.",
+        help: "Converts four bytes to an INT. The byte order is big-endian unless the second argument is 'LITTLE_ENDIAN'.",
         signatures: &["(BYTES) INT", "(BYTES, VARCHAR) INT"],
         examples: &[("INT_FROM_BYTES(TO_BYTES('00000102', 'hex'))", "258")],
         call: Call::Strict(|values| Ok(Value::Integer(i32::from_be_bytes(number(values)?)))),
     },
     Function {
         name: "BIGINT_FROM_BYTES",
-        help: "The BIGINT in eight bytes, in big-endian order unless the second argument is 'LITTLE_ENDIAN'.",
+        help: "Converts eight bytes to a BIGINT. The byte order is big-endian unless the second argument is 'LITTLE_ENDIAN'.",
         signatures: &["(BYTES) BIGINT", "(BYTES, VARCHAR) BIGINT"],
         examples: &[("BIGINT_FROM_BYTES(TO_BYTES('0201000000000000', 'hex'), 'LITTLE_ENDIAN')", "258")],
         call: Call::Strict(|values| Ok(Value::Bigint(i64::from_be_bytes(number(values)?)))),
     },
     Function {
         name: "DOUBLE_FROM_BYTES",
-        help: "The DOUBLE in eight bytes, in big-endian order unless the second argument is 'LITTLE_ENDIAN'.",
+        help: "Converts eight bytes to a DOUBLE. The byte order is big-endian unless the second argument is 'LITTLE_ENDIAN'.",
         signatures: &["(BYTES) DOUBLE", "(BYTES, VARCHAR) DOUBLE"],
         examples: &[("DOUBLE_FROM_BYTES(TO_BYTES('3ff8000000000000', 'hex'))", "1.5")],
         call: Call::Strict(|values| Ok(Value::Double(f64::from_be_bytes(number(values)?)))),

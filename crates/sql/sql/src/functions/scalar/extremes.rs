@@ -14,14 +14,14 @@ fn extreme(values: &[Value], better: Ordering) -> Result<Value, Fault> {
 pub(super) const ALL: &[Function] = &[
     Function {
         name: "GREATEST",
-        help: "The largest argument that is not null.",
+        help: "Returns the largest argument that is not null.",
         signatures: &["(T, T...) T"],
         examples: &[("GREATEST(1, null, 3, 2)", "3"), ("GREATEST('a', 'c', 'b')", "\"c\"")],
         call: Call::Lenient(|values| extreme(values, Ordering::Greater)),
     },
     Function {
         name: "LEAST",
-        help: "The smallest argument that is not null.",
+        help: "Returns the smallest argument that is not null.",
         signatures: &["(T, T...) T"],
         examples: &[("LEAST(2, null, 1, 3)", "1")],
         call: Call::Lenient(|values| extreme(values, Ordering::Less)),

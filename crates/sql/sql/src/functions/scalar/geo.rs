@@ -9,7 +9,8 @@ const MILES: f64 = 3959.0;
 
 pub(super) const ALL: &[Function] = &[Function {
     name: "GEO_DISTANCE",
-    help: "The distance between two places on earth, each given by its latitude and longitude in degrees, in kilometres or 'MILES'.",
+    help: "Returns the distance between two points on Earth, each given as latitude and longitude in degrees. The result is \
+           in kilometers, or in miles if the fifth argument is 'MILES'.",
     signatures: &[
         "(DOUBLE, DOUBLE, DOUBLE, DOUBLE) DOUBLE",
         "(DOUBLE, DOUBLE, DOUBLE, DOUBLE, VARCHAR) DOUBLE",

@@ -105,7 +105,7 @@ fn with_times_as_text(sql_type: &SqlType) -> SqlType {
 pub(super) const ALL: &[Function] = &[
     Function {
         name: "EXTRACTJSONFIELD",
-        help: "The value at a path in a JSON text.",
+        help: "Returns the value at the given JSON path in a JSON string.",
         signatures: &["(VARCHAR, VARCHAR) VARCHAR"],
         examples: &[
             (r#"EXTRACTJSONFIELD('{"a":{"b":[1,2]}}', '$.a.b[1]')"#, "\"2\""),
@@ -122,14 +122,14 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "IS_JSON_STRING",
-        help: "Whether a text is JSON.",
+        help: "Returns true if a string is valid JSON.",
         signatures: &["(VARCHAR) BOOLEAN"],
         examples: &[("IS_JSON_STRING('[1]')", "true"), ("IS_JSON_STRING('[1')", "false")],
         call: Call::Lenient(|values| Ok(Value::Boolean(json(&values[0]).is_some()))),
     },
     Function {
         name: "JSON_ARRAY_LENGTH",
-        help: "Number of items of a JSON array.",
+        help: "Returns the number of elements in a JSON array, or null if the JSON value is not an array.",
         signatures: &["(VARCHAR) INT"],
         examples: &[("JSON_ARRAY_LENGTH('[1, 2]')", "2"), ("JSON_ARRAY_LENGTH('{}')", "null")],
         call: Call::Strict(|values| {
@@ -139,7 +139,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "JSON_KEYS",
-        help: "The names in a JSON object.",
+        help: "Returns the keys of a JSON object.",
         signatures: &["(VARCHAR) ARRAY<VARCHAR>"],
         examples: &[(r#"JSON_KEYS('{"a":1,"b":2}')"#, r#"["a","b"]"#)],
         call: Call::Strict(|values| {
@@ -153,7 +153,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "JSON_RECORDS",
-        help: "A JSON object as a map. Strings have no quotes, all other values are JSON.",
+        help: "Converts a JSON object to a map. String values are returned without quotes, and all other values as JSON.",
         signatures: &["(VARCHAR) MAP<VARCHAR, VARCHAR>"],
         examples: &[(r#"JSON_RECORDS('{"a":[1],"b":"x"}')"#, r#"{"a":"[1]","b":"x"}"#)],
         call: Call::Strict(|values| {
@@ -166,7 +166,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "JSON_ITEMS",
-        help: "The items of a JSON array as JSON texts.",
+        help: "Returns the elements of a JSON array, each as a JSON string.",
         signatures: &["(VARCHAR) ARRAY<VARCHAR>"],
         examples: &[(r#"JSON_ITEMS('[1,{"a":2}]')"#, r#"["1","{\"a\":2}"]"#)],
         call: Call::Strict(|values| {
@@ -178,7 +178,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "JSON_ARRAY_CONTAINS",
-        help: "Whether a value is in a JSON array.",
+        help: "Returns true if a JSON array contains the given value.",
         signatures: &["(VARCHAR, T) BOOLEAN"],
         examples: &[
             ("JSON_ARRAY_CONTAINS('[1, 2]', 2)", "true"),
@@ -196,7 +196,8 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "JSON_CONCAT",
-        help: "Merges JSON objects into one, with the last value of each member. Other values are joined into one array.",
+        help: "Merges JSON objects into one object, keeping the last value of each key. If the arguments are not all objects, \
+               it concatenates them into one array.",
         signatures: &["(VARCHAR, VARCHAR...) VARCHAR"],
         examples: &[
             (r#"JSON_CONCAT('{"a":1}', '{"a":2,"b":3}')"#, r#""{\"a\":2,\"b\":3}""#),
@@ -225,7 +226,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "TO_JSON_STRING",
-        help: "A value as JSON text.",
+        help: "Converts a value to a JSON string.",
         signatures: &["(T) VARCHAR"],
         examples: &[
             ("TO_JSON_STRING(ARRAY[1, 2])", "\"[1,2]\""),

@@ -56,7 +56,8 @@ const SOME_MASKS: &[&str] =
 pub(super) const ALL: &[Function] = &[
     Function {
         name: "MASK",
-        help: "The text with X for upper case, x for lower case, n for digits and - for all other characters.",
+        help: "Replaces uppercase letters with X, lowercase letters with x, digits with n, and all other characters with -. \
+               Four optional arguments set these mask characters, and null leaves that kind of character unchanged.",
         signatures: ALL_MASKS,
         examples: &[
             ("MASK('My Test $123')", "\"Xx-Xxxx--nnn\""),
@@ -66,7 +67,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "MASK_LEFT",
-        help: "The text with the given number of characters masked at its start.",
+        help: "Masks the given number of characters at the start of a string, like MASK.",
         signatures: SOME_MASKS,
         examples: &[("MASK_LEFT('My Test', 4)", "\"Xx-Xest\"")],
         call: Call::Lenient(|values| {
@@ -76,7 +77,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "MASK_RIGHT",
-        help: "The text with the given number of characters masked at its end.",
+        help: "Masks the given number of characters at the end of a string, like MASK.",
         signatures: SOME_MASKS,
         examples: &[("MASK_RIGHT('My Test', 4)", "\"My Xxxx\"")],
         call: Call::Lenient(|values| {
@@ -86,7 +87,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "MASK_KEEP_LEFT",
-        help: "The text with all characters masked except the given number at its start.",
+        help: "Masks a string like MASK, except for the given number of characters at its start.",
         signatures: SOME_MASKS,
         examples: &[("MASK_KEEP_LEFT('My Test', 4)", "\"My Txxx\"")],
         call: Call::Lenient(|values| {
@@ -96,7 +97,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "MASK_KEEP_RIGHT",
-        help: "The text with all characters masked except the given number at its end.",
+        help: "Masks a string like MASK, except for the given number of characters at its end.",
         signatures: SOME_MASKS,
         examples: &[("MASK_KEEP_RIGHT('My Test', 4)", "\"Xx-Test\"")],
         call: Call::Lenient(|values| {

@@ -6,7 +6,7 @@ use crate::types::Value;
 pub(super) const ALL: &[Function] = &[
     Function {
         name: "COALESCE",
-        help: "The first argument that is not null.",
+        help: "Returns the first argument that is not null.",
         signatures: &["(T, T...) T"],
         examples: &[("COALESCE(null, 'a', 'b')", "\"a\""), ("COALESCE(null, 1)", "1")],
         call: Call::Lenient(|values| {
@@ -15,14 +15,14 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "IFNULL",
-        help: "The first argument, or the second if that is null.",
+        help: "Returns the first argument, or the second argument if the first is null.",
         signatures: &["(T, T) T"],
         examples: &[("IFNULL(null, 'b')", "\"b\""), ("IFNULL('a', 'b')", "\"a\"")],
         call: Call::Lenient(|values| Ok(if values[0].is_null() { &values[1] } else { &values[0] }.clone())),
     },
     Function {
         name: "NULLIF",
-        help: "Null if both arguments are equal, otherwise the first.",
+        help: "Returns null if the two arguments are equal, and otherwise the first argument.",
         signatures: &["(T, T) T"],
         examples: &[("NULLIF('a', 'a')", "null"), ("NULLIF('a', 'b')", "\"a\"")],
         call: Call::Lenient(|values| {
@@ -31,7 +31,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "AS_VALUE",
-        help: "A copy of a key column, for the record's value.",
+        help: "Copies a key column into the record value.",
         signatures: &["(T) T"],
         examples: &[("AS_VALUE('a')", "\"a\"")],
         call: Call::Lenient(|values| Ok(values[0].clone())),

@@ -22,7 +22,7 @@ macro_rules! of_double {
 pub(super) const ALL: &[Function] = &[
     Function {
         name: "ABS",
-        help: "The number without its sign.",
+        help: "Returns the absolute value of a number.",
         signatures: &["(N) N"],
         examples: &[("ABS(-5)", "5"), ("ABS(-1.50)", "1.50")],
         call: Call::Strict(|values| {
@@ -37,21 +37,21 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "CEIL",
-        help: "The number rounded up to a whole number.",
+        help: "Rounds a number up to the nearest integer.",
         signatures: &["(N) N"],
         examples: &[("CEIL(1.2e0)", "2.0"), ("CEIL(7)", "7")],
         call: Call::Strict(|values| towards(&values[0], f64::ceil, 1)),
     },
     Function {
         name: "FLOOR",
-        help: "The number rounded down to a whole number.",
+        help: "Rounds a number down to the nearest integer.",
         signatures: &["(N) N"],
         examples: &[("FLOOR(-1.2e0)", "-2.0"), ("FLOOR(1.9)", "1.0")],
         call: Call::Strict(|values| towards(&values[0], f64::floor, -1)),
     },
     Function {
         name: "ROUND",
-        help: "The number rounded half up, to a whole number or to the given number of decimal places.",
+        help: "Rounds a number half up, to an integer or to the given number of decimal places.",
         signatures: ROUNDING,
         examples: &[
             ("ROUND(2.5e0)", "3"),
@@ -63,14 +63,14 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "TRUNC",
-        help: "The number truncated to a whole number or to the given number of decimal places.",
+        help: "Truncates a number to an integer or to the given number of decimal places.",
         signatures: ROUNDING,
         examples: &[("TRUNC(-2.7e0)", "-2"), ("TRUNC(1.29e0, 1)", "1.2"), ("TRUNC(12.39)", "12")],
         call: Call::Strict(|values| rounded(values, Rounding::Truncate)),
     },
     Function {
         name: "SIGN",
-        help: "-1, 0 or 1.",
+        help: "Returns -1 for a negative number, 0 for zero, and 1 for a positive number.",
         signatures: &["(DOUBLE) INT"],
         examples: &[("SIGN(-3)", "-1"), ("SIGN(0)", "0")],
         call: Call::Strict(|values| {
@@ -78,26 +78,26 @@ pub(super) const ALL: &[Function] = &[
             Ok(Value::Integer(i32::from(number > 0.0) - i32::from(number < 0.0)))
         }),
     },
-    of_double!("SQRT", "The square root.", "SQRT(9)", "3.0", f64::sqrt),
-    of_double!("CBRT", "The cube root.", "CBRT(27)", "3.0", f64::cbrt),
-    of_double!("EXP", "e to the power of the number.", "EXP(0)", "1.0", f64::exp),
-    of_double!("LN", "The natural logarithm.", "LN(1)", "0.0", f64::ln),
-    of_double!("SIN", "The sine of an angle in radians.", "SIN(0)", "0.0", f64::sin),
-    of_double!("COS", "The cosine of an angle in radians.", "COS(0)", "1.0", f64::cos),
-    of_double!("TAN", "The tangent of an angle in radians.", "TAN(0)", "0.0", f64::tan),
-    of_double!("ASIN", "The angle in radians with this sine.", "ASIN(0)", "0.0", f64::asin),
-    of_double!("ACOS", "The angle in radians with this cosine.", "ACOS(1)", "0.0", f64::acos),
-    of_double!("ATAN", "The angle in radians with this tangent.", "ATAN(0)", "0.0", f64::atan),
-    of_double!("SINH", "The hyperbolic sine.", "SINH(0)", "0.0", f64::sinh),
-    of_double!("COSH", "The hyperbolic cosine.", "COSH(0)", "1.0", f64::cosh),
-    of_double!("TANH", "The hyperbolic tangent.", "TANH(0)", "0.0", f64::tanh),
-    of_double!("COT", "The cotangent of an angle in radians.", "COT(0)", "\"Infinity\"", |angle| 1.0
+    of_double!("SQRT", "Returns the square root of a number.", "SQRT(9)", "3.0", f64::sqrt),
+    of_double!("CBRT", "Returns the cube root of a number.", "CBRT(27)", "3.0", f64::cbrt),
+    of_double!("EXP", "Returns e raised to the power of a number.", "EXP(0)", "1.0", f64::exp),
+    of_double!("LN", "Returns the natural logarithm of a number.", "LN(1)", "0.0", f64::ln),
+    of_double!("SIN", "Returns the sine of an angle in radians.", "SIN(0)", "0.0", f64::sin),
+    of_double!("COS", "Returns the cosine of an angle in radians.", "COS(0)", "1.0", f64::cos),
+    of_double!("TAN", "Returns the tangent of an angle in radians.", "TAN(0)", "0.0", f64::tan),
+    of_double!("ASIN", "Returns the arc sine of a number, in radians.", "ASIN(0)", "0.0", f64::asin),
+    of_double!("ACOS", "Returns the arc cosine of a number, in radians.", "ACOS(1)", "0.0", f64::acos),
+    of_double!("ATAN", "Returns the arc tangent of a number, in radians.", "ATAN(0)", "0.0", f64::atan),
+    of_double!("SINH", "Returns the hyperbolic sine of a number.", "SINH(0)", "0.0", f64::sinh),
+    of_double!("COSH", "Returns the hyperbolic cosine of a number.", "COSH(0)", "1.0", f64::cosh),
+    of_double!("TANH", "Returns the hyperbolic tangent of a number.", "TANH(0)", "0.0", f64::tanh),
+    of_double!("COT", "Returns the cotangent of an angle in radians.", "COT(0)", "\"Infinity\"", |angle| 1.0
         / angle.tan()),
-    of_double!("DEGREES", "Radians as degrees.", "DEGREES(0)", "0.0", f64::to_degrees),
-    of_double!("RADIANS", "Degrees as radians.", "RADIANS(0)", "0.0", f64::to_radians),
+    of_double!("DEGREES", "Converts an angle from radians to degrees.", "DEGREES(0)", "0.0", f64::to_degrees),
+    of_double!("RADIANS", "Converts an angle from degrees to radians.", "RADIANS(0)", "0.0", f64::to_radians),
     Function {
         name: "ATAN2",
-        help: "The angle in radians of the point (x, y); y is the first argument.",
+        help: "Returns the angle of the point (x, y), in radians. The first argument is y and the second is x.",
         signatures: &["(DOUBLE, DOUBLE) DOUBLE"],
         examples: &[("ATAN2(0, 1)", "0.0")],
         call: Call::Strict(|values| {
@@ -107,7 +107,8 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "LOG",
-        help: "The natural logarithm, or that of the second argument to the base of the first.",
+        help: "With one argument, returns the natural logarithm. With two arguments, returns the logarithm of the second \
+               argument to the base given by the first.",
         signatures: &["(DOUBLE) DOUBLE", "(DOUBLE, DOUBLE) DOUBLE"],
         examples: &[("LOG(1)", "0.0"), ("LOG(2, 8)", "3.0")],
         call: Call::Strict(|values| {
@@ -121,14 +122,14 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "PI",
-        help: "The number pi.",
+        help: "Returns the constant pi.",
         signatures: &["() DOUBLE"],
         examples: &[("PI()", "3.141592653589793")],
         call: Call::Strict(|_| Ok(Value::Double(std::f64::consts::PI))),
     },
     Function {
         name: "POWER",
-        help: "The first number to the power of the second.",
+        help: "Returns the first argument raised to the power of the second.",
         signatures: &["(DOUBLE, DOUBLE) DOUBLE"],
         examples: &[("POWER(2, 10)", "1024.0")],
         call: Call::Strict(|values| {

@@ -138,29 +138,30 @@ fn text(values: &[Value]) -> &str {
 pub(super) const ALL: &[Function] = &[
     Function {
         name: "UPPER",
-        help: "The same as `UCASE`.",
+        help: "Converts a string to uppercase, like `UCASE`.",
         signatures: &["(VARCHAR) VARCHAR"],
         examples: &[("UPPER('aB')", "\"AB\"")],
         call: Call::Strict(|values| Ok(Value::text(text(values).to_uppercase()))),
     },
     Function {
         name: "LOWER",
-        help: "The same as `LCASE`.",
+        help: "Converts a string to lowercase, like `LCASE`.",
         signatures: &["(VARCHAR) VARCHAR"],
         examples: &[("LOWER('aB')", "\"ab\"")],
         call: Call::Strict(|values| Ok(Value::text(text(values).to_lowercase()))),
     },
     Function {
         name: "NOW",
-        help: "The current time: in a pull query that of its start, in other queries that at which the row is processed.",
+        help: "Returns the current time. In a pull query, this is the time at which the query started. In other queries, it \
+               is the time at which the row is processed.",
         signatures: &["() TIMESTAMP"],
         examples: &[("NOW() - INTERVAL '1 hour' > TIMESTAMP '2020-01-31 10:00'", "true")],
         call: Call::Strict(|_| Ok(Value::Timestamp(ottla_io::now_ms()))),
     },
     Function {
         name: "DATE_TRUNC",
-        help: "The start of the second, minute, hour, day, week (from Monday), month, quarter or year of a time, in UTC or in the given time \
-               zone. A `BIGINT` such as `ROWTIME` is milliseconds since 1970.",
+        help: "Truncates a time to the start of its second, minute, hour, day, week (Monday), month, quarter or year, in UTC \
+               or in the given time zone. A `BIGINT` argument such as `ROWTIME` is read as milliseconds since 1970.",
         signatures: &[
             "(VARCHAR, TIMESTAMP) TIMESTAMP",
             "(VARCHAR, BIGINT) TIMESTAMP",
@@ -182,9 +183,9 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "DATE_PART",
-        help: "A field of a time in UTC, also written as `EXTRACT(field FROM time)`: second, minute, hour, day, week, month, quarter, year, \
-               dow (0 is Sunday), isodow (1 is Monday), doy, isoyear or epoch (seconds since 1970). Only second and epoch are a `DOUBLE`, \
-               the others a `BIGINT`.",
+        help: "Returns one field of a time, in UTC. You can also write `EXTRACT(field FROM time)`. The fields are second, \
+               minute, hour, day, week, month, quarter, year, dow (0 is Sunday), isodow (1 is Monday), doy, isoyear and epoch \
+               (seconds since 1970). The result is a `DOUBLE` for second and epoch, and a `BIGINT` for all other fields.",
         signatures: &["(VARCHAR, TIMESTAMP) DOUBLE", "(VARCHAR, BIGINT) DOUBLE", "(VARCHAR, DATE) DOUBLE"],
         examples: &[("EXTRACT(DOW FROM DATE '2026-12-22')", "2"), ("DATE_PART('second', 61500)", "1.5")],
         call: Call::Strict(|values| {

@@ -15,8 +15,9 @@ fn ai_redact(values: &[Value]) -> Result<Value, Fault> {
 
 pub(super) const ALL: &[Function] = &[Function {
     name: "AI_REDACT",
-    help: "The text with `[EMAIL]`, `[PHONE]`, `[CARD]`, `[IBAN]` and `[IP]` in the place of such data, or only of the given kinds. It goes by \
-           patterns and check digits, asks no model, and finds neither names nor postal addresses.",
+    help: "Replaces personal data in a string with `[EMAIL]`, `[PHONE]`, `[CARD]`, `[IBAN]` or `[IP]`. The optional second \
+           argument lists the kinds to replace. The function uses patterns and check digits, not a model, and does not detect \
+           names or postal addresses.",
     signatures: &["(VARCHAR) VARCHAR", "(VARCHAR, ARRAY<VARCHAR>) VARCHAR"],
     examples: &[
         ("AI_REDACT('Order 4711: ann@example.com, +44 20 7946 0958')", "\"Order 4711: [EMAIL], [PHONE]\""),

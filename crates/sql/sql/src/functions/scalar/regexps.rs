@@ -71,7 +71,8 @@ fn check_replaced(all: &str, regex: &JavaRegex, replacement: &str) -> Result<(),
 pub(super) const ALL: &[Function] = &[
     Function {
         name: "REGEXP_EXTRACT",
-        help: "The first match of a pattern in a text, or of a group in it.",
+        help: "Returns the first match of a regular expression (the first argument) in a string. The optional third argument \
+               selects a capture group.",
         signatures: &["(VARCHAR, VARCHAR) VARCHAR", "(VARCHAR, VARCHAR, INT) VARCHAR"],
         examples: &[
             ("REGEXP_EXTRACT('.*fox', 'the quick brown fox')", "\"the quick brown fox\""),
@@ -87,7 +88,8 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "REGEXP_EXTRACT_ALL",
-        help: "All matches of a pattern in a text, or of a group in it.",
+        help: "Returns all matches of a regular expression (the first argument) in a string. The optional third argument \
+               selects a capture group.",
         signatures: &["(VARCHAR, VARCHAR) ARRAY<VARCHAR>", "(VARCHAR, VARCHAR, INT) ARRAY<VARCHAR>"],
         examples: &[
             ("REGEXP_EXTRACT_ALL('\\d+', '1 and 22')", "[\"1\",\"22\"]"),
@@ -104,7 +106,8 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "REGEXP_REPLACE",
-        help: "The text with all matches of a pattern replaced. $1 is the match of the first group, \\$ a dollar sign.",
+        help: "Replaces all matches of a regular expression in a string. In the replacement, $1 refers to the first capture \
+               group, and \\$ is a literal dollar sign.",
         signatures: &["(VARCHAR, VARCHAR, VARCHAR) VARCHAR"],
         examples: &[
             ("REGEXP_REPLACE('a1b22', '\\d+', '-')", "\"a-b-\""),
@@ -121,7 +124,8 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "REGEXP_SPLIT_TO_ARRAY",
-        help: "The parts of a text between the matches of a pattern; its characters if the pattern is empty.",
+        help: "Splits a string at each match of a regular expression. An empty regular expression splits the string into its \
+               characters.",
         signatures: &["(VARCHAR, VARCHAR) ARRAY<VARCHAR>"],
         examples: &[
             ("REGEXP_SPLIT_TO_ARRAY('a1b22c', '\\d+')", "[\"a\",\"b\",\"c\"]"),

@@ -59,14 +59,14 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "LCASE",
-        help: "The text in lower case.",
+        help: "Converts a string to lowercase.",
         signatures: &["(VARCHAR) VARCHAR"],
         examples: &[("LCASE('aB')", "\"ab\"")],
         call: Call::Strict(|values| Ok(Value::text(text(&values[0]).to_lowercase()))),
     },
     Function {
         name: "TRIM",
-        help: "The text without spaces around it.",
+        help: "Removes leading and trailing spaces and control characters from a string.",
         signatures: &["(VARCHAR) VARCHAR"],
         examples: &[("TRIM(' a b ')", "\"a b\"")],
         // Java also trims control characters.
@@ -74,7 +74,8 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "LEN",
-        help: "Number of characters; one beyond U+FFFF, such as an emoji, counts as two, here and in all positions.",
+        help: "Returns the number of characters in a string, or the number of bytes. A character above U+FFFF, such as an \
+               emoji, counts as two characters, here and in all functions that use string positions.",
         signatures: &["(VARCHAR) INT", "(BYTES) INT"],
         examples: &[("LEN('abc')", "3"), ("LEN('😀')", "2")],
         call: Call::Strict(|values| {
@@ -83,14 +84,14 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "CHR",
-        help: "The character of a code, also written as '\\u004b'.",
+        help: "Returns the character for a Unicode code point, given as a number or as an escape such as '\\u004b'.",
         signatures: &["(INT) VARCHAR", "(VARCHAR) VARCHAR"],
         examples: &[("CHR(75)", "\"K\""), (r"CHR('\u004b')", "\"K\"")],
         call: Call::Strict(|values| Ok(character(&values[0]).map_or(Value::Null, Value::text))),
     },
     Function {
         name: "CONCAT",
-        help: "All texts joined to one; nulls are left out.",
+        help: "Concatenates all arguments, skipping nulls.",
         signatures: &["(VARCHAR, VARCHAR...) VARCHAR", "(BYTES, BYTES...) BYTES"],
         examples: &[("CONCAT('a', null, 'b')", "\"ab\"")],
         call: Call::Typed(|values, types| {
@@ -101,7 +102,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "CONCAT_WS",
-        help: "All texts after the first joined to one, separated by the first; nulls are left out.",
+        help: "Concatenates the arguments after the first, using the first argument as the separator. Nulls are skipped.",
         signatures: &["(VARCHAR, VARCHAR...) VARCHAR", "(BYTES, BYTES...) BYTES"],
         examples: &[("CONCAT_WS('-', 'a', null, 'b')", "\"a-b\"")],
         call: Call::Typed(|values, types| {
@@ -115,7 +116,8 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "SUBSTRING",
-        help: "The text from a position on, optionally with a maximum length. The first position is 1, the last one is -1.",
+        help: "Returns the part of a string that starts at the given position, optionally limited to a maximum length. \
+               Position 1 is the first character, and -1 is the last.",
         signatures: &[
             "(VARCHAR, INT) VARCHAR",
             "(VARCHAR, INT, INT) VARCHAR",
@@ -141,7 +143,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "REPLACE",
-        help: "The text with all occurrences of the second argument replaced by the third.",
+        help: "Replaces all occurrences of the second argument in a string with the third argument.",
         signatures: &["(VARCHAR, VARCHAR, VARCHAR) VARCHAR"],
         examples: &[("REPLACE('a-b-c', '-', '+')", "\"a+b+c\"")],
         call: Call::Strict(|values| {
@@ -154,9 +156,9 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "INSTR",
-        help: "The position of the second text in the first, counted from 1; 0 if it is not found. The third argument is where the search \
-               starts: if it is negative, it counts from the end, and the search goes backwards. The fourth is the number of the \
-               occurrence.",
+        help: "Returns the position of the second string within the first, counting from 1, or 0 if it is not found. The \
+               third argument is the position at which the search starts. A negative start counts from the end and searches \
+               backward. The fourth argument selects which occurrence to find.",
         signatures: &[
             "(VARCHAR, VARCHAR) INT",
             "(VARCHAR, VARCHAR, INT) INT",
@@ -183,7 +185,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "INITCAP",
-        help: "The text with the first letter of each word in upper case, the rest in lower case.",
+        help: "Converts the first letter of each word to uppercase, and all other letters to lowercase.",
         signatures: &["(VARCHAR) VARCHAR"],
         examples: &[("INITCAP('hello WORLD')", "\"Hello World\"")],
         call: Call::Strict(|values| {
@@ -203,7 +205,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "LPAD",
-        help: "The text padded on the left, or truncated, to the given length.",
+        help: "Pads a string on the left with the third argument until it has the given length. A longer string is truncated.",
         signatures: &["(VARCHAR, INT, VARCHAR) VARCHAR", "(BYTES, INT, BYTES) BYTES"],
         examples: &[("LPAD('7', 3, '0')", "\"007\""), ("LPAD('1234', 3, '0')", "\"123\"")],
         call: Call::Strict(|values| {
@@ -215,7 +217,8 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "RPAD",
-        help: "The text padded on the right, or truncated, to the given length.",
+        help: "Pads a string on the right with the third argument until it has the given length. A longer string is \
+               truncated.",
         signatures: &["(VARCHAR, INT, VARCHAR) VARCHAR", "(BYTES, INT, BYTES) BYTES"],
         examples: &[("RPAD('7', 3, '0')", "\"700\"")],
         call: Call::Strict(|values| {
@@ -227,7 +230,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "SPLIT",
-        help: "The parts of a text between the occurrences of another.",
+        help: "Splits a string at each occurrence of the delimiter in the second argument.",
         signatures: &["(VARCHAR, VARCHAR) ARRAY<VARCHAR>", "(BYTES, BYTES) ARRAY<BYTES>"],
         examples: &[("SPLIT('a,b', ',')", "[\"a\",\"b\"]")],
         call: Call::Strict(|values| {

@@ -36,7 +36,7 @@ fn read(values: &[Value], default: fn() -> TimeZone) -> Result<i64, Fault> {
 pub(super) const ALL: &[Function] = &[
     Function {
         name: "FORMAT_TIMESTAMP",
-        help: "A timestamp formatted by a pattern, in UTC or another time zone.",
+        help: "Formats a timestamp with a pattern, in UTC or in the given time zone.",
         signatures: &["(TIMESTAMP, VARCHAR) VARCHAR", "(TIMESTAMP, VARCHAR, VARCHAR) VARCHAR"],
         examples: &[
             ("FORMAT_TIMESTAMP(FROM_UNIXTIME(1000), 'yyyy-MM-dd HH:mm:ss')", "\"1970-01-01 00:00:01\""),
@@ -50,7 +50,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "PARSE_TIMESTAMP",
-        help: "The timestamp in a text, parsed by a pattern, in UTC or another time zone.",
+        help: "Parses a timestamp from a string, using a pattern, in UTC or in the given time zone.",
         signatures: &["(VARCHAR, VARCHAR) TIMESTAMP", "(VARCHAR, VARCHAR, VARCHAR) TIMESTAMP"],
         examples: &[
             ("PARSE_TIMESTAMP('1970-01-01 00:00:01', 'yyyy-MM-dd HH:mm:ss')", "1000"),
@@ -60,7 +60,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "FORMAT_DATE",
-        help: "A date formatted by a pattern.",
+        help: "Formats a date with a pattern.",
         signatures: &["(DATE, VARCHAR) VARCHAR"],
         examples: &[("FORMAT_DATE(FROM_DAYS(31), 'dd.MM.yyyy')", "\"01.02.1970\"")],
         call: Call::Strict(|values| {
@@ -70,7 +70,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "PARSE_DATE",
-        help: "The date at the start of a text, parsed by a pattern.",
+        help: "Parses a date from the start of a string, using a pattern.",
         signatures: &["(VARCHAR, VARCHAR) DATE"],
         examples: &[
             ("PARSE_DATE('01.02.1970', 'dd.MM.yyyy')", "31"),
@@ -85,7 +85,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "FORMAT_TIME",
-        help: "A time of day formatted by a pattern.",
+        help: "Formats a time of day with a pattern.",
         signatures: &["(TIME, VARCHAR) VARCHAR"],
         examples: &[("FORMAT_TIME(CAST('10:05:30' AS TIME), 'HH.mm')", "\"10.05\"")],
         call: Call::Strict(|values| {
@@ -95,42 +95,44 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "PARSE_TIME",
-        help: "The time of day in a text, parsed by a pattern.",
+        help: "Parses a time of day from a string, using a pattern.",
         signatures: &["(VARCHAR, VARCHAR) TIME"],
         examples: &[("PARSE_TIME('00.01', 'HH.mm')", "60000")],
         call: Call::Strict(|values| Ok(Value::Time(read(values, utc)?.rem_euclid(DAY_MS) as i32))),
     },
     Function {
         name: "TIMESTAMPTOSTRING",
-        help: "Milliseconds since 1970 formatted by a pattern, in the server's time zone or another one; replaced by FORMAT_TIMESTAMP.",
+        help: "Formats milliseconds since 1970 with a pattern, in the server's time zone or the given time zone. Prefer \
+               FORMAT_TIMESTAMP.",
         signatures: &["(BIGINT, VARCHAR) VARCHAR", "(BIGINT, VARCHAR, VARCHAR) VARCHAR"],
         examples: &[("TIMESTAMPTOSTRING(0, 'yyyy-MM-dd HH:mm', 'Asia/Tokyo')", "\"1970-01-01 09:00\"")],
         call: Call::Strict(|values| format(values[0].as_whole().unwrap_or_default(), values, system_zone)),
     },
     Function {
         name: "STRINGTOTIMESTAMP",
-        help: "Milliseconds since 1970 from a text, parsed by a pattern, in the server's time zone or another one; replaced by PARSE_TIMESTAMP.",
+        help: "Parses a string with a pattern, in the server's time zone or the given time zone, and returns milliseconds \
+               since 1970. Prefer PARSE_TIMESTAMP.",
         signatures: &["(VARCHAR, VARCHAR) BIGINT", "(VARCHAR, VARCHAR, VARCHAR) BIGINT"],
         examples: &[("STRINGTOTIMESTAMP('1971', 'yyyy', 'UTC')", "31536000000")],
         call: Call::Strict(|values| read(values, system_zone).map(Value::Bigint)),
     },
     Function {
         name: "DATETOSTRING",
-        help: "Days since 1970 formatted by a pattern; replaced by FORMAT_DATE.",
+        help: "Formats a number of days since 1970-01-01 with a date pattern. Prefer FORMAT_DATE.",
         signatures: &["(INT, VARCHAR) VARCHAR"],
         examples: &[("DATETOSTRING(31, 'yyyy-MM-dd')", "\"1970-02-01\"")],
         call: Call::Strict(|values| format(values[0].as_whole().unwrap_or_default() * DAY_MS, values, utc)),
     },
     Function {
         name: "STRINGTODATE",
-        help: "Days since 1970 from a text, parsed by a pattern; replaced by PARSE_DATE.",
+        help: "Parses a string with a date pattern, and returns the number of days since 1970-01-01. Prefer PARSE_DATE.",
         signatures: &["(VARCHAR, VARCHAR) INT"],
         examples: &[("STRINGTODATE('1970-02-01', 'yyyy-MM-dd')", "31")],
         call: Call::Strict(|values| Ok(Value::Integer(read(values, utc)?.div_euclid(DAY_MS) as i32))),
     },
     Function {
         name: "CONVERT_TZ",
-        help: "A timestamp converted from one time zone to another.",
+        help: "Converts a timestamp from the time zone in the second argument to the time zone in the third argument.",
         signatures: &["(TIMESTAMP, VARCHAR, VARCHAR) TIMESTAMP"],
         examples: &[("CONVERT_TZ(FROM_UNIXTIME(0), '+00:00', '+01:00')", "3600000")],
         call: Call::Strict(|values| {

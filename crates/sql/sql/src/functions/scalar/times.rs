@@ -62,7 +62,7 @@ pub(super) const ALL: &[Function] = &[
         "TIMESTAMPADD",
         "(UNIT, INT, TIMESTAMP) TIMESTAMP",
         1,
-        "A timestamp plus the given number of units.",
+        "Adds the given number of time units to a timestamp.",
         "TIMESTAMPADD(SECONDS, 2, CAST('1970-01-01T00:00:01' AS TIMESTAMP))",
         "3000"
     ),
@@ -70,7 +70,7 @@ pub(super) const ALL: &[Function] = &[
         "TIMESTAMPSUB",
         "(UNIT, INT, TIMESTAMP) TIMESTAMP",
         -1,
-        "A timestamp minus the given number of units.",
+        "Subtracts the given number of time units from a timestamp.",
         "TIMESTAMPSUB(SECONDS, 1, CAST('1970-01-01T00:00:01' AS TIMESTAMP))",
         "0"
     ),
@@ -78,7 +78,7 @@ pub(super) const ALL: &[Function] = &[
         "DATEADD",
         "(UNIT, INT, DATE) DATE",
         1,
-        "A date plus the given number of units.",
+        "Adds the given number of time units to a date.",
         "DATEADD(DAYS, 2, CAST('1970-01-02' AS DATE))",
         "3"
     ),
@@ -86,7 +86,7 @@ pub(super) const ALL: &[Function] = &[
         "DATESUB",
         "(UNIT, INT, DATE) DATE",
         -1,
-        "A date minus the given number of units.",
+        "Subtracts the given number of time units from a date.",
         "DATESUB(DAYS, 1, CAST('1970-01-02' AS DATE))",
         "0"
     ),
@@ -94,7 +94,7 @@ pub(super) const ALL: &[Function] = &[
         "TIMEADD",
         "(UNIT, INT, TIME) TIME",
         1,
-        "A time of day plus the given number of units.",
+        "Adds the given number of time units to a time of day.",
         "TIMEADD(HOURS, 25, CAST('01:00' AS TIME))",
         "7200000"
     ),
@@ -102,27 +102,27 @@ pub(super) const ALL: &[Function] = &[
         "TIMESUB",
         "(UNIT, INT, TIME) TIME",
         -1,
-        "A time of day minus the given number of units.",
+        "Subtracts the given number of time units from a time of day.",
         "TIMESUB(HOURS, 2, CAST('01:00' AS TIME))",
         "82800000"
     ),
     Function {
         name: "FROM_UNIXTIME",
-        help: "The timestamp of a number of milliseconds since 1970.",
+        help: "Converts a number of milliseconds since 1970 to a timestamp.",
         signatures: &["(BIGINT) TIMESTAMP"],
         examples: &[("CAST(FROM_UNIXTIME(1000) AS VARCHAR)", "\"1970-01-01T00:00:01.000\"")],
         call: Call::Strict(|values| Ok(Value::Timestamp(values[0].as_whole().unwrap_or_default()))),
     },
     Function {
         name: "FROM_DAYS",
-        help: "The date of a number of days since 1970.",
+        help: "Converts a number of days since 1970-01-01 to a date.",
         signatures: &["(INT) DATE"],
         examples: &[("CAST(FROM_DAYS(31) AS VARCHAR)", "\"1970-02-01\"")],
         call: Call::Strict(|values| Ok(Value::Date(values[0].as_whole().unwrap_or_default() as i32))),
     },
     Function {
         name: "UNIX_TIMESTAMP",
-        help: "Milliseconds since 1970 of a timestamp, or of the current time.",
+        help: "Converts a timestamp to milliseconds since 1970. Without an argument, it uses the current time.",
         signatures: &["(TIMESTAMP) BIGINT", "() BIGINT"],
         examples: &[("UNIX_TIMESTAMP(FROM_UNIXTIME(1000))", "1000")],
         call: Call::Strict(|values| {
@@ -131,7 +131,8 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "UNIX_DATE",
-        help: "Days since 1970 of a date, or of today in the server's time zone.",
+        help: "Converts a date to the number of days since 1970-01-01. Without an argument, it uses the current date in the \
+               server's time zone.",
         signatures: &["(DATE) INT", "() INT"],
         examples: &[("UNIX_DATE(FROM_DAYS(31))", "31")],
         call: Call::Strict(|values| {

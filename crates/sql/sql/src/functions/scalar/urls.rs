@@ -60,21 +60,21 @@ const TEXT: &[&str] = &["(VARCHAR) VARCHAR"];
 pub(super) const ALL: &[Function] = &[
     Function {
         name: "URL_EXTRACT_PROTOCOL",
-        help: "The protocol of a URL.",
+        help: "Returns the protocol (scheme) of a URL.",
         signatures: TEXT,
         examples: &[("URL_EXTRACT_PROTOCOL('https://a.example/x')", "\"https\"")],
         call: Call::Strict(|values| part(values, |url| url.protocol)),
     },
     Function {
         name: "URL_EXTRACT_HOST",
-        help: "The host of a URL.",
+        help: "Returns the host name of a URL.",
         signatures: TEXT,
         examples: &[("URL_EXTRACT_HOST('https://a.example:8080/x')", "\"a.example\"")],
         call: Call::Strict(|values| part(values, |url| url.host)),
     },
     Function {
         name: "URL_EXTRACT_PORT",
-        help: "The port in a URL.",
+        help: "Returns the port number of a URL, or null if it has none.",
         signatures: &["(VARCHAR) INT"],
         examples: &[
             ("URL_EXTRACT_PORT('https://a.example:8080/x')", "8080"),
@@ -88,7 +88,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "URL_EXTRACT_PATH",
-        help: "The path of a URL.",
+        help: "Returns the path of a URL.",
         signatures: TEXT,
         examples: &[
             ("URL_EXTRACT_PATH('https://a.example/x/y?z=1')", "\"/x/y\""),
@@ -98,21 +98,21 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "URL_EXTRACT_QUERY",
-        help: "The query of a URL.",
+        help: "Returns the query string of a URL.",
         signatures: TEXT,
         examples: &[("URL_EXTRACT_QUERY('https://a.example/x?z=1%202#top')", "\"z=1 2\"")],
         call: Call::Strict(|values| part(values, |url| url.query)),
     },
     Function {
         name: "URL_EXTRACT_FRAGMENT",
-        help: "The fragment of a URL.",
+        help: "Returns the fragment of a URL, which is the part after the # sign.",
         signatures: TEXT,
         examples: &[("URL_EXTRACT_FRAGMENT('https://a.example/x#top')", "\"top\"")],
         call: Call::Strict(|values| part(values, |url| url.fragment)),
     },
     Function {
         name: "URL_EXTRACT_PARAMETER",
-        help: "The value of a parameter in a URL's query.",
+        help: "Returns the value of the given parameter in the query string of a URL.",
         signatures: &["(VARCHAR, VARCHAR) VARCHAR"],
         examples: &[
             ("URL_EXTRACT_PARAMETER('https://a.example/?a=1&b=two', 'b')", "\"two\""),
@@ -128,7 +128,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "URL_DECODE_PARAM",
-        help: "The text with the escapes of a URL decoded.",
+        help: "Decodes a URL-encoded string.",
         signatures: TEXT,
         examples: &[("URL_DECODE_PARAM('a%20b+c')", "\"a b c\"")],
         call: Call::Strict(|values| {
@@ -137,7 +137,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "URL_ENCODE_PARAM",
-        help: "The text escaped for a URL.",
+        help: "URL-encodes a string for use as a query parameter.",
         signatures: TEXT,
         examples: &[("URL_ENCODE_PARAM('a b/c')", "\"a+b%2Fc\"")],
         call: Call::Strict(|values| {

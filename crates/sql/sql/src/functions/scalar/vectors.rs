@@ -9,8 +9,9 @@ pub(crate) const DISTANCE: &str = "VECTOR_DISTANCE";
 
 pub(super) const ALL: &[Function] = &[Function {
     name: DISTANCE,
-    help: "The distance of two vectors, lowest for the nearest: by default 'cosine', one minus the cosine of their angle; 'l2', the length \
-           of their difference; or 'dot', their negative dot product.",
+    help: "Returns the distance between two vectors, where a lower value means more similar. The third argument selects the \
+           metric: 'cosine' (the default) is one minus the cosine similarity, 'l2' is the Euclidean distance, and 'dot' is \
+           the negative dot product.",
     signatures: &["(ARRAY<DOUBLE>, ARRAY<DOUBLE>) DOUBLE", "(ARRAY<DOUBLE>, ARRAY<DOUBLE>, VARCHAR) DOUBLE"],
     examples: &[
         ("VECTOR_DISTANCE(ARRAY[3, 0], ARRAY[3, 4])", "0.4"),

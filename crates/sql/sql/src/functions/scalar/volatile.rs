@@ -30,7 +30,7 @@ fn random<const N: usize>() -> Result<[u8; N], Fault> {
 pub(super) const ALL: &[Function] = &[
     Function {
         name: "RANDOM",
-        help: "A random number: at least 0, and below 1.",
+        help: "Returns a random number that is at least 0 and less than 1.",
         signatures: &["() DOUBLE"],
         examples: &[("RANDOM() BETWEEN 0 AND 1", "true")],
         call: Call::Lenient(|_| {
@@ -40,7 +40,7 @@ pub(super) const ALL: &[Function] = &[
     },
     Function {
         name: "UUID",
-        help: "A random UUID, or that of 16 bytes.",
+        help: "Returns a random UUID. With an argument of 16 bytes, it formats those bytes as a UUID.",
         signatures: &["() VARCHAR", "(BYTES) VARCHAR"],
         examples: &[
             ("LEN(UUID())", "36"),

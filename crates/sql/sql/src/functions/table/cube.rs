@@ -9,7 +9,8 @@ const ITEMS_MAX: usize = 16;
 
 pub(super) const CUBE_EXPLODE: TableFunction = TableFunction {
     name: "CUBE_EXPLODE",
-    help: "A row for each combination of an array's items, with null for the others; at most 16 items.",
+    help: "Returns one row for each subset of an array's elements, with null in place of the omitted elements. The array can \
+           have at most 16 elements.",
     signatures: &["(ARRAY<T>) ARRAY<T>"],
     examples: &[
         ("CUBE_EXPLODE(ARRAY[1, 2])", "[[null,null],[null,2],[1,null],[1,2]]"),
