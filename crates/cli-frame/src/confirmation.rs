@@ -4,7 +4,7 @@ use anyhow::{Context, anyhow};
 
 use super::{Arguments, Console, OptionSpec, Stop};
 
-pub const YES: OptionSpec = OptionSpec::flag("yes", "Do not ask.").short('y');
+pub const YES: OptionSpec = OptionSpec::flag("yes", "Do not ask for confirmation.").short('y');
 
 /// Asks the user, unless the command line has `--yes`.
 pub fn confirm(arguments: &Arguments, console: &mut Console<'_>, question: &str) -> Result<(), Stop> {

@@ -12,14 +12,18 @@ use super::properties::{ClientProperties, load_properties};
 use super::tool::Stop;
 
 pub const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("SERVERS").short('b');
-pub const COMMAND_CONFIG: OptionSpec =
-    OptionSpec::value("command-config", "FILE", "A properties file with client settings.");
+pub const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
+    "command-config",
+    "FILE",
+    "A properties file with client settings, such as TLS and SASL credentials.",
+);
 
 /// For tools that create jobs at a service.
 pub const TEAM: OptionSpec = OptionSpec::value(
     "team",
     "NAME",
-    "Act as this team of yours. What you create belongs to it, and runs with its rights.",
+    "Act as this team, of which you must be a member. The team owns the objects that you create, and they run with its \
+     permissions.",
 );
 
 impl Arguments {

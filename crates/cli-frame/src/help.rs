@@ -19,7 +19,7 @@ pub const OTTLA_VERSION: &str = env!("CARGO_PKG_VERSION");
 pub fn write_overview(out: &mut dyn Write, groups: &[(&str, &[&Tool])]) -> io::Result<()> {
     writeln!(out, "Ottla {OTTLA_VERSION}, with the tools of Apache Kafka {KAFKA_VERSION}.")?;
     writeln!(out)?;
-    writeln!(out, "Usage: ottla                       a node on this machine, nothing to configure")?;
+    writeln!(out, "Usage: ottla                       start a local node with default settings")?;
     writeln!(out, "       ottla TOOL [OPTION]...")?;
     writeln!(out, "       ottla help TOOL")?;
     writeln!(out)?;
@@ -29,8 +29,8 @@ pub fn write_overview(out: &mut dyn Write, groups: &[(&str, &[&Tool])]) -> io::R
         write_table(out, &rows.collect::<Vec<_>>())?;
         writeln!(out)?;
     }
-    writeln!(out, "Kafka's tools take the options of its scripts, and also run when the binary is")?;
-    writeln!(out, "called by the name of a script: kafka-dump-log.sh is ottla dump-log.")
+    writeln!(out, "Kafka's tools accept the options of Kafka's scripts. They also run when the")?;
+    writeln!(out, "binary is invoked under a script's name: kafka-dump-log.sh runs ottla dump-log.")
 }
 
 /// The whole help of a tool, or of one of its commands.
@@ -110,8 +110,11 @@ fn write_flags(out: &mut dyn Write, options: &[OptionSpec]) -> io::Result<()> {
     write_table(out, &[help].into_iter().chain(rows).collect::<Vec<_>>())
 }
 
+/// Wraps each paragraph by itself.
 fn write_wrapped(out: &mut dyn Write, text: &str) -> io::Result<()> {
-    wrap(text, LINE_WIDTH, "").iter().try_for_each(|line| writeln!(out, "{line}"))
+    text.lines()
+        .flat_map(|paragraph| wrap(paragraph, LINE_WIDTH, ""))
+        .try_for_each(|line| writeln!(out, "{line}"))
 }
 
 /// What a tool or one of its commands accepts.

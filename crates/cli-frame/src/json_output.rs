@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::{Console, OptionSpec};
 
-pub const JSON: OptionSpec = OptionSpec::flag("json", "Print JSON.");
+pub const JSON: OptionSpec = OptionSpec::flag("json", "Print the output as JSON.");
 
 /// Prints one JSON document.
 pub fn write_json(console: &mut Console<'_>, document: &Value) -> io::Result<()> {

@@ -14,12 +14,9 @@ use crate::times::parse_duration;
 
 /// How long to wait for a node that does not answer. Some of Kafka's tools have an option of this name with another
 /// meaning.
-pub const TIMEOUT: OptionSpec = OptionSpec::value(
-    "timeout",
-    "DURATION",
-    "How long to wait for a node that does not answer, such as 30s or 2m.",
-)
-.with_default("3s");
+pub const TIMEOUT: OptionSpec =
+    OptionSpec::value("timeout", "DURATION", "How long to wait for an unresponsive node, such as 30s or 2m.")
+        .with_default("3s");
 
 const LIMIT: Duration = Duration::from_secs(3);
 

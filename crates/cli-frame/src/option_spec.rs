@@ -135,7 +135,8 @@ impl OptionSpec {
     /// `-b`, the option of all tools that connect to brokers, with the label of its value in Kafka's tool. The default
     /// is localhost:9092, unless a properties file names servers.
     pub const fn bootstrap_server(label: &'static str) -> Self {
-        let description = "The servers to connect to, as HOST1:PORT1,HOST2:PORT2; localhost:9092 by default.";
+        let description =
+            "The brokers to connect to, as HOST1:PORT1,HOST2:PORT2. Defaults to localhost:9092.";
         Self::value("bootstrap-server", label, description).own_short('b')
     }
 

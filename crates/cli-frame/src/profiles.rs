@@ -19,7 +19,8 @@ use crate::{Arguments, ClientProperties, Console, OptionSpec, Stop, TIMEOUT, mos
 pub const PROFILE: OptionSpec = OptionSpec::value(
     "profile",
     "NAME",
-    "The cluster and login of this profile. By default that of OTTLA_PROFILE, or the current one; see ottla profile.",
+    "Connect with the address and credentials of this profile. Defaults to OTTLA_PROFILE, then to the current profile \
+     (see ottla profile).",
 );
 
 /// The key with the id of a profile's cluster.

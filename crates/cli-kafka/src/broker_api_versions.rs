@@ -24,7 +24,7 @@ pub static TOOL: Tool = Tool {
 const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
     "command-config",
     "command config property file",
-    "A properties file with settings of the admin client.",
+    "A properties file with admin client settings.",
 );
 const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("server(s) to use for bootstrapping");
 

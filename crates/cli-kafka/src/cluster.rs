@@ -14,8 +14,8 @@ use ottla_wire::ErrorCode;
 pub static TOOL: Tool = Tool {
     name: "cluster",
     script: Some("kafka-cluster"),
-    summary: "Show the id and the nodes of a cluster, or unregister a broker.",
-    description: "Shows the id and the nodes of a cluster, and unregisters brokers.",
+    summary: "Show the cluster ID and nodes, or unregister a broker.",
+    description: "Shows the cluster ID and the nodes of a cluster, and unregisters brokers.",
     syntax: Syntax::Commands {
         program: "kafka-cluster",
         shows_usage: true,
@@ -27,19 +27,19 @@ pub static TOOL: Tool = Tool {
 };
 
 const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("BOOTSTRAP_SERVER").short('b');
-const BOOTSTRAP_CONTROLLER: OptionSpec =
-    OptionSpec::value("bootstrap-controller", "BOOTSTRAP_CONTROLLER", "Controllers to connect to.")
-        .short('C');
-const CONFIG: OptionSpec = OptionSpec::value("config", "CONFIG", "DEPRECATED: use --command-config.");
-const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
-    "command-config",
-    "COMMAND_CONFIG",
-    "A properties file with settings of the admin client.",
+const BOOTSTRAP_CONTROLLER: OptionSpec = OptionSpec::value(
+    "bootstrap-controller",
+    "BOOTSTRAP_CONTROLLER",
+    "The controllers to connect to, instead of brokers.",
 )
-.short('c');
-const ID: OptionSpec = OptionSpec::value("id", "ID", "The id of the broker.").short('i').integer().required();
+.short('C');
+const CONFIG: OptionSpec = OptionSpec::value("config", "CONFIG", "DEPRECATED: use --command-config.");
+const COMMAND_CONFIG: OptionSpec =
+    OptionSpec::value("command-config", "COMMAND_CONFIG", "A properties file with admin client settings.")
+        .short('c');
+const ID: OptionSpec = OptionSpec::value("id", "ID", "The broker ID.").short('i').integer().required();
 const CONTROLLER_ID: OptionSpec =
-    OptionSpec::value("id", "ID", "The id of the controller.").short('i').integer().required();
+    OptionSpec::value("id", "ID", "The controller ID.").short('i').integer().required();
 const INCLUDE_FENCED: OptionSpec = OptionSpec::flag("include-fenced-brokers", "Also list fenced brokers.");
 
 const CONNECTION: &[Exclusive] =
@@ -48,19 +48,19 @@ const CONNECTION: &[Exclusive] =
 const COMMANDS: &[Command] = &[
     Command {
         name: "cluster-id",
-        summary: "Show the id of the cluster.",
+        summary: "Show the cluster ID.",
         options: &[BOOTSTRAP_SERVER, BOOTSTRAP_CONTROLLER, CONFIG, COMMAND_CONFIG, TIMEOUT],
         exclusive: CONNECTION,
     },
     Command {
         name: "unregister",
-        summary: "Remove a broker from the cluster for good.",
+        summary: "Permanently remove a broker's registration from the cluster.",
         options: &[BOOTSTRAP_SERVER, BOOTSTRAP_CONTROLLER, CONFIG, COMMAND_CONFIG, TIMEOUT, ID],
         exclusive: CONNECTION,
     },
     Command {
         name: "unregister-controller",
-        summary: "Remove the registration of a controller that has left for good.",
+        summary: "Remove the registration of a controller that has permanently left the cluster.",
         options: &[BOOTSTRAP_SERVER, BOOTSTRAP_CONTROLLER, CONFIG, COMMAND_CONFIG, TIMEOUT, CONTROLLER_ID],
         exclusive: CONNECTION,
     },
@@ -72,7 +72,7 @@ const COMMANDS: &[Command] = &[
     },
     Command {
         name: "list-endpoints",
-        summary: "List the nodes.",
+        summary: "List the nodes and their endpoints.",
         options: &[BOOTSTRAP_SERVER, BOOTSTRAP_CONTROLLER, CONFIG, COMMAND_CONFIG, TIMEOUT, INCLUDE_FENCED],
         exclusive: CONNECTION,
     },

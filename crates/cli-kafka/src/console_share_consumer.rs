@@ -46,21 +46,19 @@ const OPTIONS: &[OptionSpec] = &[
 ];
 
 const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("server to connect to");
-const TOPIC: OptionSpec = OptionSpec::value("topic", "topic", "Topic to read.").required();
-const GROUP: OptionSpec = OptionSpec::value(
-    "group",
-    "share group id",
-    "Share group of the consumer; console-share-consumer by default.",
-);
+const TOPIC: OptionSpec = OptionSpec::value("topic", "topic", "The topic to consume.").required();
+const GROUP: OptionSpec =
+    OptionSpec::value("group", "share group id", "The share group ID. Defaults to console-share-consumer.");
 const TIMEOUT_MS: OptionSpec =
-    OptionSpec::value("timeout-ms", "timeout_ms", "End if no message arrives for this long.").integer();
+    OptionSpec::value("timeout-ms", "timeout_ms", "Exit if no message arrives for this many milliseconds.")
+        .integer();
 const REJECT: OptionSpec =
-    OptionSpec::flag("reject", "Reject the printed messages: no member gets them again.");
+    OptionSpec::flag("reject", "Reject each printed message, so that it is not delivered again.");
 const RELEASE: OptionSpec =
-    OptionSpec::flag("release", "Release the printed messages: members can get them again.");
+    OptionSpec::flag("release", "Release each printed message, so that it can be delivered again.");
 const REJECT_MESSAGE_ON_ERROR: OptionSpec = OptionSpec::flag(
     "reject-message-on-error",
-    "Reject a message that cannot be printed, instead of ending.",
+    "Reject a message that cannot be printed, instead of exiting.",
 );
 
 /// The longest wait of a single poll.

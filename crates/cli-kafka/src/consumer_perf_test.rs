@@ -19,7 +19,7 @@ use ottla_io::now_ms;
 pub static TOOL: Tool = Tool {
     name: "consumer-perf-test",
     script: Some("kafka-consumer-perf-test"),
-    summary: "Measure how fast a consumer reads.",
+    summary: "Measure consumer throughput.",
     description: "This tool is used to verify the consumer performance.",
     syntax: Syntax::Options(&[
         BOOTSTRAP_SERVER,
@@ -45,53 +45,66 @@ pub static TOOL: Tool = Tool {
 };
 
 const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("server to connect to");
-const TOPIC: OptionSpec = OptionSpec::value("topic", "topic", "Topic to read.");
+const TOPIC: OptionSpec = OptionSpec::value("topic", "topic", "The topic to consume.");
 const INCLUDE: OptionSpec = OptionSpec::value(
     "include",
     "Java regex (String)",
-    "Read all topics whose names match this regular expression.",
+    "Consume all topics whose names match this regular expression.",
 );
-const GROUP: OptionSpec = OptionSpec::value("group", "gid", "Consumer group; a random one by default.");
+const GROUP: OptionSpec =
+    OptionSpec::value("group", "gid", "The consumer group ID. Defaults to a random ID.");
 const FETCH_SIZE: OptionSpec =
-    OptionSpec::value("fetch-size", "size", "Bytes to fetch from a partition in a request.")
+    OptionSpec::value("fetch-size", "size", "The number of bytes to fetch from a partition in one request.")
         .with_default("1048576")
         .integer();
 const COMMAND_PROPERTY: OptionSpec = OptionSpec::value(
     "command-property",
     "prop1=val1",
-    "A setting key=value of the consumer; overrides those of files.",
+    "A consumer setting, as key=value. Takes precedence over the properties file.",
 );
 const FROM_LATEST: OptionSpec = OptionSpec::flag(
     "from-latest",
-    "Start after the last record instead of with the first if the group has no committed offset.",
+    "If the group has no committed offset, start at the latest offset instead of the earliest.",
 );
 const SOCKET_BUFFER_SIZE: OptionSpec =
-    OptionSpec::value("socket-buffer-size", "size", "Size of the socket's receive buffer.")
+    OptionSpec::value("socket-buffer-size", "size", "The size of the socket receive buffer, in bytes.")
         .with_default("2097152")
         .integer();
 const CONSUMER_CONFIG: OptionSpec =
-    OptionSpec::value("consumer.config", "config file", "(DEPRECATED) The former name of --command-config.");
+    OptionSpec::value("consumer.config", "config file", "(DEPRECATED) Use --command-config instead.");
 const COMMAND_CONFIG: OptionSpec =
-    OptionSpec::value("command-config", "config file", "A properties file with settings of the consumer.");
-const PRINT_METRICS: OptionSpec = OptionSpec::flag("print-metrics", "Print the metrics.");
-const SHOW_DETAILED_STATS: OptionSpec =
-    OptionSpec::flag("show-detailed-stats", "Report every reporting interval instead of at the end.");
-const TIMEOUT: OptionSpec =
-    OptionSpec::optional_value("timeout", "milliseconds", "End if no record arrives for this long.")
-        .with_default("10000")
-        .long();
+    OptionSpec::value("command-config", "config file", "A properties file with consumer settings.");
+const PRINT_METRICS: OptionSpec =
+    OptionSpec::flag("print-metrics", "Print the consumer's metrics at the end.");
+const SHOW_DETAILED_STATS: OptionSpec = OptionSpec::flag(
+    "show-detailed-stats",
+    "Print statistics at every --reporting-interval instead of only at the end.",
+);
+const TIMEOUT: OptionSpec = OptionSpec::optional_value(
+    "timeout",
+    "milliseconds",
+    "Exit if no record arrives for this many milliseconds.",
+)
+.with_default("10000")
+.long();
 const MESSAGES: OptionSpec =
-    OptionSpec::value("messages", "count", "(DEPRECATED) The former name of --num-records.").long();
+    OptionSpec::value("messages", "count", "(DEPRECATED) Use --num-records instead.").long();
 const NUM_RECORDS: OptionSpec =
-    OptionSpec::value("num-records", "count", "REQUIRED: Records to read.").long();
-const REPORTING_INTERVAL: OptionSpec =
-    OptionSpec::value("reporting-interval", "interval_ms", "Milliseconds between two reports.")
-        .with_default("5000")
-        .long();
-const DATE_FORMAT: OptionSpec =
-    OptionSpec::value("date-format", "date format", "The format of times, as in java.text.SimpleDateFormat.")
-        .with_default("yyyy-MM-dd HH:mm:ss:SSS");
-const HIDE_HEADER: OptionSpec = OptionSpec::flag("hide-header", "Leave out the header.");
+    OptionSpec::value("num-records", "count", "REQUIRED: The number of records to consume.").long();
+const REPORTING_INTERVAL: OptionSpec = OptionSpec::value(
+    "reporting-interval",
+    "interval_ms",
+    "The interval between progress reports, in milliseconds.",
+)
+.with_default("5000")
+.long();
+const DATE_FORMAT: OptionSpec = OptionSpec::value(
+    "date-format",
+    "date format",
+    "The format of timestamps in the output, as a java.text.SimpleDateFormat pattern.",
+)
+.with_default("yyyy-MM-dd HH:mm:ss:SSS");
+const HIDE_HEADER: OptionSpec = OptionSpec::flag("hide-header", "Do not print the header line.");
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);

@@ -28,32 +28,37 @@ const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("String");
 const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
     "command-config",
     "String",
-    "A properties file with settings of the admin client. Tokens need a login.",
+    "A properties file with admin client settings. Token operations require an authenticated connection.",
 );
-const CREATE: OptionSpec = OptionSpec::flag("create", "Create a token.");
-const DESCRIBE: OptionSpec =
-    OptionSpec::flag("describe", "Describe the tokens of --owner-principal, or all that you may see.");
-const EXPIRE: OptionSpec = OptionSpec::flag("expire", "Make a token expire earlier.");
+const CREATE: OptionSpec = OptionSpec::flag("create", "Create a delegation token.");
+const DESCRIBE: OptionSpec = OptionSpec::flag(
+    "describe",
+    "Describe the tokens of --owner-principal, or all tokens that you have permission to see.",
+);
+const EXPIRE: OptionSpec =
+    OptionSpec::flag("expire", "Expire a token, immediately or after --expiry-time-period.");
 const EXPIRY_TIME_PERIOD: OptionSpec = OptionSpec::optional_value(
     "expiry-time-period",
     "Long",
-    "Milliseconds until the token expires; -1 for now.",
+    "With --expire: the time until the token expires, in milliseconds. -1 expires it immediately.",
 )
 .long();
-const HMAC: OptionSpec = OptionSpec::optional_value("hmac", "String", "The secret part of the token.");
+const HMAC: OptionSpec =
+    OptionSpec::optional_value("hmac", "String", "The HMAC (secret) of the token to renew or expire.");
 const MAX_LIFE_TIME_PERIOD: OptionSpec = OptionSpec::optional_value(
     "max-life-time-period",
     "Long",
-    "Milliseconds after which the token cannot be renewed; -1 for the node's delegation.token.max.lifetime.ms.",
+    "The maximum lifetime of the token in milliseconds, after which it cannot be renewed. -1 uses the broker's \
+     delegation.token.max.lifetime.ms.",
 )
 .long();
 const OWNER_PRINCIPAL: OptionSpec =
     OptionSpec::optional_value("owner-principal", "String", "The owner of the token, such as User:alice.");
-const RENEW: OptionSpec = OptionSpec::flag("renew", "Make a token expire later.");
+const RENEW: OptionSpec = OptionSpec::flag("renew", "Renew a token to extend its expiry time.");
 const RENEW_TIME_PERIOD: OptionSpec = OptionSpec::optional_value(
     "renew-time-period",
     "Long",
-    "Milliseconds until the token expires; -1 for the node's delegation.token.expiry.time.ms.",
+    "With --renew: the time until the token expires, in milliseconds. -1 uses the broker's delegation.token.expiry.time.ms.",
 )
 .long();
 const RENEWER_PRINCIPAL: OptionSpec = OptionSpec::optional_value(

@@ -13,7 +13,7 @@ use serde_json::Value;
 pub static TOOL: Tool = Tool {
     name: "delete-records",
     script: Some("kafka-delete-records"),
-    summary: "Delete the records of partitions before an offset.",
+    summary: "Delete the records before an offset in partitions.",
     description: "This tool helps to delete records of the given partitions down to the specified offset.",
     syntax: Syntax::Options(&[BOOTSTRAP_SERVER, TIMEOUT, OFFSET_JSON_FILE, COMMAND_CONFIG]),
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
@@ -23,13 +23,13 @@ const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("server(s) to 
 const OFFSET_JSON_FILE: OptionSpec = OptionSpec::value(
     "offset-json-file",
     "Offset json file path",
-    "REQUIRED: A JSON file with an offset for each partition, such as {\"partitions\": [{\"topic\": \"foo\", \"partition\": 1, \
-     \"offset\": 1}], \"version\": 1}; -1 deletes all.",
+    "REQUIRED: A JSON file with the offset before which to delete in each partition, such as {\"partitions\": \
+     [{\"topic\": \"foo\", \"partition\": 1, \"offset\": 1}], \"version\": 1}. The offset -1 deletes all records.",
 );
 const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
     "command-config",
     "command config property file path",
-    "A properties file with settings of the admin client.",
+    "A properties file with admin client settings.",
 );
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {

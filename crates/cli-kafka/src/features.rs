@@ -16,8 +16,8 @@ use crate::feature_versions::{metadata_version, version_mapping, write_dependenc
 pub static TOOL: Tool = Tool {
     name: "features",
     script: Some("kafka-features"),
-    summary: "Describe and change the features of a cluster.",
-    description: "Describes and changes the features of a cluster.",
+    summary: "Describe and change a cluster's feature levels.",
+    description: "Describes, upgrades and downgrades the feature levels of a cluster.",
     syntax: Syntax::Commands {
         program: "kafka-features",
         shows_usage: false,
@@ -32,46 +32,55 @@ pub static TOOL: Tool = Tool {
 };
 
 const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("BOOTSTRAP_SERVER");
-const BOOTSTRAP_CONTROLLER: OptionSpec =
-    OptionSpec::value("bootstrap-controller", "BOOTSTRAP_CONTROLLER", "Controllers to connect to.");
-const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
-    "command-config",
-    "COMMAND_CONFIG",
-    "A properties file with settings of the admin client.",
+const BOOTSTRAP_CONTROLLER: OptionSpec = OptionSpec::value(
+    "bootstrap-controller",
+    "BOOTSTRAP_CONTROLLER",
+    "The controllers to connect to, instead of brokers.",
 );
+const COMMAND_CONFIG: OptionSpec =
+    OptionSpec::value("command-config", "COMMAND_CONFIG", "A properties file with admin client settings.");
 const NODE_ID: OptionSpec =
-    OptionSpec::value("node-id", "NODE_ID", "The node that answers; any by default.").integer();
-const METADATA: OptionSpec =
-    OptionSpec::value("metadata", "METADATA", "DEPRECATED: the level of metadata.version.");
+    OptionSpec::value("node-id", "NODE_ID", "The ID of the node to query. Defaults to any node.").integer();
+const METADATA: OptionSpec = OptionSpec::value(
+    "metadata",
+    "METADATA",
+    "DEPRECATED: The level of metadata.version. Use --feature or --release-version instead.",
+);
 const RELEASE_VERSION: OptionSpec = OptionSpec::value(
     "release-version",
     "RELEASE_VERSION",
-    "The release that decides about all feature levels.",
+    "The release version that determines all feature levels.",
 );
 const FEATURE: OptionSpec =
     OptionSpec::value("feature", "FEATURE", "A feature and its level, such as metadata.version=5.")
         .repeated();
-const DISABLED_FEATURE: OptionSpec = OptionSpec::value("feature", "FEATURE", "A feature.").repeated();
-const DRY_RUN: OptionSpec = OptionSpec::flag("dry-run", "Only check whether it would work.");
-const UNSAFE: OptionSpec = OptionSpec::flag("unsafe", "Do it even if metadata would be lost.");
+const DISABLED_FEATURE: OptionSpec =
+    OptionSpec::value("feature", "FEATURE", "The feature to disable.").repeated();
+const DRY_RUN: OptionSpec = OptionSpec::flag("dry-run", "Validate the change without applying it.");
+const UNSAFE: OptionSpec = OptionSpec::flag("unsafe", "Apply the change even if metadata would be lost.");
 
 const COMMANDS: &[Command] = &[
-    Command { name: "describe", summary: "Describe the features.", options: &[NODE_ID], exclusive: &[] },
+    Command {
+        name: "describe",
+        summary: "Show the supported and finalized level of each feature.",
+        options: &[NODE_ID],
+        exclusive: &[],
+    },
     Command {
         name: "upgrade",
-        summary: "Raise feature levels.",
+        summary: "Upgrade feature levels.",
         options: &[METADATA, RELEASE_VERSION, FEATURE, DRY_RUN],
         exclusive: &[],
     },
     Command {
         name: "downgrade",
-        summary: "Lower feature levels.",
+        summary: "Downgrade feature levels.",
         options: &[METADATA, RELEASE_VERSION, FEATURE, UNSAFE, DRY_RUN],
         exclusive: &[],
     },
     Command {
         name: "disable",
-        summary: "Turn features off.",
+        summary: "Disable features.",
         options: &[DISABLED_FEATURE, UNSAFE, DRY_RUN],
         exclusive: &[],
     },

@@ -16,7 +16,7 @@ use super::topic_filter::TopicFilter;
 pub static TOOL: Tool = Tool {
     name: "get-offsets",
     script: Some("kafka-get-offsets"),
-    summary: "Print offsets of partitions.",
+    summary: "Print partition offsets.",
     description: "An interactive shell for getting topic-partition offsets.",
     syntax: Syntax::Options(&[
         BOOTSTRAP_SERVER,
@@ -35,32 +35,31 @@ const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("HOST1:PORT1,.
 const TOPIC_PARTITIONS: OptionSpec = OptionSpec::value(
     "topic-partitions",
     "topic1:1,topic2:0-3,topic3,topic4:5-,topic5:-3",
-    "Patterns separated by commas. Each is a regular expression for topics, all if it is empty, and after a colon a partition or a range, whose end is not included.",
+    "A comma-separated list of TOPIC:PARTITIONS patterns. TOPIC is a regular expression, and matches all topics if it is \
+     empty. The optional PARTITIONS is a number or a range that excludes its upper bound.",
 );
 const TOPIC: OptionSpec = OptionSpec::value(
     "topic",
     "topic",
-    "The topic, or a regular expression for topics; all by default. Not with --topic-partitions.",
+    "The topic name or a regular expression. Defaults to all topics. Cannot be used with --topic-partitions.",
 );
 const PARTITIONS: OptionSpec = OptionSpec::value(
     "partitions",
     "partition ids",
-    "The partitions, separated by commas; all by default. Not with --topic-partitions.",
+    "The partitions, separated by commas. Defaults to all partitions. Cannot be used with --topic-partitions.",
 );
 const TIME: OptionSpec = OptionSpec::value(
     "time",
     "<timestamp> / -1 or latest / -2 or earliest / -3 or max-timestamp / -4 or earliest-local / -5 or latest-tiered / -6 or \
      earliest-pending-upload",
-    "Which offset to print: that of the first record at or after the timestamp, or one of the others. If all records are older, there is none.",
+    "The offset to print: a named position such as latest, or the offset of the first record at or after a timestamp. No \
+     offset is printed if all records are older than the timestamp.",
 )
 .with_default("latest");
-const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
-    "command-config",
-    "config file",
-    "A properties file with settings of the admin client.",
-);
+const COMMAND_CONFIG: OptionSpec =
+    OptionSpec::value("command-config", "config file", "A properties file with admin client settings.");
 const EXCLUDE_INTERNAL_TOPICS: OptionSpec =
-    OptionSpec::flag("exclude-internal-topics", "Leave out internal topics.");
+    OptionSpec::flag("exclude-internal-topics", "Exclude internal topics.");
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     arguments.value(&BOOTSTRAP_SERVER)?.map_or(Ok(()), check_servers)?;

@@ -26,18 +26,22 @@ const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("server to con
 const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
     "command-config",
     "command config property file",
-    "A properties file with settings of the admin client.",
+    "A properties file with admin client settings.",
 );
 const LIST: OptionSpec = OptionSpec::flag("list", "List the groups.");
-const GROUP_TYPE: OptionSpec =
-    OptionSpec::value("group-type", "type", "Only groups of this type: classic, consumer, share or streams.");
-const PROTOCOL: OptionSpec = OptionSpec::value("protocol", "protocol", "Only groups of this protocol type.");
+const GROUP_TYPE: OptionSpec = OptionSpec::value(
+    "group-type",
+    "type",
+    "List only groups of this type: classic, consumer, share or streams.",
+);
+const PROTOCOL: OptionSpec =
+    OptionSpec::value("protocol", "protocol", "List only groups with this protocol type.");
 const CONSUMER: OptionSpec = OptionSpec::flag(
     "consumer",
-    "Only groups of consumers: of type consumer, or of type classic with the protocol type consumer or none.",
+    "List only consumer groups. This includes classic groups whose protocol type is consumer or empty.",
 );
-const SHARE: OptionSpec = OptionSpec::flag("share", "Only share groups.");
-const STREAMS: OptionSpec = OptionSpec::flag("streams", "Only streams groups.");
+const SHARE: OptionSpec = OptionSpec::flag("share", "List only share groups.");
+const STREAMS: OptionSpec = OptionSpec::flag("streams", "List only streams groups.");
 
 /// The types as they are printed.
 const TYPES: [&str; 4] = ["Classic", "Consumer", "Share", "Streams"];

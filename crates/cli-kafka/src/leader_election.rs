@@ -15,7 +15,7 @@ use serde_json::Value;
 pub static TOOL: Tool = Tool {
     name: "leader-election",
     script: Some("kafka-leader-election"),
-    summary: "Elect leaders of partitions.",
+    summary: "Trigger leader elections for partitions.",
     description: "This tool attempts to elect a new leader for a set of topic partitions. The type of elections supported \
                   are preferred replicas and unclean replicas.",
     syntax: Syntax::Options(&[
@@ -35,32 +35,34 @@ pub static TOOL: Tool = Tool {
 const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("host:port");
 const ADMIN_CONFIG: OptionSpec =
     OptionSpec::value("admin.config", "config file", "DEPRECATED: use --command-config.");
-const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
-    "command-config",
-    "Config file",
-    "A properties file with settings of the admin client.",
-);
+const COMMAND_CONFIG: OptionSpec =
+    OptionSpec::value("command-config", "Config file", "A properties file with admin client settings.");
 const PATH_TO_JSON_FILE: OptionSpec = OptionSpec::value(
     "path-to-json-file",
     "Path to JSON file",
-    "A JSON file with partitions, such as {\"partitions\": [{\"topic\": \"foo\", \"partition\": 1}]}. Not with \
-     --all-topic-partitions or --topic.",
+    "A JSON file that lists the partitions, such as {\"partitions\": [{\"topic\": \"foo\", \"partition\": 1}]}. Cannot \
+     be used with --all-topic-partitions or --topic.",
 );
 const TOPIC: OptionSpec = OptionSpec::value(
     "topic",
     "topic name",
-    "The topic. Not with --all-topic-partitions or --path-to-json-file.",
+    "The topic of the partition that needs an election. Cannot be used with --all-topic-partitions or --path-to-json-file.",
 );
-const PARTITION: OptionSpec =
-    OptionSpec::value("partition", "partition id", "The partition; only and always with --topic.").integer();
+const PARTITION: OptionSpec = OptionSpec::value(
+    "partition",
+    "partition id",
+    "The partition that needs an election. Required with --topic, and not allowed without it.",
+)
+.integer();
 const ALL_TOPIC_PARTITIONS: OptionSpec = OptionSpec::flag(
     "all-topic-partitions",
-    "All partitions that need the election. Not with --topic or --path-to-json-file.",
+    "Run the election for all eligible partitions. Cannot be used with --topic or --path-to-json-file.",
 );
 const ELECTION_TYPE: OptionSpec = OptionSpec::value(
     "election-type",
     "election type",
-    "REQUIRED: preferred makes the first replica leader if it is in sync, unclean any replica if there is no leader.",
+    "REQUIRED: The election type. preferred elects the first replica if it is in sync. unclean elects any replica if the \
+     partition has no leader.",
 );
 
 /// Time limits that apply unless the properties file has others.

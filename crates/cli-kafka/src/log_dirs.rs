@@ -22,13 +22,14 @@ const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("The server(s)
 const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
     "command-config",
     "Admin client property file",
-    "A properties file with settings of the admin client.",
+    "A properties file with admin client settings.",
 );
 const DESCRIBE: OptionSpec = OptionSpec::flag("describe", "REQUIRED: Describe the log directories.");
 const TOPIC_LIST: OptionSpec =
-    OptionSpec::value("topic-list", "Topic list", "Only these topics, separated by commas.").with_default("");
+    OptionSpec::value("topic-list", "Topic list", "Show only these topics, separated by commas.")
+        .with_default("");
 const BROKER_LIST: OptionSpec =
-    OptionSpec::value("broker-list", "Broker list", "Only these brokers, separated by commas.")
+    OptionSpec::value("broker-list", "Broker list", "Query only these brokers, separated by commas.")
         .with_default("");
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {

@@ -18,8 +18,8 @@ use ottla_wire::{KafkaString, Uuid};
 pub static TOOL: Tool = Tool {
     name: "metadata-quorum",
     script: Some("kafka-metadata-quorum"),
-    summary: "Describe the quorum of controllers, or change its voters.",
-    description: "Describes the quorum of controllers, and changes its voters.",
+    summary: "Describe the controller quorum, or change its voters.",
+    description: "Describes the controller quorum, and adds or removes voters.",
     syntax: Syntax::Commands {
         program: "kafka-metadata-quorum",
         shows_usage: true,
@@ -37,7 +37,7 @@ pub static TOOL: Tool = Tool {
             },
             Command {
                 name: "add-controller",
-                summary: "Add a running controller to the voters. --command-config names its configuration file.",
+                summary: "Add a running controller as a voter. Pass the controller's configuration file as --command-config.",
                 options: &[DRY_RUN],
                 exclusive: &[],
             },
@@ -53,31 +53,36 @@ pub static TOOL: Tool = Tool {
 };
 
 const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("BOOTSTRAP_SERVER");
-const BOOTSTRAP_CONTROLLER: OptionSpec =
-    OptionSpec::value("bootstrap-controller", "BOOTSTRAP_CONTROLLER", "Controllers to connect to.");
+const BOOTSTRAP_CONTROLLER: OptionSpec = OptionSpec::value(
+    "bootstrap-controller",
+    "BOOTSTRAP_CONTROLLER",
+    "The controllers to connect to, instead of brokers.",
+);
 const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
     "command-config",
     "COMMAND_CONFIG",
-    "Properties file with settings of the admin client; for add-controller the file of the controller.",
+    "A properties file with admin client settings. For add-controller, use the controller's configuration file.",
 );
-const DRY_RUN: OptionSpec = OptionSpec::flag("dry-run", "Only show what would be done.");
+const DRY_RUN: OptionSpec = OptionSpec::flag("dry-run", "Show what would be done without changing anything.");
 const CONTROLLER_ID: OptionSpec =
-    OptionSpec::value("controller-id", "CONTROLLER_ID", "The id of the controller to remove.")
+    OptionSpec::value("controller-id", "CONTROLLER_ID", "The ID of the controller to remove.")
         .short('i')
         .integer()
         .required();
 const CONTROLLER_DIRECTORY_ID: OptionSpec = OptionSpec::value(
     "controller-directory-id",
     "CONTROLLER_DIRECTORY_ID",
-    "The directory id of the controller to remove.",
+    "The directory ID of the controller to remove.",
 )
 .short('d')
 .required();
-const UNREGISTER: OptionSpec = OptionSpec::flag("unregister", "Remove its registration, too.");
-const STATUS: OptionSpec = OptionSpec::flag("status", "A summary.");
-const REPLICATION: OptionSpec = OptionSpec::flag("replication", "The progress of each replica.");
+const UNREGISTER: OptionSpec =
+    OptionSpec::flag("unregister", "Also unregister the controller from the cluster.");
+const STATUS: OptionSpec = OptionSpec::flag("status", "Show a summary of the quorum status.");
+const REPLICATION: OptionSpec =
+    OptionSpec::flag("replication", "Show the replication progress of each replica.");
 const HUMAN_READABLE: OptionSpec =
-    OptionSpec::flag("human-readable", "With --replication: show times as ages.");
+    OptionSpec::flag("human-readable", "With --replication: show timestamps as the time elapsed since then.");
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let admin = admin_client_of_either(

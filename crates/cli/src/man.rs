@@ -69,12 +69,12 @@ impl Page {
 }
 
 fn overview() -> ManPage {
-    let mut page = Page::new("ottla", "Apache Kafka as one binary: a node, and the tools");
+    let mut page = Page::new("ottla", "Apache Kafka in one binary: the server and its command line tools");
     page.section("SYNOPSIS");
     page.command("ottla");
     page.command("ottla TOOL [OPTION]...");
     page.section("DESCRIPTION");
-    page.text("Without a tool it is a node on this machine, with nothing to configure.");
+    page.text("Without a tool, ottla starts a local node that needs no configuration.");
     page.section("TOOLS");
     all_tools().for_each(|tool| page.term(tool.name, tool.summary));
     let tools: Vec<String> =

@@ -11,10 +11,14 @@ use crate::tools::all_tools;
 /// The page that lists every tool with its options, in Markdown.
 pub fn reference_page() -> String {
     let mut page = format!(
-        "# Tools\n\nEvery tool of the `ottla` binary, derived from the code. Those of Apache Kafka {KAFKA_VERSION} take its options \
-         and print what it prints; they also run when the binary is called \
-         by the name of Kafka's script. `--help` comes with each, `--version` with those that have it in Kafka. What fails ends with a status other than 0; by the \
-         name of a script, with the status of Kafka's, which is 0 for some failures.\n"
+        "# Command line tools\
+         \n\nThis page lists every tool of the `ottla` binary with its options. It is generated from the source code.\
+         \n\nThe tools that come from Apache Kafka {KAFKA_VERSION} accept the same options and print the same output as \
+         Kafka's scripts. They also run when the binary is invoked under the name of the script, such as \
+         `kafka-topics.sh`. Every tool accepts `--help`, and Kafka's tools accept `--version` if the original does.\
+         \n\nA tool that fails exits with a nonzero status. When invoked under the name of a Kafka script, the tool \
+         exits with the same status as that script, which is 0 for some failures.\
+         \n"
     );
     for tool in all_tools() {
         write_tool(&mut page, tool);
@@ -48,7 +52,7 @@ fn write_options(page: &mut String, options: &[OptionSpec]) {
     if options.is_empty() {
         return;
     }
-    add(page, "\n| option | default | what it does |\n| --- | --- | --- |\n");
+    add(page, "\n| Option | Default | Description |\n| --- | --- | --- |\n");
     for option in options {
         let short = option.short.map(|letter| format!(", `-{letter}`")).unwrap_or_default();
         let default = option.argument.default().map(|default| format!("`{default}`")).unwrap_or_default();

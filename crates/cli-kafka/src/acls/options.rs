@@ -3,67 +3,92 @@
 use ottla_cli_frame::{Arguments, OptionSpec, Stop, TIMEOUT};
 
 pub(super) const ADD: OptionSpec = OptionSpec::flag("add", "Add ACLs.");
-pub(super) const ALLOW_HOST: OptionSpec =
-    OptionSpec::value("allow-host", "allow-host", "The address that the ACL allows; any by default.");
+pub(super) const ALLOW_HOST: OptionSpec = OptionSpec::value(
+    "allow-host",
+    "allow-host",
+    "The host address from which the ACL allows access. Defaults to any host.",
+);
 pub(super) const ALLOW_PRINCIPAL: OptionSpec = OptionSpec::value(
     "allow-principal",
     "allow-principal",
-    "The principal that the ACL allows, such as User:alice; User:* for all users.",
+    "The principal to allow, such as User:alice. User:* means all users.",
 );
-pub(super) const BOOTSTRAP_CONTROLLER: OptionSpec =
-    OptionSpec::value("bootstrap-controller", "controller to connect to", "The controllers to connect to.");
+pub(super) const BOOTSTRAP_CONTROLLER: OptionSpec = OptionSpec::value(
+    "bootstrap-controller",
+    "controller to connect to",
+    "The controllers to connect to, instead of brokers.",
+);
 pub(super) const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("server to connect to");
-pub(super) const CLUSTER: OptionSpec = OptionSpec::flag("cluster", "ACLs for the cluster.");
-pub(super) const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
-    "command-config",
-    "command-config",
-    "A properties file with settings of the admin client.",
-);
+pub(super) const CLUSTER: OptionSpec = OptionSpec::flag("cluster", "Select the cluster as the resource.");
+pub(super) const COMMAND_CONFIG: OptionSpec =
+    OptionSpec::value("command-config", "command-config", "A properties file with admin client settings.");
 pub(super) const CONSUMER: OptionSpec = OptionSpec::flag(
     "consumer",
-    "The operations of a consumer: READ and DESCRIBE on the topic, READ on the group.",
+    "Select the permissions that a consumer needs: READ and DESCRIBE on the topic, and READ on the group.",
 );
-pub(super) const DELEGATION_TOKEN: OptionSpec =
-    OptionSpec::value("delegation-token", "delegation-token", "The id of a delegation token; * for all.");
-pub(super) const DENY_HOST: OptionSpec =
-    OptionSpec::value("deny-host", "deny-host", "The address that the ACL denies; any by default.");
+pub(super) const DELEGATION_TOKEN: OptionSpec = OptionSpec::value(
+    "delegation-token",
+    "delegation-token",
+    "The ID of the delegation token that the ACL applies to. * means all tokens.",
+);
+pub(super) const DENY_HOST: OptionSpec = OptionSpec::value(
+    "deny-host",
+    "deny-host",
+    "The host address from which the ACL denies access. Defaults to any host.",
+);
 pub(super) const DENY_PRINCIPAL: OptionSpec = OptionSpec::value(
     "deny-principal",
     "deny-principal",
-    "The principal that the ACL denies, which overrides ACLs that allow. Needed only for exceptions, since access without an ACL is denied.",
+    "The principal to deny. A deny ACL overrides allow ACLs. It is needed only for exceptions, because access without an \
+     ACL is denied.",
 );
 pub(super) const FORCE: OptionSpec = OptionSpec::flag("force", "Do not ask for confirmation.");
-pub(super) const GROUP: OptionSpec = OptionSpec::value("group", "group", "The id of a group; * for all.");
+pub(super) const GROUP: OptionSpec =
+    OptionSpec::value("group", "group", "The ID of the group that the ACL applies to. * means all groups.");
 pub(super) const IDEMPOTENT: OptionSpec = OptionSpec::flag(
     "idempotent",
-    "With --producer: also IDEMPOTENT_WRITE on the cluster, which older clusters require.",
+    "With --producer: also include IDEMPOTENT_WRITE on the cluster, which older clusters require.",
 );
-pub(super) const LIST: OptionSpec = OptionSpec::flag("list", "List ACLs of these resources, or of all.");
+pub(super) const LIST: OptionSpec = OptionSpec::flag(
+    "list",
+    "List the ACLs of the selected resources, or of all resources if none is selected.",
+);
 pub(super) const OPERATION: OptionSpec = OptionSpec::value(
     "operation",
     "operation",
-    "The allowed or denied operations: Read, Write, Create, Delete, Alter, Describe, ClusterAction, DescribeConfigs, \
+    "The operation to allow or deny: Read, Write, Create, Delete, Alter, Describe, ClusterAction, DescribeConfigs, \
      AlterConfigs, IdempotentWrite, CreateTokens, DescribeTokens, TwoPhaseCommit or All.",
 )
 .with_default("All");
-pub(super) const PRINCIPAL: OptionSpec =
-    OptionSpec::optional_value("principal", "principal", "With --list: only ACLs of this principal.");
-pub(super) const PRODUCER: OptionSpec =
-    OptionSpec::flag("producer", "The operations of a producer: WRITE, DESCRIBE and CREATE on the topic.");
+pub(super) const PRINCIPAL: OptionSpec = OptionSpec::optional_value(
+    "principal",
+    "principal",
+    "With --list: show only the ACLs of this principal.",
+);
+pub(super) const PRODUCER: OptionSpec = OptionSpec::flag(
+    "producer",
+    "Select the permissions that a producer needs: WRITE, DESCRIBE and CREATE on the topic.",
+);
 pub(super) const REMOVE: OptionSpec = OptionSpec::flag("remove", "Remove ACLs.");
 pub(super) const RESOURCE_PATTERN_TYPE: OptionSpec = OptionSpec::value(
     "resource-pattern-type",
     "ANY|MATCH|LITERAL|PREFIXED",
-    "The type of the resource's name. With --list and --remove, any finds ACLs of both types with this name, and match all ACLs that apply to it.",
+    "How the resource name is matched. With --list and --remove, ANY selects literal and prefixed ACLs with exactly this \
+     name, and MATCH selects all ACLs that apply to the resource.",
 )
 .with_default("LITERAL");
-pub(super) const TOPIC: OptionSpec = OptionSpec::value("topic", "topic", "The name of a topic; * for all.");
-pub(super) const TRANSACTIONAL_ID: OptionSpec =
-    OptionSpec::value("transactional-id", "transactional-id", "A transactional id; * for all.");
+pub(super) const TOPIC: OptionSpec =
+    OptionSpec::value("topic", "topic", "The topic that the ACL applies to. * means all topics.");
+pub(super) const TRANSACTIONAL_ID: OptionSpec = OptionSpec::value(
+    "transactional-id",
+    "transactional-id",
+    "The transactional ID that the ACL applies to. * means all transactional IDs.",
+);
 pub(super) const USER_PRINCIPAL: OptionSpec = OptionSpec::value(
     "user-principal",
     "user-principal",
-    "A user, such as User:alice, whose delegation tokens others may manage.",
+    "The user that the ACL applies to, such as User:alice. Such ACLs let other principals manage this user's delegation \
+     tokens.",
 );
 
 pub(super) const ALL: &[OptionSpec] = &[

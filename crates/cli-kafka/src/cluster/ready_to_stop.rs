@@ -15,26 +15,30 @@ use ottla_wire::KafkaString;
 
 pub(super) const COMMAND: Command = Command {
     name: "ready-to-stop",
-    summary: "Tell whether clients continue if a node stops now; the status is 1 if not.",
+    summary: "Check whether a node can stop without interrupting clients. Exits with status 1 if it cannot.",
     options: &[NODE, WAIT, IGNORE_TOO_FEW, BOOTSTRAP_SERVER, COMMAND_CONFIG.short('c'), TIMEOUT],
     exclusive: &[],
 };
 
-const NODE: OptionSpec =
-    OptionSpec::value("id", "NODE", "The id of the node. It may also stand by itself: ready-to-stop 2.")
-        .short('i')
-        .integer()
-        .required()
-        .or_operand();
+const NODE: OptionSpec = OptionSpec::value(
+    "id",
+    "NODE",
+    "The node ID. It can also be given without the option name, as in ready-to-stop 2.",
+)
+.short('i')
+.integer()
+.required()
+.or_operand();
 const WAIT: OptionSpec = OptionSpec::value(
     "wait",
     "DURATION",
-    "How long to wait until the node is ready to stop, such as 30s or 10m.",
+    "How long to wait for the node to become safe to stop, such as 30s or 10m.",
 )
 .with_default("0s");
 const IGNORE_TOO_FEW: OptionSpec = OptionSpec::flag(
     "ignore-too-few-replicas",
-    "Accept the outage of partitions, and of a quorum, that have too few replicas to ever spare one.",
+    "Ignore partitions, and a controller quorum, that have too few replicas to ever tolerate a stopped node. They will \
+     be unavailable while the node is down.",
 );
 
 const MIN_IN_SYNC: &str = "min.insync.replicas";

@@ -9,45 +9,56 @@ use super::entity::{Entity, EntityType};
 pub(super) const ADD_CONFIG: OptionSpec = OptionSpec::value(
     "add-config",
     "k1=v1,k2=[v1,v2]",
-    "Configurations to set. Put values with commas into square brackets.",
+    "The settings to add or change. Enclose a value that contains commas in square brackets.",
 );
 pub(super) const ADD_CONFIG_FILE: OptionSpec =
-    OptionSpec::value("add-config-file", "file", "A properties file with configurations to set.");
+    OptionSpec::value("add-config-file", "file", "A properties file with the settings to add or change.");
 pub(super) const ALL_CONFIGS: OptionSpec =
-    OptionSpec::flag("all", "Describe all configurations, including defaults.");
+    OptionSpec::flag("all", "Describe all settings, including defaults.");
 pub(super) const ALTER: OptionSpec = OptionSpec::flag("alter", "Alter the configuration of the entity.");
-pub(super) const BOOTSTRAP_CONTROLLER: OptionSpec =
-    OptionSpec::value("bootstrap-controller", "controller to connect to", "The controllers to connect to.");
+pub(super) const BOOTSTRAP_CONTROLLER: OptionSpec = OptionSpec::value(
+    "bootstrap-controller",
+    "controller to connect to",
+    "The controllers to connect to, instead of brokers.",
+);
 pub(super) const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("server to connect to");
-const BROKER: OptionSpec = OptionSpec::value("broker", "id", "A broker.");
-const BROKER_DEFAULTS: OptionSpec = OptionSpec::flag("broker-defaults", "The default of all brokers.");
-const BROKER_LOGGER: OptionSpec = OptionSpec::value("broker-logger", "id", "The log levels of a broker.");
-const CLIENT: OptionSpec = OptionSpec::value("client", "client id", "A client.");
-const CLIENT_DEFAULTS: OptionSpec = OptionSpec::flag("client-defaults", "The default of all clients.");
+const BROKER: OptionSpec = OptionSpec::value("broker", "id", "Select the broker with this ID.");
+const BROKER_DEFAULTS: OptionSpec =
+    OptionSpec::flag("broker-defaults", "Select the default configuration for all brokers.");
+const BROKER_LOGGER: OptionSpec =
+    OptionSpec::value("broker-logger", "id", "Select the log levels of the broker with this ID.");
+const CLIENT: OptionSpec = OptionSpec::value("client", "client id", "Select the client with this client ID.");
+const CLIENT_DEFAULTS: OptionSpec =
+    OptionSpec::flag("client-defaults", "Select the default configuration for all clients.");
 const CLIENT_METRICS: OptionSpec =
-    OptionSpec::value("client-metrics", "name", "A client metrics subscription.");
+    OptionSpec::value("client-metrics", "name", "Select the client metrics subscription with this name.");
 pub(super) const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
     "command-config",
     "command config property file",
-    "A properties file with settings of the admin client.",
+    "A properties file with admin client settings.",
 );
 pub(super) const DELETE_CONFIG: OptionSpec =
-    OptionSpec::value("delete-config", "k1,k2", "Configurations to delete.").separated_by(',');
+    OptionSpec::value("delete-config", "k1,k2", "The settings to delete, separated by commas.")
+        .separated_by(',');
 const DESCRIBE: OptionSpec = OptionSpec::flag("describe", "Describe the configuration of the entity.");
-const ENTITY_DEFAULT: OptionSpec =
-    OptionSpec::flag("entity-default", "The default of all entities of this type, instead of --entity-name.");
-const ENTITY_NAME: OptionSpec = OptionSpec::value("entity-name", "name", "The entity's name or id.");
+const ENTITY_DEFAULT: OptionSpec = OptionSpec::flag(
+    "entity-default",
+    "Select the default configuration for all entities of the type, instead of --entity-name.",
+);
+const ENTITY_NAME: OptionSpec = OptionSpec::value("entity-name", "name", "The name or ID of the entity.");
 const ENTITY_TYPE: OptionSpec = OptionSpec::value(
     "entity-type",
     "type",
-    "The entity's type: topics, clients, users, brokers, broker-loggers, ips, client-metrics or groups.",
+    "The entity type: topics, clients, users, brokers, broker-loggers, ips, client-metrics or groups.",
 );
-const GROUP: OptionSpec = OptionSpec::value("group", "group id", "A group.");
-const IP: OptionSpec = OptionSpec::value("ip", "ip", "An IP address.");
-const IP_DEFAULTS: OptionSpec = OptionSpec::flag("ip-defaults", "The default of all IP addresses.");
-const TOPIC: OptionSpec = OptionSpec::value("topic", "topic", "A topic.");
-const USER: OptionSpec = OptionSpec::value("user", "user", "A user.");
-const USER_DEFAULTS: OptionSpec = OptionSpec::flag("user-defaults", "The default of all users.");
+const GROUP: OptionSpec = OptionSpec::value("group", "group id", "Select the group with this ID.");
+const IP: OptionSpec = OptionSpec::value("ip", "ip", "Select this IP address.");
+const IP_DEFAULTS: OptionSpec =
+    OptionSpec::flag("ip-defaults", "Select the default configuration for all IP addresses.");
+const TOPIC: OptionSpec = OptionSpec::value("topic", "topic", "Select this topic.");
+const USER: OptionSpec = OptionSpec::value("user", "user", "Select this user.");
+const USER_DEFAULTS: OptionSpec =
+    OptionSpec::flag("user-defaults", "Select the default configuration for all users.");
 
 pub(super) const ALL: &[OptionSpec] = &[
     ADD_CONFIG,

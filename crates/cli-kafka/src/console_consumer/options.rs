@@ -36,67 +36,70 @@ pub(super) const OPTIONS: &[OptionSpec] = &[
 ];
 
 const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("server to connect to");
-pub(super) const TOPIC: OptionSpec = OptionSpec::value("topic", "topic", "Topic to read.");
+pub(super) const TOPIC: OptionSpec = OptionSpec::value("topic", "topic", "The topic to consume.");
 pub(super) const INCLUDE: OptionSpec = OptionSpec::value(
     "include",
     "Java regex (String)",
-    "Read all topics whose names match this regular expression.",
+    "Consume all topics whose names match this regular expression.",
 );
 pub(super) const PARTITION: OptionSpec = OptionSpec::value(
     "partition",
     "partition",
-    "Only this partition, from its end unless --offset is given.",
+    "Consume only this partition. Starts at the end of the partition unless --offset is given.",
 )
 .integer();
-const OFFSET: OptionSpec =
-    OptionSpec::value("offset", "consume offset", "Where to start: a number, 'earliest' or 'latest'.")
-        .with_default("latest");
+const OFFSET: OptionSpec = OptionSpec::value(
+    "offset",
+    "consume offset",
+    "The offset to start at: a number, 'earliest' or 'latest'.",
+)
+.with_default("latest");
 const FROM_BEGINNING: OptionSpec =
     OptionSpec::flag("from-beginning", "Start with the first message if the group has no committed offset.");
-const GROUP: OptionSpec = OptionSpec::value("group", "consumer group id", "Consumer group of the consumer.");
+const GROUP: OptionSpec = OptionSpec::value("group", "consumer group id", "The consumer group ID.");
 pub(crate) const MAX_MESSAGES: OptionSpec =
-    OptionSpec::value("max-messages", "num_messages", "End after this many messages.").integer();
+    OptionSpec::value("max-messages", "num_messages", "Exit after this many messages.").integer();
 const TIMEOUT_MS: OptionSpec =
-    OptionSpec::value("timeout-ms", "timeout_ms", "End if no message arrives for this long.").long();
+    OptionSpec::value("timeout-ms", "timeout_ms", "Exit if no message arrives for this many milliseconds.")
+        .long();
 pub(super) const SKIP_MESSAGE_ON_ERROR: OptionSpec =
-    OptionSpec::flag("skip-message-on-error", "Skip a message that cannot be printed, instead of ending.");
+    OptionSpec::flag("skip-message-on-error", "Skip a message that cannot be printed, instead of exiting.");
 const ISOLATION_LEVEL: OptionSpec = OptionSpec::value(
     "isolation-level",
     "level",
-    "read_committed leaves out messages of open and aborted transactions, read_uncommitted does not.",
+    "read_committed hides the messages of open and aborted transactions; read_uncommitted prints them.",
 )
 .with_default("read_uncommitted");
 pub(crate) const FORMATTER: OptionSpec =
-    OptionSpec::value("formatter", "class", "The class that prints messages.")
+    OptionSpec::value("formatter", "class", "The class that formats messages for output.")
         .with_default("org.apache.kafka.tools.consumer.DefaultMessageFormatter");
 pub(crate) const FORMATTER_PROPERTY: OptionSpec = OptionSpec::value(
     "formatter-property",
     "prop",
-    "A setting key=value of the formatter. The default one knows print.timestamp, print.key, print.offset, print.epoch, \
-     print.partition, print.headers and print.value (true or false), key.separator, line.separator, headers.separator, \
-     null.literal, key.deserializer, value.deserializer and headers.deserializer.",
+    "A formatter setting, as key=value. The default formatter supports print.timestamp, print.key, print.offset, \
+     print.epoch, print.partition, print.headers and print.value (true or false), key.separator, line.separator, \
+     headers.separator, null.literal, key.deserializer, value.deserializer and headers.deserializer.",
 );
 pub(crate) const PROPERTY: OptionSpec =
-    OptionSpec::value("property", "prop", "(DEPRECATED) The former name of --formatter-property.");
+    OptionSpec::value("property", "prop", "(DEPRECATED) Use --formatter-property instead.");
 pub(crate) const FORMATTER_CONFIG: OptionSpec =
-    OptionSpec::value("formatter-config", "config file", "A properties file with settings of the formatter.");
+    OptionSpec::value("formatter-config", "config file", "A properties file with formatter settings.");
 pub(crate) const KEY_DESERIALIZER: OptionSpec =
-    OptionSpec::value("key-deserializer", "deserializer for keys", "The class that reads keys.");
+    OptionSpec::value("key-deserializer", "deserializer for keys", "The deserializer class for keys.");
 pub(crate) const VALUE_DESERIALIZER: OptionSpec =
-    OptionSpec::value("value-deserializer", "deserializer for values", "The class that reads values.");
+    OptionSpec::value("value-deserializer", "deserializer for values", "The deserializer class for values.");
 pub(crate) const COMMAND_PROPERTY: OptionSpec =
-    OptionSpec::value("command-property", "consumer_prop", "A setting key=value of the consumer.");
-const CONSUMER_PROPERTY: OptionSpec = OptionSpec::value(
-    "consumer-property",
-    "consumer_prop",
-    "(DEPRECATED) The former name of --command-property.",
-);
+    OptionSpec::value("command-property", "consumer_prop", "A consumer setting, as key=value.");
+const CONSUMER_PROPERTY: OptionSpec =
+    OptionSpec::value("consumer-property", "consumer_prop", "(DEPRECATED) Use --command-property instead.");
 pub(crate) const COMMAND_CONFIG: OptionSpec =
-    OptionSpec::value("command-config", "config file", "A properties file with settings of the consumer.");
+    OptionSpec::value("command-config", "config file", "A properties file with consumer settings.");
 const CONSUMER_CONFIG: OptionSpec =
-    OptionSpec::value("consumer.config", "config file", "(DEPRECATED) The former name of --command-config.");
-pub(crate) const ENABLE_SYSTEST_EVENTS: OptionSpec =
-    OptionSpec::flag("enable-systest-events", "Also print when the consumer has shut down.");
+    OptionSpec::value("consumer.config", "config file", "(DEPRECATED) Use --command-config instead.");
+pub(crate) const ENABLE_SYSTEST_EVENTS: OptionSpec = OptionSpec::flag(
+    "enable-systest-events",
+    "Print a line when the consumer has shut down, for use in system tests.",
+);
 
 /// Where to start in the partition of `--partition`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -16,7 +16,7 @@ pub use session::{LineHeader, LineRecord, RecordReader, Session, ToolStyle};
 pub static TOOL: Tool = Tool {
     name: "console-producer",
     script: Some("kafka-console-producer"),
-    summary: "Send each line of the input as a record.",
+    summary: "Produce each line of standard input as a record.",
     description: "This tool helps to read data from standard input and publish it to Kafka.",
     syntax: Syntax::Options(options::OPTIONS),
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),

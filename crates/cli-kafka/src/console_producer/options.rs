@@ -6,115 +6,119 @@ use ottla_cli_frame::{
 };
 use ottla_client::Address;
 
-const TOPIC: OptionSpec = OptionSpec::value("topic", "topic", "REQUIRED: The topic to send to.");
+const TOPIC: OptionSpec = OptionSpec::value("topic", "topic", "REQUIRED: The topic to produce to.");
 const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("server to connect to");
 pub(super) const SYNC: OptionSpec =
-    OptionSpec::flag("sync", "Wait for each record to be acknowledged before the next one is sent.");
+    OptionSpec::flag("sync", "Wait for each record to be acknowledged before sending the next.");
 const COMPRESSION_CODEC: OptionSpec = OptionSpec::optional_value(
     "compression-codec",
     "compression-codec",
-    "The compression: none, gzip, snappy, lz4 or zstd; gzip without a value.",
+    "The compression codec: none, gzip, snappy, lz4 or zstd. If the option is given without a value, gzip is used.",
 );
 const BATCH_SIZE: OptionSpec =
-    OptionSpec::value("batch-size", "size", "The size of a partition's batch in bytes: batch.size.")
+    OptionSpec::value("batch-size", "size", "The batch size per partition, in bytes. Sets batch.size.")
         .with_default("16384")
         .integer();
-const MESSAGE_SEND_MAX_RETRIES: OptionSpec =
-    OptionSpec::value("message-send-max-retries", "Integer", "How often a batch is retried: retries.")
-        .with_default("3")
-        .integer();
-const RETRY_BACKOFF_MS: OptionSpec =
-    OptionSpec::value("retry-backoff-ms", "Long", "Milliseconds to wait before a retry: retry.backoff.ms.")
-        .with_default("100")
-        .long();
+const MESSAGE_SEND_MAX_RETRIES: OptionSpec = OptionSpec::value(
+    "message-send-max-retries",
+    "Integer",
+    "The maximum number of retries for a batch. Sets retries.",
+)
+.with_default("3")
+.integer();
+const RETRY_BACKOFF_MS: OptionSpec = OptionSpec::value(
+    "retry-backoff-ms",
+    "Long",
+    "The time to wait before a retry, in milliseconds. Sets retry.backoff.ms.",
+)
+.with_default("100")
+.long();
 const TIMEOUT: OptionSpec = OptionSpec::value(
     "timeout",
     "timeout_ms",
-    "Milliseconds that a batch waits for more records: linger.ms.",
+    "How long a batch waits for more records, in milliseconds. Sets linger.ms.",
 )
 .with_default("1000")
 .long();
 const REQUEST_REQUIRED_ACKS: OptionSpec = OptionSpec::value(
     "request-required-acks",
     "request required acks",
-    "The required acknowledgements: acks.",
+    "The acknowledgements that the producer requires. Sets acks.",
 )
 .with_default("-1");
 const REQUEST_TIMEOUT_MS: OptionSpec = OptionSpec::value(
     "request-timeout-ms",
     "request timeout ms",
-    "Milliseconds to wait for a response: request.timeout.ms.",
+    "How long to wait for a response, in milliseconds. Sets request.timeout.ms.",
 )
 .with_default("1500")
 .integer();
 const METADATA_EXPIRY_MS: OptionSpec = OptionSpec::value(
     "metadata-expiry-ms",
     "metadata expiration interval",
-    "Milliseconds after which metadata is refreshed: metadata.max.age.ms.",
+    "The interval between metadata refreshes, in milliseconds. Sets metadata.max.age.ms.",
 )
 .with_default("300000")
 .long();
 const MAX_BLOCK_MS: OptionSpec = OptionSpec::value(
     "max-block-ms",
     "max block on send",
-    "Milliseconds that a send may wait: max.block.ms.",
+    "How long a send may block, in milliseconds. Sets max.block.ms.",
 )
 .with_default("60000")
 .long();
 const MAX_MEMORY_BYTES: OptionSpec = OptionSpec::value(
     "max-memory-bytes",
     "total memory in bytes",
-    "The size of the buffer for unacknowledged records in bytes: buffer.memory.",
+    "The size of the buffer for unacknowledged records, in bytes. Sets buffer.memory.",
 )
 .with_default("33554432")
 .long();
 const MAX_PARTITION_MEMORY_BYTES: OptionSpec = OptionSpec::value(
     "max-partition-memory-bytes",
     "memory in bytes per partition",
-    "(Deprecated) The former name of --batch-size.",
+    "(DEPRECATED) Use --batch-size instead.",
 )
 .with_default("16384")
 .integer();
 const LINE_READER: OptionSpec = OptionSpec::value(
     "line-reader",
     "reader_class",
-    "The class that reads records; only the default is supported.",
+    "The class that reads records from standard input. Only the default class is supported.",
 )
 .with_default(LINE_MESSAGE_READER);
 const SOCKET_BUFFER_SIZE: OptionSpec = OptionSpec::value(
     "socket-buffer-size",
     "size",
-    "The size of the socket's send buffer in bytes: send.buffer.bytes.",
+    "The size of the socket send buffer, in bytes. Sets send.buffer.bytes.",
 )
 .with_default("102400")
 .integer();
 const PROPERTY: OptionSpec =
-    OptionSpec::value("property", "prop", "(DEPRECATED) The former name of --reader-property.");
+    OptionSpec::value("property", "prop", "(DEPRECATED) Use --reader-property instead.");
 const READER_PROPERTY: OptionSpec = OptionSpec::value(
     "reader-property",
     "prop",
-    "A setting of the line reader as key=value: parse.key=false, parse.headers=false, ignore.error=false, \
-     key.separator=\\t, headers.delimiter=\\t, headers.separator=,, headers.key.separator=:, null.marker= (the text that stands for null; none by default). With both headers and key a line is \
-     \"h1:v1,h2:v2...\\tkey\\tvalue\".",
+    "A line reader setting, as key=value. The settings and their defaults are parse.key=false, parse.headers=false, \
+     ignore.error=false, key.separator=\\t, headers.delimiter=\\t, headers.separator=, (a comma), \
+     headers.key.separator=: and null.marker (the text that represents null; unset by default). A line with headers and \
+     a key looks like \"h1:v1,h2:v2...\\tkey\\tvalue\".",
 );
 const READER_CONFIG: OptionSpec = OptionSpec::value(
     "reader-config",
     "config file",
-    "A properties file with settings of the line reader; --reader-property overrides it.",
+    "A properties file with line reader settings. --reader-property takes precedence.",
 );
-const PRODUCER_PROPERTY: OptionSpec = OptionSpec::value(
-    "producer-property",
-    "producer_prop",
-    "(DEPRECATED) The former name of --command-property.",
-);
+const PRODUCER_PROPERTY: OptionSpec =
+    OptionSpec::value("producer-property", "producer_prop", "(DEPRECATED) Use --command-property instead.");
 const COMMAND_PROPERTY: OptionSpec =
-    OptionSpec::value("command-property", "producer_prop", "A setting of the producer as key=value.");
+    OptionSpec::value("command-property", "producer_prop", "A producer setting, as key=value.");
 const PRODUCER_CONFIG: OptionSpec =
-    OptionSpec::value("producer.config", "config file", "(DEPRECATED) The former name of --command-config.");
+    OptionSpec::value("producer.config", "config file", "(DEPRECATED) Use --command-config instead.");
 const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
     "command-config",
     "config file",
-    "A properties file with settings of the producer; --command-property overrides it.",
+    "A properties file with producer settings. --command-property takes precedence.",
 );
 
 pub(super) const OPTIONS: &[OptionSpec] = &[

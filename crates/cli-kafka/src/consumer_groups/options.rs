@@ -35,44 +35,52 @@ pub(super) const OPTIONS: &[OptionSpec] = &[
 ];
 
 pub(crate) const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("server to connect to");
-pub(crate) const GROUP: OptionSpec = OptionSpec::value("group", "consumer group", "The group to act on.");
+pub(crate) const GROUP: OptionSpec =
+    OptionSpec::value("group", "consumer group", "The consumer group to act on.");
 pub(crate) const TOPIC: OptionSpec = OptionSpec::value(
     "topic",
     "topic",
-    "The topic whose offsets to delete or reset; topic1:0,1,2 for some partitions only. Can be repeated.",
+    "The topic whose offsets are deleted or reset. Use topic1:0,1,2 to select partitions. Can be repeated.",
 );
-pub(crate) const ALL_TOPICS: OptionSpec =
-    OptionSpec::flag("all-topics", "Reset the offsets of all topics for which the group has committed some.");
+pub(crate) const ALL_TOPICS: OptionSpec = OptionSpec::flag(
+    "all-topics",
+    "Reset the offsets of all topics for which the group has committed offsets.",
+);
 pub(crate) const LIST: OptionSpec = OptionSpec::flag("list", "List all consumer groups.");
 pub(crate) const DESCRIBE: OptionSpec = OptionSpec::flag(
     "describe",
-    "Describe a group: its offsets with their lag, unless --members or --state is given.",
+    "Describe a group. Shows its offsets and lag, unless --members or --state is given.",
 );
 pub(crate) const ALL_GROUPS: OptionSpec = OptionSpec::flag("all-groups", "Act on all groups.");
 pub(crate) const DELETE: OptionSpec =
-    OptionSpec::flag("delete", "Delete groups with their offsets: --group g1 --group g2.");
+    OptionSpec::flag("delete", "Delete groups and their offsets. Repeat --group to delete several groups.");
 pub(crate) const TIMEOUT: OptionSpec = OptionSpec::value(
     "timeout",
     "timeout (ms)",
-    "How long to wait for the cluster, in milliseconds or such as 30s.",
+    "How long to wait for the cluster, in milliseconds or as a duration such as 30s.",
 )
 .with_default("30000")
 .long();
 pub(crate) const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
     "command-config",
     "command config property file",
-    "A properties file with settings of the admin client.",
+    "A properties file with admin client settings.",
 );
 pub(crate) const RESET_OFFSETS: OptionSpec = OptionSpec::flag(
     "reset-offsets",
-    "Reset the offsets of a group without active members. --dry-run (the default) only shows the new offsets, --execute commits them, --export prints them as CSV. One of --to-datetime, --by-duration, --to-earliest, --to-latest, --shift-by, --from-file, \
-     --to-current and --to-offset selects the new offsets, and --all-topics or --topic the topics, except with --from-file.",
+    "Reset the offsets of a group that has no active members. Choose the new offsets with one of --to-datetime, \
+     --by-duration, --to-earliest, --to-latest, --shift-by, --from-file, --to-current and --to-offset. Unless you use \
+     --from-file, choose the topics with --topic or --all-topics. --dry-run (the default) shows the new offsets, \
+     --execute commits them, and --export prints them as CSV.",
 );
 pub(crate) const DELETE_OFFSETS: OptionSpec =
-    OptionSpec::flag("delete-offsets", "Delete the committed offsets of some topics.");
-pub(crate) const DRY_RUN: OptionSpec = OptionSpec::flag("dry-run", "Only show the new offsets.");
-pub(crate) const EXECUTE: OptionSpec = OptionSpec::flag("execute", "Commit the new offsets.");
-pub(crate) const EXPORT: OptionSpec = OptionSpec::flag("export", "Print the new offsets as CSV.");
+    OptionSpec::flag("delete-offsets", "Delete a group's committed offsets for the topics given by --topic.");
+pub(crate) const DRY_RUN: OptionSpec =
+    OptionSpec::flag("dry-run", "With --reset-offsets: show the new offsets without committing them.");
+pub(crate) const EXECUTE: OptionSpec =
+    OptionSpec::flag("execute", "With --reset-offsets: commit the new offsets.");
+pub(crate) const EXPORT: OptionSpec =
+    OptionSpec::flag("export", "With --reset-offsets: print the new offsets as CSV.");
 pub(crate) const TO_OFFSET: OptionSpec =
     OptionSpec::value("to-offset", "offset", "Reset to this offset.").long();
 pub(crate) const FROM_FILE: OptionSpec =
@@ -80,15 +88,17 @@ pub(crate) const FROM_FILE: OptionSpec =
 pub(crate) const TO_DATETIME: OptionSpec = OptionSpec::value(
     "to-datetime",
     "datetime",
-    "Reset to the first record at or after YYYY-MM-DDThh:mm:ss.sss, 2026-11-21 or \"2026-11-21 10:00\", in UTC unless an offset such as +02:00 follows.",
+    "Reset to the first record at or after this time, given as YYYY-MM-DDThh:mm:ss.sss, 2026-11-21 or \"2026-11-21 \
+     10:00\". The time is in UTC unless it ends in an offset such as +02:00.",
 );
 pub(crate) const BY_DURATION: OptionSpec = OptionSpec::value(
     "by-duration",
     "duration",
-    "Reset to the first record that is at most this old: PnDTnHnMnS, or such as 2h or 7d.",
+    "Reset to the first record at or after this long ago, given as PnDTnHnMnS or as a duration such as 2h or 7d.",
 );
-pub(crate) const TO_EARLIEST: OptionSpec = OptionSpec::flag("to-earliest", "Reset to the first record.");
-pub(crate) const TO_LATEST: OptionSpec = OptionSpec::flag("to-latest", "Reset to after the last record.");
+pub(crate) const TO_EARLIEST: OptionSpec = OptionSpec::flag("to-earliest", "Reset to the earliest offset.");
+pub(crate) const TO_LATEST: OptionSpec =
+    OptionSpec::flag("to-latest", "Reset to the latest offset, which is the end of the partition.");
 pub(crate) const TO_CURRENT: OptionSpec = OptionSpec::flag("to-current", "Reset to the current offsets.");
 pub(crate) const SHIFT_BY: OptionSpec = OptionSpec::value(
     "shift-by",
@@ -97,22 +107,28 @@ pub(crate) const SHIFT_BY: OptionSpec = OptionSpec::value(
 )
 .long();
 pub(crate) const MEMBERS: OptionSpec =
-    OptionSpec::flag("members", "Describe the members of a group.").available_if(&["describe"]);
+    OptionSpec::flag("members", "With --describe: show the members of the group.")
+        .available_if(&["describe"]);
 pub(crate) const VERBOSE: OptionSpec =
-    OptionSpec::flag("verbose", "Describe it in more detail.").available_if(&["describe"]);
+    OptionSpec::flag("verbose", "With --describe: show more detail.").available_if(&["describe"]);
 pub(crate) const OFFSETS: OptionSpec =
-    OptionSpec::flag("offsets", "Describe the offsets of a group, the default.").available_if(&["describe"]);
+    OptionSpec::flag("offsets", "With --describe: show the offsets of the group. This is the default.")
+        .available_if(&["describe"]);
 pub(crate) const STATE: OptionSpec = OptionSpec::optional_value(
     "state",
     "states",
-    "Describe the state of a group. With --list, show states, or only groups in one of these.",
+    "With --describe: show the state of the group. With --list: show each group's state, or list only groups in the \
+     given states.",
 )
 .available_if(&["describe", "list"]);
-pub(crate) const TYPE: OptionSpec =
-    OptionSpec::optional_value("type", "types", "With --list, show types, or only groups of these types.")
-        .available_if(&["list"]);
+pub(crate) const TYPE: OptionSpec = OptionSpec::optional_value(
+    "type",
+    "types",
+    "With --list: show each group's type, or list only groups of the given types.",
+)
+.available_if(&["list"]);
 pub(crate) const VALIDATE_REGEX: OptionSpec =
-    OptionSpec::value("validate-regex", "regex", "Check a regular expression of the RE2 kind.");
+    OptionSpec::value("validate-regex", "regex", "Check that a regular expression is valid RE2 syntax.");
 
 /// The ways to reset offsets.
 pub(crate) const SCENARIOS: [&OptionSpec; 8] =

@@ -30,7 +30,7 @@ use self::options::Options;
 pub static TOOL: Tool = Tool {
     name: "dump-log",
     script: Some("kafka-dump-log"),
-    summary: "Print the files of a partition: logs, indexes, snapshots.",
+    summary: "Print the contents of log, index and snapshot files.",
     description: "This tool prints the content of log, index and snapshot files, to examine a segment that seems corrupt.",
     syntax: Syntax::Options(options::ALL),
     run: Run::Plain(run),

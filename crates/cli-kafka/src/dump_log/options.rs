@@ -14,25 +14,26 @@ const fn flag(name: &'static str, description: &'static str) -> OptionSpec {
 }
 
 const CLUSTER_METADATA: OptionSpec =
-    flag("cluster-metadata-decoder", "Print the records as those of the cluster's metadata.");
+    flag("cluster-metadata-decoder", "Decode the records as cluster metadata.");
 const DEEP_ITERATION: OptionSpec = flag(
     "deep-iteration",
-    "Print a line for each record, not only for each batch. Implied by --print-data-log.",
+    "Print a line for each record as well as for each batch. Implied by --print-data-log.",
 );
 const FILES: OptionSpec = OptionSpec::value(
     "files",
     "file1,file2,...",
-    "REQUIRED: The files to print, separated by commas: .log, .checkpoint, .index, .timeindex, .txnindex, .snapshot.",
+    "REQUIRED: The files to print, separated by commas. Supports .log, .checkpoint, .index, .timeindex, .txnindex and \
+     .snapshot files.",
 )
 .separated_by(',');
 const INDEX_SANITY_CHECK: OptionSpec = flag(
     "index-sanity-check",
-    "Only check an index as a broker does at its start, to decide whether to rebuild it.",
+    "Run only the index check that a broker runs at startup to decide whether to rebuild the index.",
 );
 const KEY_DECODER: OptionSpec = OptionSpec::optional_value(
     "key-decoder-class",
     "class",
-    "Print keys as a decoder class of Kafka's would: StringDecoder, IntegerDecoder, LongDecoder or DefaultDecoder of \
+    "The decoder class for keys: StringDecoder, IntegerDecoder, LongDecoder or DefaultDecoder in the package \
      org.apache.kafka.tools.api.",
 )
 .with_default(STRING_DECODER);
@@ -46,30 +47,29 @@ const MAX_BYTES: OptionSpec = OptionSpec::value(
 const MAX_MESSAGE_SIZE: OptionSpec = OptionSpec::value(
     "max-message-size",
     "size",
-    "The size of the largest batch, for comparing an index with its log.",
+    "The maximum batch size in bytes, used when verifying an index against its log.",
 )
 .with_default(MESSAGE_SIZE_MAX)
 .integer();
-const OFFSETS: OptionSpec =
-    flag("offsets-decoder", "Print the records as those of the topic __consumer_offsets.");
+const OFFSETS: OptionSpec = flag("offsets-decoder", "Decode the records as __consumer_offsets data.");
 const PRINT_DATA_LOG: OptionSpec =
-    flag("print-data-log", "Print keys and values of the records. Implied by any decoder.");
+    flag("print-data-log", "Print the keys and values of the records. Implied by any decoder option.");
 const REMOTE_LOG_METADATA: OptionSpec =
-    flag("remote-log-metadata-decoder", "Print the records as those of the topic __remote_log_metadata.");
+    flag("remote-log-metadata-decoder", "Decode the records as __remote_log_metadata data.");
 const SHARE_GROUP_STATE: OptionSpec =
-    flag("share-group-state-decoder", "Print the records as those of the topic __share_group_state.");
+    flag("share-group-state-decoder", "Decode the records as __share_group_state data.");
 const SKIP_RECORD_METADATA: OptionSpec =
-    flag("skip-record-metadata", "Print only keys and values of records, and no control records.");
+    flag("skip-record-metadata", "Print only the keys and values of the records, and omit control records.");
 const TRANSACTION_LOG: OptionSpec =
-    flag("transaction-log-decoder", "Print the records as those of the topic __transaction_state.");
+    flag("transaction-log-decoder", "Decode the records as __transaction_state data.");
 const VALUE_DECODER: OptionSpec = OptionSpec::optional_value(
     "value-decoder-class",
     "class",
-    "Print values as a decoder class of Kafka's would, like --key-decoder-class.",
+    "The decoder class for values. Accepts the same classes as --key-decoder-class.",
 )
 .with_default(STRING_DECODER);
 const VERIFY_INDEX_ONLY: OptionSpec =
-    flag("verify-index-only", "Compare an index with its log, without printing its entries.");
+    flag("verify-index-only", "Verify an index against its log without printing the index entries.");
 
 pub(super) const ALL: &[OptionSpec] = &[
     CLUSTER_METADATA,

@@ -22,7 +22,7 @@ use throttle::Throttle;
 pub static TOOL: Tool = Tool {
     name: "producer-perf-test",
     script: Some("kafka-producer-perf-test"),
-    summary: "Measure how fast a producer sends.",
+    summary: "Measure producer throughput and latency.",
     description: "This tool is used to verify the producer performance. With a transactional id, or with \
                   --transaction-duration-ms, it sends transactions.",
     syntax: Syntax::Commands {

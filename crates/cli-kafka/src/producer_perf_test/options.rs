@@ -12,87 +12,93 @@ use ottla_client::producer::ProducerConfig;
 use ottla_java::text::{StreamDecoder, decode_lossy};
 
 const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("BOOTSTRAP-SERVER");
-const TOPIC: OptionSpec = OptionSpec::value("topic", "TOPIC", "Send records to this topic.").required();
+const TOPIC: OptionSpec = OptionSpec::value("topic", "TOPIC", "The topic to produce to.").required();
 const NUM_RECORDS: OptionSpec =
-    OptionSpec::value("num-records", "NUM-RECORDS", "Number of records to send.").long().required();
+    OptionSpec::value("num-records", "NUM-RECORDS", "The number of records to produce.").long().required();
 const RECORD_SIZE: OptionSpec = OptionSpec::value(
     "record-size",
     "RECORD-SIZE",
-    "The size of a record's value in bytes. It consists of random capital letters.",
+    "The size of each record value in bytes. Values consist of random uppercase letters.",
 )
 .integer();
 const PAYLOAD_FILE: OptionSpec = OptionSpec::value(
     "payload-file",
     "PAYLOAD-FILE",
-    "A UTF-8 text file with values; each record gets a random one.",
+    "A UTF-8 text file of record values. Each record gets a value chosen at random from the file.",
 );
 const PAYLOAD_MONOTONIC: OptionSpec =
-    OptionSpec::flag("payload-monotonic", "Use the numbers from 0 on as values.");
+    OptionSpec::flag("payload-monotonic", "Use increasing integers, starting at 0, as record values.");
 const PAYLOAD_DELIMITER: OptionSpec = OptionSpec::value(
     "payload-delimiter",
     "PAYLOAD-DELIMITER",
-    "The separator of the values in --payload-file.",
+    "The delimiter between the values in --payload-file.",
 )
 .with_default("\\n");
 const THROUGHPUT: OptionSpec = OptionSpec::value(
     "throughput",
     "THROUGHPUT",
-    "The largest number of records per second, approximately; -1 for no limit.",
+    "The approximate maximum number of records per second. -1 means no limit.",
 )
 .double()
 .required();
 const PRODUCER_PROPS: OptionSpec = OptionSpec::several(
     "producer-props",
     "PROP-NAME=PROP-VALUE",
-    "(DEPRECATED) The former name of --command-property.",
+    "(DEPRECATED) Use --command-property instead.",
 );
 const COMMAND_PROPERTY: OptionSpec = OptionSpec::several(
     "command-property",
     "PROP-NAME=PROP-VALUE",
-    "Settings of the producer, such as linger.ms=10 batch.size=32768. They override --command-config.",
+    "Producer settings, such as linger.ms=10 batch.size=32768. They take precedence over --command-config.",
 );
 const PRODUCER_CONFIG: OptionSpec =
-    OptionSpec::value("producer.config", "CONFIG-FILE", "(DEPRECATED) The former name of --command-config.");
+    OptionSpec::value("producer.config", "CONFIG-FILE", "(DEPRECATED) Use --command-config instead.");
 const COMMAND_CONFIG: OptionSpec =
-    OptionSpec::value("command-config", "CONFIG-FILE", "A properties file with settings of the producer.");
+    OptionSpec::value("command-config", "CONFIG-FILE", "A properties file with producer settings.");
 const PRINT_METRICS: OptionSpec =
     OptionSpec::flag("print-metrics", "Print the producer's metrics at the end.");
 const TRANSACTIONAL_ID: OptionSpec = OptionSpec::value(
     "transactional-id",
     "TRANSACTIONAL-ID",
-    "The transactional id; overrides transactional.id of the producer's settings. By default, with --transaction-duration-ms, performance-producer- and a random UUID.",
+    "The transactional ID, which overrides the transactional.id setting. With --transaction-duration-ms, it defaults to \
+     performance-producer- followed by a random UUID.",
 );
 const TRANSACTION_DURATION_MS: OptionSpec = OptionSpec::value(
     "transaction-duration-ms",
     "TRANSACTION-DURATION",
-    "Milliseconds after which each transaction is committed; 3000 if only a transactional id is given.",
+    "The time after which each transaction is committed, in milliseconds. Defaults to 3000 if only a transactional ID is \
+     given.",
 )
 .long();
 const WARMUP_RECORDS: OptionSpec = OptionSpec::value(
     "warmup-records",
     "WARMUP-RECORDS",
-    "How many records to send before the steady state, which gets a summary of its own.",
+    "The number of warmup records. The records after the warmup get a separate steady-state summary.",
 )
 .with_default("0")
 .long();
-const REPORTING_INTERVAL: OptionSpec =
-    OptionSpec::value("reporting-interval", "INTERVAL-MS", "Milliseconds between two reports.")
-        .with_default("5000")
-        .long();
+const REPORTING_INTERVAL: OptionSpec = OptionSpec::value(
+    "reporting-interval",
+    "INTERVAL-MS",
+    "The interval between progress reports, in milliseconds.",
+)
+.with_default("5000")
+.long();
 const RECORD_KEY_RANGE: OptionSpec = OptionSpec::value(
     "record-key-range",
     "KEY-RANGE",
-    "The number of keys, which are the numbers from 0 on.",
+    "The number of distinct keys. Keys are integers starting at 0.",
 )
 .integer();
 const KEY_DISTRIBUTION: OptionSpec = OptionSpec::value(
     "key-distribution",
     "KEY-DISTRIBUTION",
-    "none for records without keys, range for the keys of --record-key-range in turn, random for random ones of them.",
+    "How keys are assigned: none (no keys), range (cycle through --record-key-range) or random (random keys from that \
+     range).",
 )
 .with_default("none");
 const RANDOM_SEED: OptionSpec =
-    OptionSpec::value("random-seed", "RANDOM-SEED", "The seed of random keys and values.")
+    OptionSpec::value("random-seed", "RANDOM-SEED", "The seed for random keys and values.")
         .with_default("0")
         .long();
 

@@ -4,73 +4,79 @@ use ottla_cli_frame::{Arguments, OptionSpec, Stop};
 
 const VERIFY: OptionSpec = OptionSpec::flag(
     "verify",
-    "Show whether the moves of --reassignment-json-file are complete, and remove the throttles if they are.",
+    "Check whether the reassignments in --reassignment-json-file are complete, and remove the throttles if they are.",
 );
-const GENERATE: OptionSpec = OptionSpec::flag("generate", "Propose moves without starting them.");
-const EXECUTE: OptionSpec = OptionSpec::flag("execute", "Start the moves of --reassignment-json-file.");
-const CANCEL: OptionSpec = OptionSpec::flag("cancel", "Cancel the moves of --reassignment-json-file.");
-const LIST: OptionSpec = OptionSpec::flag("list", "List the moves in progress.");
+const GENERATE: OptionSpec =
+    OptionSpec::flag("generate", "Generate a reassignment plan without executing it.");
+const EXECUTE: OptionSpec =
+    OptionSpec::flag("execute", "Start the reassignments in --reassignment-json-file.");
+const CANCEL: OptionSpec =
+    OptionSpec::flag("cancel", "Cancel the reassignments in --reassignment-json-file.");
+const LIST: OptionSpec = OptionSpec::flag("list", "List the reassignments in progress.");
 pub(super) const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::optional_value(
     "bootstrap-server",
     "Server(s) to use for bootstrapping",
-    "The servers to connect to; localhost:9092 by default.",
+    "The brokers to connect to. Defaults to localhost:9092.",
 )
 .own_short('b');
 pub(super) const BOOTSTRAP_CONTROLLER: OptionSpec = OptionSpec::optional_value(
     "bootstrap-controller",
     "bootstrap controller to connect to",
-    "The controllers to connect to, with --cancel and --list.",
+    "With --cancel and --list: the controllers to connect to, instead of brokers.",
 );
 pub(super) const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
     "command-config",
     "Admin client property file",
-    "A properties file with settings of the admin client.",
+    "A properties file with admin client settings.",
 );
 pub(super) const REASSIGNMENT_JSON_FILE: OptionSpec = OptionSpec::value(
     "reassignment-json-file",
     "manual assignment json file path",
-    "A JSON file with the moves: {\"version\": 1, \"partitions\": [{\"topic\": \"foo\", \"partition\": 1, \
-     \"replicas\": [1, 2], \"log_dirs\": [\"any\", \"/data/2\"]}]}. log_dirs can be left out.",
+    "A JSON file with the reassignments: {\"version\": 1, \"partitions\": [{\"topic\": \"foo\", \"partition\": 1, \
+     \"replicas\": [1, 2], \"log_dirs\": [\"any\", \"/data/2\"]}]}. log_dirs is optional.",
 );
 pub(super) const TOPICS_TO_MOVE_JSON_FILE: OptionSpec = OptionSpec::value(
     "topics-to-move-json-file",
     "topics to reassign json file path",
-    "A JSON file with the topics to propose moves for: {\"version\": 1, \"topics\": [{\"topic\": \"foo\"}]}.",
+    "With --generate: a JSON file with the topics to reassign: {\"version\": 1, \"topics\": [{\"topic\": \"foo\"}]}.",
 );
-pub(super) const BROKER_LIST: OptionSpec =
-    OptionSpec::value("broker-list", "brokerlist", "The brokers to spread topics over, such as 0,1,2.");
+pub(super) const BROKER_LIST: OptionSpec = OptionSpec::value(
+    "broker-list",
+    "brokerlist",
+    "With --generate: the brokers to assign the partitions to, such as 0,1,2.",
+);
 pub(super) const DISABLE_RACK_AWARE: OptionSpec =
-    OptionSpec::flag("disable-rack-aware", "Ignore racks when spreading topics.");
+    OptionSpec::flag("disable-rack-aware", "Ignore racks when assigning replicas.");
 pub(super) const THROTTLE: OptionSpec = OptionSpec::value(
     "throttle",
     "throttle",
-    "The limit of moves between brokers in bytes per second; use at least 1024.",
+    "The throttle for replica moves between brokers, in bytes per second. Use at least 1024.",
 )
 .long()
 .with_default("-1");
 pub(super) const LOG_DIRS_THROTTLE: OptionSpec = OptionSpec::value(
     "replica-alter-log-dirs-throttle",
     "replicaAlterLogDirsThrottle",
-    "The limit of moves between a broker's log directories in bytes per second; use at least 1024.",
+    "The throttle for replica moves between a broker's log directories, in bytes per second. Use at least 1024.",
 )
 .long()
 .with_default("-1");
 pub(super) const TIMEOUT: OptionSpec = OptionSpec::value(
     "timeout",
     "timeout",
-    "Milliseconds to wait until moves between log directories have started.",
+    "How long to wait for moves between log directories to start, in milliseconds.",
 )
 .long()
 .with_default("10000");
 pub(super) const ADDITIONAL: OptionSpec = OptionSpec::flag(
     "additional",
-    "Start the moves although others are in progress, or change the throttle.",
+    "Start the reassignments even if others are in progress. Also use this option to change the throttle.",
 );
 pub(super) const PRESERVE_THROTTLES: OptionSpec =
     OptionSpec::flag("preserve-throttles", "Do not change throttles.");
 pub(super) const DISALLOW_FACTOR_CHANGE: OptionSpec = OptionSpec::flag(
     "disallow-replication-factor-change",
-    "Refuse moves that would change a replication factor.",
+    "Reject reassignments that would change a replication factor.",
 );
 
 pub(super) const ALL: &[OptionSpec] = &[

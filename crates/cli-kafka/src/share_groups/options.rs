@@ -41,18 +41,22 @@ pub(super) const GROUP: OptionSpec = OptionSpec::value("group", "share group", "
 pub(super) const TOPIC: OptionSpec = OptionSpec::value(
     "topic",
     "topic",
-    "The topic whose offsets to delete or reset; topic1:0,1,2 to reset some partitions only. Can be repeated.",
+    "The topic whose offsets are deleted or reset. When resetting, use topic1:0,1,2 to select partitions. Can be repeated.",
 );
 pub(super) const ALL_TOPICS: OptionSpec =
     OptionSpec::flag("all-topics", "Reset the offsets of all topics that the group reads or has read.");
 pub(super) const LIST: OptionSpec = OptionSpec::flag("list", "List all share groups.");
-pub(super) const DELETE: OptionSpec = OptionSpec::flag("delete", "Delete share groups without members.");
+pub(super) const DELETE: OptionSpec = OptionSpec::flag("delete", "Delete share groups that have no members.");
 pub(super) const RESET_OFFSETS: OptionSpec = OptionSpec::flag(
     "reset-offsets",
-    "Reset the offsets of a group without members: --to-datetime, --to-earliest, --to-latest, --to-current or --to-offset selects the new offsets and --topic or --all-topics the topics, or --from-file both. --dry-run only shows them, --execute commits them.",
+    "Reset the offsets of a group that has no members. Choose the new offsets with --to-datetime, --to-earliest, \
+     --to-latest, --to-current or --to-offset, and the topics with --topic or --all-topics. Alternatively, --from-file \
+     supplies both. --dry-run shows the new offsets, and --execute commits them.",
 );
-pub(super) const DELETE_OFFSETS: OptionSpec =
-    OptionSpec::flag("delete-offsets", "Delete the offsets of topics of a group without members.");
+pub(super) const DELETE_OFFSETS: OptionSpec = OptionSpec::flag(
+    "delete-offsets",
+    "Delete a group's offsets for the topics given by --topic. The group must have no members.",
+);
 
 /// The ways to reset offsets.
 const SCENARIOS: [&OptionSpec; 6] =

@@ -16,7 +16,7 @@ use options::{DELETE, DELETE_OFFSETS, LIST, OPTIONS, RESET_OFFSETS, check};
 pub static TOOL: Tool = Tool {
     name: "streams-groups",
     script: Some("kafka-streams-groups"),
-    summary: "List, describe and delete groups of Kafka Streams, and reset their offsets.",
+    summary: "List, describe and delete Kafka Streams groups, and reset their offsets.",
     description: "This tool helps to list, describe, delete or reset streams groups.",
     syntax: Syntax::Options(OPTIONS),
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),

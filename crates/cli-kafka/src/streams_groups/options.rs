@@ -41,33 +41,42 @@ pub(super) const OPTIONS: &[OptionSpec] = &[
     EXPORT,
 ];
 
-pub(super) const GROUP: OptionSpec =
-    OptionSpec::value("group", "streams group", "The streams group to act on: the id of its application.");
+pub(super) const GROUP: OptionSpec = OptionSpec::value(
+    "group",
+    "streams group",
+    "The streams group to act on. Its name is the application ID.",
+);
 pub(super) const INPUT_TOPIC: OptionSpec = OptionSpec::value(
     "input-topic",
     "topic",
-    "The input topic whose offsets to delete or reset; topic1:0,1,2 for some partitions only. Can be repeated.",
+    "The input topic whose offsets are deleted or reset. Use topic1:0,1,2 to select partitions. Can be repeated.",
 );
-pub(super) const ALL_INPUT_TOPICS: OptionSpec =
-    OptionSpec::flag("all-input-topics", "Delete or reset offsets of all input topics of the application.");
+pub(super) const ALL_INPUT_TOPICS: OptionSpec = OptionSpec::flag(
+    "all-input-topics",
+    "Delete or reset the offsets of all input topics of the application.",
+);
 pub(super) const LIST: OptionSpec = OptionSpec::flag("list", "List all streams groups.");
-pub(super) const DELETE: OptionSpec =
-    OptionSpec::flag("delete", "Delete streams groups without members: --group g1 --group g2.");
+pub(super) const DELETE: OptionSpec = OptionSpec::flag(
+    "delete",
+    "Delete streams groups that have no members. Repeat --group to delete several groups.",
+);
 pub(super) const DELETE_OFFSETS: OptionSpec =
     OptionSpec::flag("delete-offsets", "Delete the committed offsets of input topics.");
 pub(super) const RESET_OFFSETS: OptionSpec = OptionSpec::flag(
     "reset-offsets",
-    "Reset the offsets of a group without active members. --dry-run only shows the new offsets, --execute commits them, --export prints them as CSV. One of --to-datetime, --by-duration, --to-earliest, --to-latest, --shift-by, --from-file, --to-current and --to-offset \
-     selects the new offsets, and --all-input-topics or --input-topic the topics, except with --from-file.",
+    "Reset the offsets of a group that has no active members. Choose the new offsets with one of --to-datetime, \
+     --by-duration, --to-earliest, --to-latest, --shift-by, --from-file, --to-current and --to-offset. Unless you use \
+     --from-file, choose the topics with --input-topic or --all-input-topics. --dry-run shows the new offsets, \
+     --execute commits them, and --export prints them as CSV.",
 );
 pub(super) const DELETE_INTERNAL_TOPIC: OptionSpec = OptionSpec::value(
     "delete-internal-topic",
     "topic",
-    "An internal topic of the application that --reset-offsets --execute deletes as well. Can be repeated.",
+    "With --reset-offsets --execute: also delete this internal topic of the application. Can be repeated.",
 );
 pub(super) const DELETE_ALL_INTERNAL_TOPICS: OptionSpec = OptionSpec::flag(
     "delete-all-internal-topics",
-    "With --delete or --reset-offsets --execute, delete all internal topics of the application as well.",
+    "With --delete or --reset-offsets --execute: also delete all internal topics of the application.",
 );
 
 const ACTIONS: [&OptionSpec; 5] = [&LIST, &DESCRIBE, &DELETE, &RESET_OFFSETS, &DELETE_OFFSETS];

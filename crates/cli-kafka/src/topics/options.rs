@@ -5,79 +5,86 @@ use ottla_cli_frame::{Arguments, Console, OptionSpec, Stop, TIMEOUT};
 const ALTERING_CONFIGS: &str = " (To alter topic configurations, the kafka-configs tool can be used.)";
 
 pub(super) const ALTER: OptionSpec =
-    OptionSpec::flag("alter", "Alter the number of partitions and their replicas.");
+    OptionSpec::flag("alter", "Change the number of partitions and the replica assignment of a topic.");
 const AT_MIN_ISR: OptionSpec = OptionSpec::flag(
     "at-min-isr-partitions",
-    "When describing, only show partitions with as many replicas in sync as the configured minimum.",
+    "With --describe: show only partitions whose number of in-sync replicas equals min.insync.replicas.",
 );
 pub(super) const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("server to connect to");
 pub(super) const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
     "command-config",
     "command config property file",
-    "A properties file with settings of the admin client.",
+    "A properties file with admin client settings.",
 );
 pub(super) const CONFIG: OptionSpec = OptionSpec::value(
     "config",
     "name=value",
-    "A configuration of the new topic. Can be repeated; only with --create.",
+    "With --create: a configuration setting for the new topic. Can be repeated.",
 );
 pub(super) const CREATE: OptionSpec = OptionSpec::flag("create", "Create a topic.");
 const DELETE: OptionSpec = OptionSpec::flag("delete", "Delete a topic.");
-const DELETE_CONFIG: OptionSpec =
-    OptionSpec::value("delete-config", "name", "No longer supported; use kafka-configs.");
+const DELETE_CONFIG: OptionSpec = OptionSpec::value(
+    "delete-config",
+    "name",
+    "No longer supported. Use ottla configs (kafka-configs.sh) instead.",
+);
 const DESCRIBE: OptionSpec = OptionSpec::flag("describe", "Show details of topics.");
 pub(super) const EXCLUDE_INTERNAL: OptionSpec =
-    OptionSpec::flag("exclude-internal", "Leave out internal topics when listing or describing.");
+    OptionSpec::flag("exclude-internal", "With --list or --describe: exclude internal topics.");
 pub(super) const IF_EXISTS: OptionSpec = OptionSpec::flag(
     "if-exists",
-    "When altering, deleting or describing, do nothing if the topic does not exist.",
+    "With --alter, --delete or --describe: do nothing if the topic does not exist.",
 );
 pub(super) const IF_NOT_EXISTS: OptionSpec =
-    OptionSpec::flag("if-not-exists", "When creating, do nothing if the topic exists.");
+    OptionSpec::flag("if-not-exists", "With --create: do nothing if the topic already exists.");
 const LIST: OptionSpec = OptionSpec::flag("list", "List the topics.");
 pub(super) const PARTITION_SIZE_LIMIT: OptionSpec = OptionSpec::value(
     "partition-size-limit-per-response",
     "maximum number of partitions per response",
-    "The largest number of partitions in a response.",
+    "The maximum number of partitions in one response when describing topics.",
 )
 .integer();
 pub(super) const PARTITIONS: OptionSpec = OptionSpec::value(
     "partitions",
     "# of partitions",
-    "The number of partitions of the new or altered topic; the cluster's default if it is missing. Adding partitions moves keys to other partitions.",
+    "The number of partitions for the new or altered topic. New topics use the cluster default if this is omitted. \
+     Adding partitions changes which partition a key maps to.",
 )
 .integer();
 pub(super) const REPLICA_ASSIGNMENT: OptionSpec = OptionSpec::value(
     "replica-assignment",
     "broker_id_for_part1_replica1 : broker_id_for_part1_replica2 , broker_id_for_part2_replica1 : \
      broker_id_for_part2_replica2 , ...",
-    "The replicas of each partition of the new or altered topic.",
+    "The brokers that host the replicas of each partition of the new or altered topic.",
 );
 pub(super) const REPLICATION_FACTOR: OptionSpec = OptionSpec::value(
     "replication-factor",
     "replication factor",
-    "The replication factor of the new topic; the cluster's default if it is missing.",
+    "The replication factor for the new topic. The cluster default applies if this is omitted.",
 )
 .integer();
-pub(super) const TOPIC: OptionSpec =
-    OptionSpec::value("topic", "topic", "The topic; except with --create also a regular expression.");
+pub(super) const TOPIC: OptionSpec = OptionSpec::value(
+    "topic",
+    "topic",
+    "The topic name. Except with --create, a regular expression is also accepted.",
+);
 pub(super) const TOPIC_ID: OptionSpec =
-    OptionSpec::value("topic-id", "topic-id", "The id of the topic to describe.");
+    OptionSpec::value("topic-id", "topic-id", "The ID of the topic to describe.");
 pub(super) const TOPICS_WITH_OVERRIDES: OptionSpec = OptionSpec::flag(
     "topics-with-overrides",
-    "When describing, only show topics that override configurations.",
+    "With --describe: show only topics that have configuration overrides.",
 );
 const UNAVAILABLE: OptionSpec = OptionSpec::flag(
     "unavailable-partitions",
-    "When describing, only show partitions whose leader is not available.",
+    "With --describe: show only partitions whose leader is unavailable.",
 );
 const UNDER_MIN_ISR: OptionSpec = OptionSpec::flag(
     "under-min-isr-partitions",
-    "When describing, only show partitions with fewer replicas in sync than the configured minimum.",
+    "With --describe: show only partitions with fewer in-sync replicas than min.insync.replicas.",
 );
 const UNDER_REPLICATED: OptionSpec = OptionSpec::flag(
     "under-replicated-partitions",
-    "When describing, only show partitions with replicas out of sync.",
+    "With --describe: show only under-replicated partitions.",
 );
 
 pub(super) const ALL: &[OptionSpec] = &[

@@ -14,8 +14,8 @@ use ottla_wire::ErrorCode;
 pub static TOOL: Tool = Tool {
     name: "transactions",
     script: Some("kafka-transactions"),
-    summary: "List transactions, and abort hanging ones.",
-    description: "Lists and describes transactions, finds hanging ones and aborts them.",
+    summary: "List transactions and abort hanging transactions.",
+    description: "Lists and describes transactions, and finds and aborts hanging transactions.",
     syntax: Syntax::Commands {
         program: "kafka-transactions.sh",
         shows_usage: true,
@@ -27,48 +27,61 @@ pub static TOOL: Tool = Tool {
 };
 
 const COMMAND_CONFIG: OptionSpec =
-    OptionSpec::value("command-config", "FILE", "A properties file with settings of the admin client.");
+    OptionSpec::value("command-config", "FILE", "A properties file with admin client settings.");
 const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::bootstrap_server("host:port");
 const DURATION_FILTER: OptionSpec = OptionSpec::value(
     "duration-filter",
     "DURATION_FILTER",
-    "Only transactions that are open for more milliseconds than this; all if it is negative.",
+    "List only transactions that have been open for longer than this many milliseconds. A negative value lists all \
+     transactions.",
 )
 .long();
 const TRANSACTIONAL_ID_PATTERN: OptionSpec = OptionSpec::value(
     "transactional-id-pattern",
     "TRANSACTIONAL_ID_PATTERN",
-    "Only transactional ids that match this regular expression.",
+    "List only transactional IDs that match this regular expression.",
 );
 const TRANSACTIONAL_ID: OptionSpec =
-    OptionSpec::value("transactional-id", "TRANSACTIONAL_ID", "The transactional id.").required();
-const FORCED_ID: OptionSpec =
-    OptionSpec::value("transactionalId", "TRANSACTIONALID", "The transactional id.").required();
+    OptionSpec::value("transactional-id", "TRANSACTIONAL_ID", "The transactional ID to describe.").required();
+const FORCED_ID: OptionSpec = OptionSpec::value(
+    "transactionalId",
+    "TRANSACTIONALID",
+    "The transactional ID whose transaction is aborted.",
+)
+.required();
 const BROKER_ID: OptionSpec =
-    OptionSpec::value("broker-id", "BROKER_ID", "Ask this broker instead of the leaders.").integer();
-const TOPIC: OptionSpec = OptionSpec::value("topic", "TOPIC", "The topic.");
-const PARTITION: OptionSpec = OptionSpec::value("partition", "PARTITION", "The partition.").integer();
+    OptionSpec::value("broker-id", "BROKER_ID", "Query this broker instead of the partition leaders.")
+        .integer();
+const TOPIC: OptionSpec = OptionSpec::value("topic", "TOPIC", "The topic name.");
+const PARTITION: OptionSpec = OptionSpec::value("partition", "PARTITION", "The partition number.").integer();
 const START_OFFSET: OptionSpec = OptionSpec::value(
     "start-offset",
     "START_OFFSET",
-    "The first offset of the transaction; enough for brokers from 3.0 on.",
+    "The first offset of the transaction to abort. For brokers of version 3.0 or later, this identifies the transaction.",
 )
 .long();
-const PRODUCER_ID: OptionSpec =
-    OptionSpec::value("producer-id", "PRODUCER_ID", "The producer's id, for older brokers.").long();
-const PRODUCER_EPOCH: OptionSpec =
-    OptionSpec::value("producer-epoch", "PRODUCER_EPOCH", "The producer's epoch, for older brokers.")
-        .short_integer();
+const PRODUCER_ID: OptionSpec = OptionSpec::value(
+    "producer-id",
+    "PRODUCER_ID",
+    "The producer ID of the transaction. Needed only for brokers older than 3.0.",
+)
+.long();
+const PRODUCER_EPOCH: OptionSpec = OptionSpec::value(
+    "producer-epoch",
+    "PRODUCER_EPOCH",
+    "The producer epoch of the transaction. Needed only for brokers older than 3.0.",
+)
+.short_integer();
 const COORDINATOR_EPOCH: OptionSpec = OptionSpec::value(
     "coordinator-epoch",
     "COORDINATOR_EPOCH",
-    "The coordinator's epoch, for older brokers.",
+    "The coordinator epoch of the transaction. Needed only for brokers older than 3.0.",
 )
 .integer();
 const MAX_TRANSACTION_TIMEOUT: OptionSpec = OptionSpec::value(
     "max-transaction-timeout",
     "MAX_TRANSACTION_TIMEOUT",
-    "Minutes that a transaction may last. Only older ones can be hanging.",
+    "The maximum transaction timeout, in minutes. Only transactions older than this can be reported as hanging.",
 )
 .integer()
 .with_default("15");
@@ -76,13 +89,13 @@ const MAX_TRANSACTION_TIMEOUT: OptionSpec = OptionSpec::value(
 const COMMANDS: &[Command] = &[
     Command {
         name: "list",
-        summary: "List transactional ids.",
+        summary: "List transactional IDs.",
         options: &[DURATION_FILTER, TRANSACTIONAL_ID_PATTERN],
         exclusive: &[],
     },
     Command {
         name: "describe",
-        summary: "Describe a transactional id.",
+        summary: "Describe the transaction of a transactional ID.",
         options: &[TRANSACTIONAL_ID],
         exclusive: &[],
     },
@@ -113,7 +126,7 @@ const COMMANDS: &[Command] = &[
     },
     Command {
         name: "forceTerminateTransaction",
-        summary: "Abort the open transaction of a transactional id, and fence its producer.",
+        summary: "Abort the open transaction of a transactional ID and fence its producer.",
         options: &[FORCED_ID],
         exclusive: &[],
     },

@@ -92,7 +92,7 @@ pub(crate) static GROUPS: &[(&str, &[&Tool])] = &[
         ],
     ),
     (
-        "Kafka's tools for records",
+        "Kafka tools for records",
         &[
             &kafka::console_producer::TOOL,
             &kafka::console_consumer::TOOL,
@@ -106,7 +106,7 @@ pub(crate) static GROUPS: &[(&str, &[&Tool])] = &[
         ],
     ),
     (
-        "Kafka's tools for groups",
+        "Kafka tools for groups",
         &[
             &kafka::groups::TOOL,
             &kafka::consumer_groups::TOOL,
@@ -115,7 +115,7 @@ pub(crate) static GROUPS: &[(&str, &[&Tool])] = &[
         ],
     ),
     (
-        "Kafka's tools for clusters",
+        "Kafka tools for clusters",
         &[
             &kafka::configs::TOOL,
             &kafka::acls::TOOL,
@@ -129,7 +129,7 @@ pub(crate) static GROUPS: &[(&str, &[&Tool])] = &[
             &kafka::broker_api_versions::TOOL,
         ],
     ),
-    ("Your shell", &[&daily::completion::TOOL, &daily::man::TOOL, &node::scripts::TOOL]),
+    ("Shell integration", &[&daily::completion::TOOL, &daily::man::TOOL, &node::scripts::TOOL]),
 ];
 
 /// All tools, in the order of the help.

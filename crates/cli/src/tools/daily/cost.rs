@@ -16,15 +16,24 @@ use crate::tools::node::disk::size;
 pub(crate) const TOOL: Tool = Tool {
     name: "cost",
     script: None,
-    summary: "Show what topics and clients cost in a cloud.",
-    description: "Shows the bytes between zones, the stored bytes and the requests to the store, by topic and by client, and calculates the dollars of a month from them. It says what client.rack, tiers, compression and ottla.cross.zone would each save. Machines are left out. It needs the right DESCRIBE for the cluster and the topics.",
+    summary: "Estimate the cloud cost of topics and clients.",
+    description: "Estimates the monthly cloud cost in dollars, by topic and by client, from cross-zone traffic, stored \
+        bytes and object store requests. The cost of machines is not included. The report also shows how much you would \
+        save with each of client.rack, tiered storage, compression and ottla.cross.zone.\
+        \n\nRequires the DESCRIBE permission on the cluster and on the topics.",
     syntax: Syntax::Operands {
         operands: &[Operand::optional("TOPIC")],
         options: &[PRICES, LAST, JSON, BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG],
         examples: &[
-            ("ottla cost", "The whole cluster, with the list prices of AWS."),
-            ("ottla cost clicks --last minute", "One topic and its clients, soon after a change."),
-            ("ottla cost --prices zones=0.01,disk=0.1", "With other prices."),
+            ("ottla cost", "Estimate the cost of the whole cluster at AWS list prices."),
+            (
+                "ottla cost clicks --last minute",
+                "Estimate the cost of one topic and its clients from recent traffic, for example after a change.",
+            ),
+            (
+                "ottla cost --prices zones=0.01,disk=0.1",
+                "Use your own prices for cross-zone traffic and disks.",
+            ),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
@@ -33,17 +42,20 @@ pub(crate) const TOOL: Tool = Tool {
 const PRICES: OptionSpec = OptionSpec::value(
     "prices",
     "NAME=PRICE,…",
-    "Any of these: zones for a GiB between zones, disk and store for a GiB and month, put and get for a thousand requests.",
+    "Prices in dollars: zones (per GiB of cross-zone traffic), disk and store (per GiB-month on disk or in the object \
+     store), put and get (per 1,000 object store requests).",
 )
 .with_default("zones=0.02,disk=0.08,store=0.023,put=0.005,get=0.0004");
 const LAST: OptionSpec = OptionSpec::value(
     "last",
     "PERIOD",
-    "Rates are averages over one to two of these, or since a broker's start.",
+    "The period over which traffic is averaged. The average covers the last one to two periods, or the time since the \
+     broker started if that is shorter.",
 )
 .one_of(&["day", "minute"])
 .with_default("day");
-const JSON: OptionSpec = OptionSpec::flag("json", "Print JSON, with all topics and clients.");
+const JSON: OptionSpec =
+    OptionSpec::flag("json", "Print the report as JSON, including all topics and clients.");
 
 /// The largest number of lines in each table.
 const LINES_MAX: usize = 15;

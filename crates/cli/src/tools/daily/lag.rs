@@ -25,14 +25,20 @@ use crate::tools::platform::connector::retained_logs;
 pub(crate) const TOOL: Tool = Tool {
     name: "lag",
     script: None,
-    summary: "Show the lag of consumer groups and queues.",
-    description: "Shows the lag of consumer groups and share groups, the largest first, or of each partition of one group. Below the groups are connectors for which a database keeps its log. Without a committed offset, the lag counts from the first record. The lag of a share group is the number of records that it has not settled. A partition has no lag if only markers of transactions and aborted records are left to read. A lag is - while a leader or coordinator does not answer.",
+    summary: "Show the lag of consumer groups and share groups.",
+    description: "Shows the lag of all consumer groups and share groups, largest first. With GROUP, shows the lag of \
+        each partition of that group. CDC connectors are listed below the groups, with the size of the log that the \
+        source database retains for them.\
+        \n\nIf a group has no committed offset, its lag is measured from the first record. The lag of a share group is \
+        the number of records that it has not finished processing. A partition has no lag if only transaction markers \
+        and aborted records remain. The lag is shown as - while a partition leader or group coordinator is not \
+        responding.",
     syntax: Syntax::Operands {
         operands: &[Operand::optional("GROUP")],
         options: &[JSON, BOOTSTRAP_SERVER, WORKER, TIMEOUT, COMMAND_CONFIG],
         examples: &[
-            ("ottla lag", "All groups."),
-            ("ottla lag billing", "Each partition that the group billing reads."),
+            ("ottla lag", "Show the lag of all groups."),
+            ("ottla lag billing", "Show the lag of each partition that the group billing reads."),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
@@ -41,8 +47,8 @@ pub(crate) const TOOL: Tool = Tool {
 const WORKER: OptionSpec = OptionSpec::value(
     "worker",
     "URL",
-    "The REST API of a Connect worker, for the log that databases keep for connectors. By default \
-     ottla.connect.url of --command-config; without a file and servers, the local one.",
+    "The URL of the Connect worker whose CDC connectors are listed. Defaults to ottla.connect.url in the \
+     --command-config file, or to the local worker if you specify no cluster.",
 );
 
 const WORKER_TIMEOUT: Duration = Duration::from_secs(5);

@@ -11,14 +11,14 @@ use crate::man::man_pages;
 pub(crate) const TOOL: Tool = Tool {
     name: "man",
     script: None,
-    summary: "Write the manual pages to a directory.",
-    description: "Writes the manual pages of ottla and its tools to a directory, which it creates if necessary.",
+    summary: "Write the man pages to a directory.",
+    description: "Writes the man pages for ottla and its tools to DIR, and creates the directory if necessary.",
     syntax: Syntax::Operands {
         operands: &[Operand::required("DIR")],
         options: &[],
         examples: &[(
             "ottla man ~/.local/share/man/man1",
-            "Then man ottla-topics shows the options of ottla topics.",
+            "Install the pages for the current user, so that man ottla-topics works.",
         )],
     },
     run: Run::Plain(run),

@@ -17,16 +17,26 @@ use serde_json::{Value, json};
 
 const SERVERS: &str = "bootstrap.servers";
 
-const SET: OptionSpec =
-    OptionSpec::value("set", "KEY=VALUE", "A client setting; an empty value removes it. Can be repeated.")
-        .repeated();
-const NONE: OptionSpec = OptionSpec::flag("none", "With use: go back to the node on this machine.");
+const SET: OptionSpec = OptionSpec::value(
+    "set",
+    "KEY=VALUE",
+    "Set a client setting in the profile. An empty value removes the setting. Can be repeated.",
+)
+.repeated();
+const NONE: OptionSpec = OptionSpec::flag(
+    "none",
+    "With use: clear the current profile, so that commands connect to the local node.",
+);
 
 pub(crate) const TOOL: Tool = Tool {
     name: "profile",
     script: None,
-    summary: "Store the address and the login of a cluster under a name.",
-    description: "A profile has the client settings and the id of a cluster. Each tool takes --profile NAME or the variable OTTLA_PROFILE, and refuses another cluster at that address. use chooses the profile for commands that name no cluster. update changes settings, and stores the id that the cluster has now. Profiles are files in ~/.config/ottla/profiles.",
+    summary: "Save a cluster's address and credentials as a named profile.",
+    description: "Manages connection profiles. A profile stores the client settings and the ID of a cluster. Select a \
+        profile in any tool with --profile NAME or the environment variable OTTLA_PROFILE. The tool refuses to run if \
+        the profile's address leads to a different cluster. Profiles are stored in ~/.config/ottla/profiles.\
+        \n\nCOMMAND is create, update, use, list, show or delete. The use command sets the default profile for commands \
+        that do not specify a cluster. The update command changes settings and stores the cluster's current ID.",
     syntax: Syntax::Operands {
         operands: &[
             Operand {
@@ -39,10 +49,10 @@ pub(crate) const TOOL: Tool = Tool {
         examples: &[
             (
                 "ottla profile create production -b kafka-1:9092 --command-config admin.properties",
-                "Copies the settings of the file.",
+                "Create a profile with a copy of the settings in admin.properties.",
             ),
-            ("ottla topics list --profile production", "One command for that cluster."),
-            ("ottla profile use production", "All further commands."),
+            ("ottla topics list --profile production", "Run one command against the production cluster."),
+            ("ottla profile use production", "Make production the default profile for later commands."),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),

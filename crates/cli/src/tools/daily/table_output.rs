@@ -10,13 +10,14 @@ use ottla_table_files::{Cell, Column, Format, TableWriter};
 pub(crate) const OUTPUT: OptionSpec = OptionSpec::value(
     "output",
     "FILE",
-    "Write a table to this file, in the format of its extension: .csv, .jsonl or .parquet. The file appears, or is replaced, once it is whole.",
+    "Write the output as a table to this file. The extension selects the format: .csv, .jsonl or .parquet. The file is \
+     created or replaced only when the output is complete.",
 )
 .short('o');
 pub(crate) const FORMAT: OptionSpec = OptionSpec::value(
     "format",
     "FORMAT",
-    "Write a table in this format, to standard output unless --output names a file.",
+    "Write the output as a table in this format, to standard output or to the --output file.",
 )
 .one_of(&["csv", "jsonl", "parquet"]);
 

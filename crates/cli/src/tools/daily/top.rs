@@ -19,22 +19,26 @@ use super::lag::{GROUP_COLUMNS, group_cells, lags_of, reading_groups};
 pub(crate) const TOOL: Tool = Tool {
     name: "top",
     script: None,
-    summary: "Watch topics and groups.",
-    description: "Shows a cluster's problems, its busiest topics, and the groups with the largest lag, until Ctrl-C. Without a terminal, it prints this once.",
+    summary: "Monitor cluster health, topics and consumer lag.",
+    description: "Shows a live view of cluster problems, the busiest topics and the groups with the largest lag, until \
+        you press Ctrl-C. If the output is not a terminal, the view is printed once.",
     syntax: Syntax::Operands {
         operands: &[],
         options: &[INTERVAL, BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG],
         examples: &[
-            ("ottla top", "Every two seconds."),
-            ("ottla top --interval 30s | cat", "Once, measured over half a minute."),
+            ("ottla top", "Refresh the view every two seconds."),
+            ("ottla top --interval 30s | cat", "Measure for 30 seconds and print the result once."),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
 };
 
-const INTERVAL: OptionSpec =
-    OptionSpec::value("interval", "DURATION", "How long each measurement takes, such as 500ms, 2s or 1m.")
-        .with_default("2s");
+const INTERVAL: OptionSpec = OptionSpec::value(
+    "interval",
+    "DURATION",
+    "The measurement and refresh interval, such as 500ms, 2s or 1m.",
+)
+.with_default("2s");
 
 /// The largest number of lines in each table.
 const LINES_MAX: usize = 15;

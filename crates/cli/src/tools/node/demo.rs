@@ -24,9 +24,10 @@ use crate::tools::platform::console_api;
 pub(crate) const TOOL: Tool = Tool {
     name: "demo",
     script: None,
-    summary: "Run a small shop, and show it on a live board.",
-    description: "Runs a shop with orders, payments, page views, stock, trucks and a fraud rule, and prints the address of its board. \
-                  The shop runs in the node. If there is none, this starts one as ottla alone does, with --dir, --port and --override.",
+    summary: "Run a demo shop with a live dashboard.",
+    description: "Runs a demo shop with orders, payments, page views, stock, trucks and a fraud rule, and prints the URL \
+        of its board (dashboard). The demo runs inside the node. If no node is running, the command starts one as ottla \
+        start does, using --dir, --port and --override.",
     syntax: Syntax::Operands {
         operands: &[Operand { choices: &["start", "stop", "remove"], ..Operand::optional("ACTION") }],
         options: &[
@@ -40,26 +41,31 @@ pub(crate) const TOOL: Tool = Tool {
             LOG_LEVEL,
         ],
         examples: &[
-            ("ottla demo", "Starts the shop, or lets it go on."),
-            ("ottla demo stop", "Stops its records, and keeps its topics and its board."),
-            ("ottla demo remove", "Deletes its topics, streams, tables and tiles, and nothing else."),
+            ("ottla demo", "Start or resume the demo."),
+            ("ottla demo stop", "Stop generating records, but keep the demo's topics and dashboard."),
+            (
+                "ottla demo remove",
+                "Delete the demo's topics, streams, tables and dashboard tiles. Other data is not affected.",
+            ),
         ],
     },
     run: Run::Plain(run),
 };
 
 const CONSOLE: OptionSpec =
-    OptionSpec::value("console", "URL", "The console of the node, as a URL or HOST:PORT.")
+    OptionSpec::value("console", "URL", "The address of the node's web console, as a URL or HOST:PORT.")
         .with_default("127.0.0.1:8080");
 
 const DIRECTORY: OptionSpec =
-    OptionSpec { description: "The data directory of a new node.", ..start::DIRECTORY };
+    OptionSpec { description: "The data directory, if the command starts a new node.", ..start::DIRECTORY };
 const PORT: OptionSpec = OptionSpec {
-    description: "The port for clients of a new node. Its controller uses the next one.",
+    description: "The client port, if the command starts a new node. The controller uses the next port.",
     ..start::PORT
 };
-const OVERRIDE: OptionSpec =
-    OptionSpec { description: "A setting of a new node. Repeat it for more.", ..server::OVERRIDE.repeated() };
+const OVERRIDE: OptionSpec = OptionSpec {
+    description: "A node setting, if the command starts a new node. Can be repeated.",
+    ..server::OVERRIDE.repeated()
+};
 
 /// How long a port may take to show whether it is a console.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);

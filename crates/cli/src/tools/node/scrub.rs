@@ -22,23 +22,29 @@ use super::disk::size;
 pub(crate) const TOOL: Tool = Tool {
     name: "scrub",
     script: None,
-    summary: "Verify the stored records now, and repair damaged replicas.",
-    description: "Makes each broker verify the checksums of its replicas, and waits until it has repaired what it finds. The brokers continue if the command is interrupted. It lists the replicas that are still damaged and the records that were lost in the last 24 hours; the exit status is 1 if there are any, or if a broker does not answer. It needs the permission ALTER on the cluster, or DESCRIBE with --status. It names only topics that you may describe.",
+    summary: "Verify stored records and repair damaged replicas.",
+    description: "Makes each broker verify the checksums of its replicas, and waits until the brokers have repaired any \
+        damage. The brokers continue if the command is interrupted. The command then lists the replicas that are still \
+        damaged and the records that were lost in the last 24 hours. The exit status is 1 if the list is not empty or a \
+        broker does not respond.\
+        \n\nRequires the ALTER permission on the cluster, or DESCRIBE with --status. The output includes only topics \
+        that you have permission to describe.",
     syntax: Syntax::Operands {
         operands: &[Operand::optional("TOPIC")],
         options: &[STATUS, RATE, JSON, BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG],
         examples: &[
             ("ottla scrub", "Verify all replicas."),
-            ("ottla scrub orders --rate 500", "Verify one topic quickly."),
+            ("ottla scrub orders --rate 500", "Verify one topic at 500 MiB per second."),
             ("ottla scrub --status", "Show damaged replicas and lost records."),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
 };
 
-const STATUS: OptionSpec = OptionSpec::flag("status", "Only show what the brokers have found so far.");
+const STATUS: OptionSpec =
+    OptionSpec::flag("status", "Show what the brokers have found so far, without starting a new check.");
 const RATE: OptionSpec =
-    OptionSpec::value("rate", "MIB", "MiB per second that each broker reads.").with_default("100");
+    OptionSpec::value("rate", "MIB", "The read rate of each broker, in MiB per second.").with_default("100");
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 

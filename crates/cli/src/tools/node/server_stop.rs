@@ -17,20 +17,23 @@ pub(crate) const TOOL: Tool = Tool {
     name: "server-stop",
     script: Some("kafka-server-stop"),
     summary: "Stop the nodes on this machine.",
-    description: "USAGE: ottla server-stop [server.properties]\nStops all nodes on this machine, or those selected by an option or a configuration file, and lists them. Sends SIGTERM, or the signal in the variable SIGNAL.",
+    description: "USAGE: ottla server-stop [server.properties]\
+        \n\nStops all nodes on this machine, or only the nodes selected by an option or a\
+        \nconfiguration file, and lists the nodes that it stops. Sends SIGTERM, or the\
+        \nsignal named in the environment variable SIGNAL.",
     syntax: Syntax::Options(&[PORT, PROCESS_ROLE, NODE_ID]),
     run: Run::Plain(run),
 };
 
 const PORT: OptionSpec =
-    OptionSpec::value("port", "port", "Only the node that listens on this port.").integer();
+    OptionSpec::value("port", "port", "Stop only the node that listens on this port.").integer();
 const PROCESS_ROLE: OptionSpec = OptionSpec::value(
     "process-role",
     "role",
-    "Only nodes with this value of process.roles: broker, controller or broker,controller.",
+    "Stop only nodes with this value of process.roles: broker, controller or broker,controller.",
 );
 const NODE_ID: OptionSpec =
-    OptionSpec::value("node-id", "id", "Only the node with this id. Overrides --process-role.");
+    OptionSpec::value("node-id", "id", "Stop only the node with this ID. Overrides --process-role.");
 
 /// The names under which this binary runs a node by a configuration file.
 const SERVER_NAMES: [&str; 3] = ["server", "kafka-server-start", "kafka-server-start.sh"];

@@ -28,42 +28,54 @@ use crate::tools::platform::deploy::{ENVIRONMENT, VARIABLE};
 pub(crate) const TOOL: Tool = Tool {
     name: "test-server",
     script: None,
-    summary: "Run a node for tests, in memory.",
-    description: "Runs a node for tests. Once it serves clients, it prints bootstrap.servers=HOST:PORT. Its port is free and its data in memory, so that several can run at once and nothing is left. It ends with the process that started it. With --apply, it has all services and a temporary directory, and prints their addresses and an empty line once the folder is applied.",
+    summary: "Run an in-memory node for tests.",
+    description: "Runs a node for tests and prints bootstrap.servers=HOST:PORT when the node is ready. The node uses a \
+        free port and keeps its data in memory, so several nodes can run at once and no files are left behind. The node \
+        exits when its parent process exits.\
+        \n\nWith --apply, the node runs all services and uses a temporary directory. After applying the folder, it \
+        prints the addresses of the services, followed by an empty line.",
     syntax: Syntax::Operands {
         operands: &[],
         options: &[PORT, TOPIC, REGISTRY, OVERRIDE, APPLY, ENVIRONMENT, VARIABLE, KEEP_RUNNING],
         examples: &[
-            ("ottla test-server --topic orders:3 --registry", "With a topic and a schema registry."),
-            ("ottla test-server --apply shop", "With all services, and the objects of the folder shop."),
+            (
+                "ottla test-server --topic orders:3 --registry",
+                "Start with a three-partition topic and a schema registry.",
+            ),
+            (
+                "ottla test-server --apply shop",
+                "Start with all services and create the objects declared in the folder shop.",
+            ),
             (
                 "ottla test-server --port 9092 --keep-running &",
-                "For the tests that a script or a CI job runs later.",
+                "Start in the background, for tests that a script or CI job runs later.",
             ),
         ],
     },
     run: Run::Plain(run),
 };
 
-const PORT: OptionSpec =
-    OptionSpec::value("port", "PORT", "The port for clients. By default the system chooses a free one.")
-        .integer();
+const PORT: OptionSpec = OptionSpec::value(
+    "port",
+    "PORT",
+    "The client port. By default, the operating system chooses a free port.",
+)
+.integer();
 const TOPIC: OptionSpec = OptionSpec::value(
     "topic",
     "NAME[:PARTITIONS]",
-    "A topic that exists before the address is printed. Can be repeated.",
+    "Create this topic before printing the address. Can be repeated.",
 )
 .repeated();
 const REGISTRY: OptionSpec = OptionSpec::flag(
     "registry",
-    "Serve a schema registry, too, and print schema.registry.url=URL as the second line.",
+    "Also run a schema registry, and print schema.registry.url=URL on the second line.",
 );
 const OVERRIDE: OptionSpec =
-    OptionSpec::value("override", "KEY=VALUE", "Sets a key of the node's configuration. Can be repeated.")
-        .repeated();
+    OptionSpec::value("override", "KEY=VALUE", "Set a node setting. Can be repeated.").repeated();
 const KEEP_RUNNING: OptionSpec = OptionSpec::flag(
     "keep-running",
-    "Continue after the process that started the node has ended, until a signal comes.",
+    "Keep running after the parent process exits, until the node receives a signal.",
 );
 
 /// Interval of checks whether the parent process still runs.

@@ -18,14 +18,18 @@ use rcgen::{
 pub(crate) const TOOL: Tool = Tool {
     name: "tls",
     script: None,
-    summary: "Create certificates for nodes and clients.",
-    description: "Creates a certificate authority in DIR, unless it exists, and a certificate for HOST with its key. Prints the lines for the configuration of a node and of its clients.",
+    summary: "Create TLS certificates for nodes and clients.",
+    description: "Creates a certificate authority in DIR if none exists, and a certificate and private key for HOST. \
+        Prints the TLS settings to add to the node and client configurations.",
     syntax: Syntax::Operands {
         operands: &[Operand::required("DIR"), Operand::optional("HOST")],
         options: &[],
         examples: &[
-            ("ottla tls certificates", "For a node on this machine: localhost."),
-            ("ottla tls certificates kafka.example", "For a node that clients connect to by this name."),
+            ("ottla tls certificates", "Create a certificate for localhost in the directory certificates."),
+            (
+                "ottla tls certificates kafka.example",
+                "Create a certificate for a node that clients reach as kafka.example.",
+            ),
         ],
     },
     run: Run::Plain(run),

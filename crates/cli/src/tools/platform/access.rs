@@ -8,21 +8,34 @@ use ottla_security::{AclOperation, Principal, ResourceType, ReviewRequest};
 use ottla_service::review;
 use serde_json::Value;
 
-const USER: OptionSpec =
-    OptionSpec::value("user", "NAME", "With show and check: this user, or Group:NAME, in place of you.");
-const OPERATION: OptionSpec =
-    OptionSpec::value("operation", "OPERATION", "With who and check: such as Read, Write or Delete.")
-        .with_default("Read");
-const TYPE: OptionSpec =
-    OptionSpec::value("type", "TYPE", "The type of NAME: topic, group, transactional-id or cluster.")
-        .with_default("topic");
+const USER: OptionSpec = OptionSpec::value(
+    "user",
+    "NAME",
+    "With show and check: review this user, or Group:NAME, instead of yourself.",
+);
+const OPERATION: OptionSpec = OptionSpec::value(
+    "operation",
+    "OPERATION",
+    "With who and check: the operation to review, such as Read, Write or Delete.",
+)
+.with_default("Read");
+const TYPE: OptionSpec = OptionSpec::value(
+    "type",
+    "TYPE",
+    "The resource type of NAME: topic, group, transactional-id or cluster.",
+)
+.with_default("topic");
 const HOST: OptionSpec = OptionSpec::value("host", "ADDRESS", "With check: the IP address of the client.");
 
 pub(crate) const TOOL: Tool = Tool {
     name: "access",
     script: None,
-    summary: "Review who may do what, and why.",
-    description: "show lists your groups and permissions. who lists the users and groups that may use a topic. check decides one operation, and ends with status 1 if it is denied. teams lists the members of teams. A broker answers from the authorizer that decides its requests, with the groups of the directory. A review of other users needs DESCRIBE on the cluster.",
+    summary: "Review permissions and the ACLs that grant them.",
+    description: "Reviews effective permissions. The show command lists your groups and permissions. The who command \
+        lists the users and groups that can access a topic. The check command tests one operation and exits with status \
+        1 if it is denied. The teams command lists the members of teams.\
+        \n\nThe results come from the broker's own authorizer and include LDAP group memberships. Reviewing other users \
+        requires the DESCRIBE permission on the cluster.",
     syntax: Syntax::Operands {
         operands: &[
             Operand { choices: &["show", "who", "check", "teams"], ..Operand::required("COMMAND") },
@@ -30,9 +43,12 @@ pub(crate) const TOOL: Tool = Tool {
         ],
         options: &[USER, OPERATION, TYPE, HOST, JSON, BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG],
         examples: &[
-            ("ottla access show", "What can I do?"),
-            ("ottla access who payments.cards", "Who can read this topic, and why?"),
-            ("ottla access check payments.cards --user ann --operation Write", "May ann write to it?"),
+            ("ottla access show", "List your own groups and permissions."),
+            ("ottla access who payments.cards", "List who can read this topic, and through which ACLs."),
+            (
+                "ottla access check payments.cards --user ann --operation Write",
+                "Check whether the user ann can write to this topic.",
+            ),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),

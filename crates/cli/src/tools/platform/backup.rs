@@ -22,37 +22,48 @@ use ottla_object_stores::{Patience, StoreErrorKind, StoreSettings, missing_mount
 
 use crate::tools::node::disk::size;
 
-pub(super) const TOPICS: OptionSpec =
-    OptionSpec::value("topics", "REGEX", "Only the topics whose whole name matches.");
+pub(super) const TOPICS: OptionSpec = OptionSpec::value(
+    "topics",
+    "REGEX",
+    "Include only topics whose full name matches this regular expression.",
+);
 pub(super) const EXCLUDE: OptionSpec =
-    OptionSpec::value("exclude", "REGEX", "Leave out the topics whose whole name matches.");
-const FOLLOW: OptionSpec = OptionSpec::flag("follow", "Make a run after each interval, until it is stopped.");
+    OptionSpec::value("exclude", "REGEX", "Exclude topics whose full name matches this regular expression.");
+const FOLLOW: OptionSpec =
+    OptionSpec::flag("follow", "Back up repeatedly, every --interval, until the command is stopped.");
 const INTERVAL: OptionSpec =
-    OptionSpec::value("interval", "DURATION", "With --follow: the time from one run to the next.")
+    OptionSpec::value("interval", "DURATION", "With --follow: the time between backup runs.")
         .with_default("1m");
 const FULL: OptionSpec =
-    OptionSpec::flag("full", "Copy everything again, so that this run needs no earlier one.");
+    OptionSpec::flag("full", "Make a full backup, which does not depend on earlier runs.");
 const KEEP: OptionSpec = OptionSpec::value(
     "keep",
     "DURATION",
-    "Keep what a restore needs for any moment of this time, such as 30d, and delete older runs. One run in each such period is a full one.",
+    "The retention period, such as 30d. Keeps the runs needed to restore any point in this period and deletes older \
+     runs. One run in each period is a full backup.",
 );
 const RACK: OptionSpec = OptionSpec::value(
     "rack",
     "RACK",
-    "The rack that URL counts as. Topics with ottla.placement are backed up only if it allows this rack.",
+    "The rack in which the backup location is considered to be. A topic with ottla.placement is backed up only if its \
+     placement allows this rack.",
 );
-const EXISTING: OptionSpec =
-    OptionSpec::flag("existing", "Fail if URL has no backup yet, as when its share is not mounted.");
+const EXISTING: OptionSpec = OptionSpec::flag(
+    "existing",
+    "Fail if URL does not already contain a backup, for example because a network share is not mounted.",
+);
 pub(super) const PATIENCE: OptionSpec = OptionSpec::value(
     "patience",
     "DURATION",
-    "For how long each request waits for a store that is busy or away, and a restore for room on the disks.",
+    "How long each request waits for a busy or unreachable object store, and how long a restore waits for free disk space.",
 )
 .with_default("10m");
 
-pub(super) const KEY_FILE: OptionSpec =
-    OptionSpec::value("key-file", "FILE", "The keys of an encrypted backup; see ottla secrets.");
+pub(super) const KEY_FILE: OptionSpec = OptionSpec::value(
+    "key-file",
+    "FILE",
+    "The file with the encryption keys for the backup (see ottla secrets).",
+);
 
 /// How often a long copy says how far it has come.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -60,8 +71,14 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) const TOOL: Tool = Tool {
     name: "backup",
     script: None,
-    summary: "Back up any Kafka cluster to S3, another object store or a folder.",
-    description: "Copies the topics of a running cluster to URL, with their configurations, the offsets of groups, ACLs and quotas. Schemas, SQL queries and connectors are in topics. URL is s3://bucket/prefix, gs://, az:// or a folder. Each run adds only what is new, and counts only once it is whole. The next run continues one that has failed or was killed. The exit status is 1 also after a whole run, if records were deleted or lost before it could copy them. list URL shows the runs. verify URL reads everything, and names what is damaged. ottla restore brings it back.",
+    summary: "Back up any Kafka cluster to an object store or a directory.",
+    description: "Backs up the topics of a running cluster to URL, together with topic configurations, consumer group \
+        offsets, ACLs and quotas. Schemas, SQL queries and connectors are included because they are stored in topics. \
+        URL is s3://bucket/prefix, gs://…, az://… or a directory. Use ottla restore to restore a backup.\
+        \n\nBackups are incremental: each run copies only new data, and can be restored only once it is complete. If a \
+        run fails or is killed, the next run resumes it. The exit status is 1 if records were deleted or lost before \
+        they could be copied, even if the run completed.\
+        \n\nottla backup list URL lists the runs. ottla backup verify URL reads the whole backup and reports any damage.",
     syntax: Syntax::Operands {
         operands: &[Operand::required("URL_OR_COMMAND"), Operand::optional("URL")],
         options: &[
@@ -81,13 +98,13 @@ pub(crate) const TOOL: Tool = Tool {
             COMMAND_CONFIG,
         ],
         examples: &[
-            ("ottla backup /mnt/backups/kafka", "Adds what is new to the backup in this folder."),
+            ("ottla backup /mnt/backups/kafka", "Add an incremental run to the backup in this directory."),
             (
                 "ottla backup 's3://backups/kafka?region=eu-west-1' --follow --keep 30d",
-                "A run each minute. Any moment of the last 30 days can be restored.",
+                "Back up every minute, and keep enough data to restore any point in the last 30 days.",
             ),
-            ("ottla backup list /mnt/backups/kafka", "The runs with their times."),
-            ("ottla backup verify /mnt/backups/kafka", "Reads all of it, and compares the checksums."),
+            ("ottla backup list /mnt/backups/kafka", "List the backup runs and their times."),
+            ("ottla backup verify /mnt/backups/kafka", "Read the whole backup and verify its checksums."),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),

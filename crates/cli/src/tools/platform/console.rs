@@ -14,8 +14,9 @@ use crate::tools::node::server::{LOG_FORMAT, LOG_LEVEL, LogOptions};
 pub(crate) const TOOL: Tool = Tool {
     name: "console",
     script: None,
-    summary: "Show a cluster in the browser.",
-    description: "Serves a web page for a cluster's topics, messages, groups, schemas, connectors and SQL. A node that was started with ottla alone includes it.",
+    summary: "Run the web console for a cluster.",
+    description: "Serves the web console, which shows a cluster's topics, messages, groups, schemas, connectors and SQL. \
+        A node started with ottla start already includes the console.",
     syntax: Syntax::Operands {
         operands: &[],
         options: &[
@@ -32,52 +33,58 @@ pub(crate) const TOOL: Tool = Tool {
             LOG_LEVEL,
         ],
         examples: &[
-            ("ottla console -b kafka-1:9092", "A page for this broker's cluster, at http://127.0.0.1:8080."),
+            (
+                "ottla console -b kafka-1:9092",
+                "Serve the console for this broker's cluster at http://127.0.0.1:8080.",
+            ),
             (
                 "ottla console --command-config client.properties --registry http://localhost:8081",
-                "With a login, and with schemas.",
+                "Connect with the credentials in client.properties and use a schema registry.",
             ),
             (
                 "ottla console -b kafka-1:9092 --cluster test=test.properties",
-                "With a second cluster, whose file has bootstrap.servers.",
+                "Add a second cluster, whose address is bootstrap.servers in test.properties.",
             ),
         ],
     },
     run: Run::Plain(run),
 };
 
-const LISTEN: OptionSpec = OptionSpec::value("listen", "HOST:PORT", "The address of the page.")
-    .with_default("127.0.0.1:8080")
-    .short('l');
+const LISTEN: OptionSpec =
+    OptionSpec::value("listen", "HOST:PORT", "The address on which the console listens.")
+        .with_default("127.0.0.1:8080")
+        .short('l');
 const REGISTRY: OptionSpec = OptionSpec::value(
     "registry",
     "URL",
-    "The cluster's schema registry; by default schema.registry.url of --command-config.",
+    "The URL of the schema registry. Defaults to schema.registry.url in the --command-config file.",
 );
 const SQL: OptionSpec = OptionSpec::value(
     "sql",
     "URL",
-    "A server for streaming SQL; by default ottla.sql.url of --command-config.",
+    "The URL of the streaming SQL server. Defaults to ottla.sql.url in the --command-config file.",
 );
 const WORKER: OptionSpec = OptionSpec::value(
     "worker",
     "URL",
-    "A Connect worker, for its connectors; by default ottla.connect.url of --command-config.",
+    "The URL of the Connect worker. Defaults to ottla.connect.url in the --command-config file.",
 );
 const CLUSTER: OptionSpec = OptionSpec::value(
     "cluster",
     "NAME=FILE",
-    "Another cluster for the page, with a file of client properties. Its schema.registry.url, ottla.sql.url and ottla.connect.url are optional. Repeat it for more clusters.",
+    "Add another cluster to the console. FILE contains its client settings, and optionally schema.registry.url, \
+     ottla.sql.url and ottla.connect.url. Can be repeated.",
 )
 .repeated();
 const ALLOW_HOSTS: OptionSpec = OptionSpec::value(
     "allow-hosts",
     "NAMES",
-    "Public names by which browsers may open the page, such as kafka.example or *.corp.example, separated by commas.",
+    "The public host names under which browsers may open the console, separated by commas, such as kafka.example or \
+     *.corp.example.",
 );
 const ALLOW_EVERYONE: OptionSpec = OptionSpec::flag(
     "allow-everyone",
-    "Allow other machines to use the page without sign-in. Their users have the rights of the console's own login.",
+    "Allow access from other machines without sign-in. All visitors get the permissions of the console's own Kafka user.",
 );
 
 fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {

@@ -13,8 +13,10 @@ use crate::tools::node::server::{LOG_FORMAT, LOG_LEVEL, LogOptions};
 pub(crate) const TOOL: Tool = Tool {
     name: "mcp",
     script: None,
-    summary: "Let an AI assistant look at a cluster.",
-    description: "A server for the Model Context Protocol on standard input and output, which an assistant starts. Its tools read health, topics, messages, groups, schemas, connectors and SQL with the login of --command-config. The console of a node has the same tools at /mcp.",
+    summary: "Give an AI assistant access to a cluster (MCP server).",
+    description: "Runs a Model Context Protocol (MCP) server on standard input and output. An AI assistant starts this \
+        command. The MCP tools read cluster health, topics, messages, groups, schemas, connectors and SQL results, \
+        using the credentials in the --command-config file. A node's web console offers the same tools at /mcp.",
     syntax: Syntax::Operands {
         operands: &[],
         options: &[
@@ -28,10 +30,13 @@ pub(crate) const TOOL: Tool = Tool {
             LOG_LEVEL,
         ],
         examples: &[
-            ("ottla mcp -b kafka-1:9092", "The command for an assistant's configuration."),
+            (
+                "ottla mcp -b kafka-1:9092",
+                "Use this command in the assistant's MCP configuration for read-only access.",
+            ),
             (
                 "ottla mcp --command-config client.properties --allow-changes",
-                "With a login, and with the tools that change something.",
+                "Connect with the credentials in client.properties and enable the tools that make changes.",
             ),
         ],
     },
@@ -40,22 +45,26 @@ pub(crate) const TOOL: Tool = Tool {
 
 const ALLOW_CHANGES: OptionSpec = OptionSpec::flag(
     "allow-changes",
-    "Also offer tools that produce a message, reset a group and restart a connector. Each change takes two calls.",
+    "Also offer tools that produce a message, reset a group's offsets and restart a connector. Each change requires two \
+     calls: a preview and a confirmation.",
 );
 const REGISTRY: OptionSpec = OptionSpec::value(
     "registry",
     "URL",
-    "The schema registry; by default schema.registry.url of --command-config, or that of the cluster.",
+    "The URL of the schema registry. Defaults to schema.registry.url in the --command-config file, then to the cluster's \
+     own registry.",
 );
 const SQL: OptionSpec = OptionSpec::value(
     "sql",
     "URL",
-    "The server for streaming SQL; by default ottla.sql.url of --command-config, or that of the cluster.",
+    "The URL of the streaming SQL server. Defaults to ottla.sql.url in the --command-config file, then to the cluster's \
+     own SQL server.",
 );
 const WORKER: OptionSpec = OptionSpec::value(
     "worker",
     "URL",
-    "The Connect worker; by default ottla.connect.url of --command-config, or that of the cluster.",
+    "The URL of the Connect worker. Defaults to ottla.connect.url in the --command-config file, then to the cluster's \
+     own worker.",
 );
 
 fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {

@@ -5,13 +5,15 @@ use ottla_cli_frame::{Arguments, Console, Operand, OptionSpec, Run, Stop, Syntax
 use ottla_sql_server::server::fetch_model;
 
 const REVISION: OptionSpec =
-    OptionSpec::value("revision", "REVISION", "A branch, a tag or a commit; by default main.");
+    OptionSpec::value("revision", "REVISION", "The branch, tag or commit to download. Defaults to main.");
 
 pub(crate) const TOOL: Tool = Tool {
     name: "model",
     script: None,
-    summary: "Fetch an embedding model for servers without a network.",
-    description: "Fetches a model of sentence-transformers from huggingface.co into a folder, checks its files, and prints the statement that uses it. A download that has broken off goes on where it ended. The environment variables HF_ENDPOINT, HF_TOKEN and HTTPS_PROXY name a mirror, a token and a proxy.",
+    summary: "Download an embedding model for use on offline servers.",
+    description: "Downloads a sentence-transformers model from huggingface.co into DIR, verifies its files, and prints \
+        the CREATE MODEL statement for it. An interrupted download resumes where it stopped. Set the environment \
+        variable HF_ENDPOINT to use a mirror, HF_TOKEN for an access token, or HTTPS_PROXY for a proxy.",
     syntax: Syntax::Operands {
         operands: &[
             Operand { choices: &["fetch"], ..Operand::required("COMMAND") },
@@ -21,7 +23,7 @@ pub(crate) const TOOL: Tool = Tool {
         options: &[REVISION],
         examples: &[(
             "ottla model fetch sentence-transformers/all-MiniLM-L6-v2 /srv/models/minilm",
-            "Then copy the folder to the same path on each server.",
+            "Download a model. Afterwards, copy the directory to the same path on each server.",
         )],
     },
     run: Run::Plain(run),

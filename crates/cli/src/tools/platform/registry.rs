@@ -12,7 +12,8 @@ pub(crate) const TOOL: Tool = Tool {
     name: "registry",
     script: None,
     summary: "Run a schema registry for any Kafka cluster.",
-    description: "USAGE: ottla registry schema-registry.properties",
+    description: "USAGE: ottla registry schema-registry.properties\n\nRuns a standalone schema registry for any Kafka \
+        cluster.",
     syntax: Syntax::Options(&[LOG_FORMAT, LOG_LEVEL]),
     run: Run::Plain(run),
 };

@@ -26,8 +26,13 @@ const COMPACTION_LAG_MS: &str = "60000";
 pub(crate) const TOOL: Tool = Tool {
     name: "secrets",
     script: None,
-    summary: "Make and rotate the keys that encrypt passwords and backups.",
-    description: "add-key FILE puts a new key first in a file, which it creates if there is none. The first key encrypts, and all decrypt. Give the same file to all nodes as ottla.secrets.key.file, and to ottla backup and ottla restore as --key-file. rewrite has the cluster store the settings of all connectors and webhooks again with the first key, and compact the earlier records away. The connectors' tasks restart.",
+    summary: "Create and rotate the keys that encrypt passwords and backups.",
+    description: "Manages the keys that encrypt passwords and backups. ottla secrets add-key FILE adds a new key at the \
+        top of the key file, and creates the file if necessary. The first key in the file encrypts, and every key can \
+        decrypt. Use the same file for ottla.secrets.key.file on all nodes and for --key-file in ottla backup and ottla \
+        restore.\
+        \n\nottla secrets rewrite makes the cluster re-encrypt the settings of all connectors and webhooks with the \
+        first key, and remove the old records by compaction. This restarts the connectors' tasks.",
     syntax: Syntax::Operands {
         operands: &[
             Operand { choices: &["add-key", "rewrite"], ..Operand::required("COMMAND") },
@@ -35,8 +40,11 @@ pub(crate) const TOOL: Tool = Tool {
         ],
         options: &[WORKER, BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG],
         examples: &[
-            ("ottla secrets add-key ottla.keys", "The first key, or a new one."),
-            ("ottla secrets rewrite", "Once all nodes have the file."),
+            ("ottla secrets add-key ottla.keys", "Create the key file, or add a new key to it."),
+            (
+                "ottla secrets rewrite",
+                "Re-encrypt the stored settings. Run this after all nodes have the new key file.",
+            ),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),

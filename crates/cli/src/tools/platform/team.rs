@@ -24,22 +24,36 @@ use super::access::{group_line, items, text};
 const PREFIX: OptionSpec = OptionSpec::value(
     "prefix",
     "PREFIX",
-    "The team may do everything to topics, groups, transactional ids and subjects that begin with it.",
+    "Grant the team all permissions on the topics, groups, transactional IDs and schema subjects whose names start with \
+     this prefix.",
 );
-const USER: OptionSpec = OptionSpec::value("user", "NAME", "A member.").repeated();
+const USER: OptionSpec = OptionSpec::value("user", "NAME", "A user who is a member of the team.").repeated();
 const GROUP: OptionSpec = OptionSpec::value(
     "group",
     "NAME",
-    "A group of the directory, by its name, DN or SID, or one of tokens. Its users are members.",
+    "A group whose users are members of the team: an LDAP group (by name, DN or SID), or a group from SSO tokens.",
 )
 .repeated();
-const PRODUCE_RATE: OptionSpec =
-    OptionSpec::value("produce-rate", "SIZE", "Bytes that all members may write to each broker in a second.");
-const CONSUME_RATE: OptionSpec =
-    OptionSpec::value("consume-rate", "SIZE", "Bytes that they may read from it.");
-const PARTITIONS: OptionSpec =
-    OptionSpec::value("partitions", "NUMBER", "The most partitions of the prefix.");
-const BYTES: OptionSpec = OptionSpec::value("bytes", "SIZE", "The most bytes of the prefix on each broker.");
+const PRODUCE_RATE: OptionSpec = OptionSpec::value(
+    "produce-rate",
+    "SIZE",
+    "The produce quota that all members share, in bytes per second per broker.",
+);
+const CONSUME_RATE: OptionSpec = OptionSpec::value(
+    "consume-rate",
+    "SIZE",
+    "The consume quota that all members share, in bytes per second per broker.",
+);
+const PARTITIONS: OptionSpec = OptionSpec::value(
+    "partitions",
+    "NUMBER",
+    "The maximum number of partitions in the topics under the prefix.",
+);
+const BYTES: OptionSpec = OptionSpec::value(
+    "bytes",
+    "SIZE",
+    "The maximum number of bytes that the topics under the prefix may store on each broker.",
+);
 
 const RATES: [(&OptionSpec, QuotaKind); 2] =
     [(&PRODUCE_RATE, QuotaKind::Produce), (&CONSUME_RATE, QuotaKind::Fetch)];
@@ -51,8 +65,14 @@ const OF_SERVICES: [&str; 5] = ["_", "connect-", "default_", "ottla-connect", "s
 pub(crate) const TOOL: Tool = Tool {
     name: "team",
     script: None,
-    summary: "Give a team its topics, members, quotas and limits.",
-    description: "A team is the principal Group:NAME with ACLs for a prefix. Its members are the users and groups that you name. A team that is created without --group also has the users of the group with its own name, in the directory or in tokens; remove NAME --group NAME ends that. Without --prefix it is only a group, for your own ACLs. change adds members and sets limits, and none ends a limit. Partitions and bytes count for one prefix. remove takes members or a prefix out. delete leaves the team's topics. Sizes can be written as 10M or 50G.",
+    summary: "Manage teams and their permissions, quotas and limits (RBAC).",
+    description: "Manages teams. A team is the principal Group:NAME, with ACLs on all resources whose names start with \
+        the team's prefix. A team without --prefix is only a group that you can use in your own ACLs.\
+        \n\nThe members are the users and groups that you add. A team created without --group also includes the LDAP or \
+        token group that has the same name as the team. To exclude that group, run ottla team remove NAME --group NAME.\
+        \n\nCOMMAND is create, change, remove, list or delete. The change command adds members and sets limits. The \
+        remove command removes members or a prefix. The delete command deletes the team but keeps its topics. Partition \
+        and byte limits apply per prefix. Sizes accept suffixes, as in 10M or 50G, and the value none removes a limit.",
     syntax: Syntax::Operands {
         operands: &[
             Operand {
@@ -77,10 +97,16 @@ pub(crate) const TOOL: Tool = Tool {
         examples: &[
             (
                 "ottla team create payments --prefix payments. --user ann",
-                "ann owns all names that begin with payments.",
+                "Create a team whose member ann owns all resources that start with \"payments.\".",
             ),
-            ("ottla team change payments --partitions 100 --bytes 50G", "Limits for these topics."),
-            ("ottla team remove payments --user ann", "ann loses the team's rights at once."),
+            (
+                "ottla team change payments --partitions 100 --bytes 50G",
+                "Limit the team's topics to 100 partitions, and to 50G per broker.",
+            ),
+            (
+                "ottla team remove payments --user ann",
+                "Remove ann from the team. The user loses the team's permissions immediately.",
+            ),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),

@@ -9,18 +9,25 @@ use crate::tools::all_tools;
 pub(crate) const TOOL: Tool = Tool {
     name: "completion",
     script: None,
-    summary: "Print the script that completes command lines in bash, zsh or fish.",
-    description: "Prints a script that makes your shell complete the tools and options of ottla and of Kafka's scripts.",
+    summary: "Print a shell completion script for bash, zsh or fish.",
+    description: "Prints a shell completion script for the tools and options of ottla and for Kafka's scripts.",
     syntax: Syntax::Operands {
         operands: &[Operand { choices: &["bash", "zsh", "fish"], ..Operand::required("SHELL") }],
         options: &[],
         examples: &[
             (
                 "source <(ottla completion bash)",
-                "In bash, for this session; put it into ~/.bashrc for all sessions.",
+                "Enable completion in the current bash session. Add the line to ~/.bashrc to make it permanent.",
             ),
-            ("source <(ottla completion zsh)", "The same in zsh; put it after compinit in ~/.zshrc."),
-            ("ottla completion fish > ~/.config/fish/completions/ottla.fish", "In fish, for all sessions."),
+            (
+                "source <(ottla completion zsh)",
+                "Enable completion in the current zsh session. Add the line to ~/.zshrc, after compinit, to make it \
+                 permanent.",
+            ),
+            (
+                "ottla completion fish > ~/.config/fish/completions/ottla.fish",
+                "Enable completion permanently in fish.",
+            ),
         ],
     },
     run: Run::Plain(run),

@@ -27,7 +27,10 @@ pub(crate) const TOOL: Tool = Tool {
     name: "consume",
     script: None,
     summary: "Print the records of a topic.",
-    description: "Prints the values of a topic's records, one per line, from the first to the last, and ends; --follow waits for new ones. It joins no group and commits no offsets. Records of a partition come in order, those of different partitions mixed. Records with a schema in the registry are printed as JSON.",
+    description: "Prints the value of each record in a topic, one per line, and exits at the end of the topic. With \
+        --follow, it waits for new records. Records that have a schema in the schema registry are printed as JSON.\
+        \n\nThe command does not join a consumer group or commit offsets. Records are in order within a partition, but \
+        records from different partitions are interleaved.",
     syntax: Syntax::Operands {
         operands: &[Operand::required("TOPIC")],
         options: &[
@@ -51,20 +54,20 @@ pub(crate) const TOOL: Tool = Tool {
             COMMAND_CONFIG,
         ],
         examples: &[
-            ("ottla consume orders", "All records, then it ends."),
-            ("ottla consume orders --follow --from end", "New records only, until Ctrl-C."),
+            ("ottla consume orders", "Print all records and exit."),
+            ("ottla consume orders --follow --from end", "Print only new records, until you press Ctrl-C."),
             (
                 "ottla consume orders --from 2h --grep refund",
-                "Records of the last two hours that contain a word.",
+                "Print the records from the last two hours that contain \"refund\".",
             ),
             (
                 "ottla consume orders --from \"2026-11-21 10:00\" --json",
-                "With keys, headers, timestamps and offsets.",
+                "Print the records since that time as JSON, with keys, headers, timestamps and offsets.",
             ),
-            ("ottla consume orders --from -10", "The last ten of each partition."),
+            ("ottla consume orders --from -10", "Print the last ten records of each partition."),
             (
                 "ottla consume orders --from yesterday --until today -o orders.csv",
-                "A day's records as a table.",
+                "Export yesterday's records to a CSV file.",
             ),
         ],
     },
@@ -74,49 +77,61 @@ pub(crate) const TOOL: Tool = Tool {
 const FROM: OptionSpec = OptionSpec::value(
     "from",
     "WHERE",
-    "Where to start: an age such as 30m, 2h or 7d; a date such as 2026-11-21 or \"2026-11-21 10:00\", in local time unless Z or an offset such as +02:00 follows; today or yesterday; milliseconds since 1970; an offset, or -10 for the last ten records of each partition; beginning or end.",
+    "Where to start reading. Accepts beginning, end, an offset, -N for the last N records of each partition, an age \
+     (30m, 2h, 7d), today, yesterday, milliseconds since 1970, or a date (2026-11-21, \"2026-11-21 10:00\"). Dates are \
+     in local time unless they end in Z or a UTC offset such as +02:00.",
 )
 .with_default("beginning");
 const UNTIL: OptionSpec = OptionSpec::value(
     "until",
     "TIME",
-    "Only records with a timestamp before this time, written as for --from. Since timestamps may be out of order, the topic is still read to its end.",
+    "Print only records with a timestamp before this time, in the same format as --from. The topic is still read to the \
+     end, because timestamps can be out of order.",
 );
 const METADATA: OptionSpec = OptionSpec::flag(
     "metadata",
-    "With --output or --format: add the columns _key, _time, _partition and _offset to the fields of the values.",
+    "With --output or --format: add the columns _key, _time, _partition and _offset to the table.",
 );
 const FOLLOW: OptionSpec =
-    OptionSpec::flag("follow", "Wait for new records at the end, until Ctrl-C.").short('f');
+    OptionSpec::flag("follow", "Keep waiting for new records until you press Ctrl-C.").short('f');
 const COUNT: OptionSpec =
-    OptionSpec::value("count", "NUMBER", "End after this many records.").short('n').long();
+    OptionSpec::value("count", "NUMBER", "Exit after this many records.").short('n').long();
 const PARTITION: OptionSpec =
-    OptionSpec::value("partition", "NUMBER", "Only this partition.").short('p').integer();
-const KEY: OptionSpec = OptionSpec::value("key", "KEY", "Only records with this key.").short('k');
+    OptionSpec::value("partition", "NUMBER", "Read only this partition.").short('p').integer();
+const KEY: OptionSpec = OptionSpec::value("key", "KEY", "Print only records with this key.").short('k');
 const GREP: OptionSpec =
-    OptionSpec::value("grep", "TEXT", "Only records whose value contains this text.").short('g');
+    OptionSpec::value("grep", "TEXT", "Print only records whose value contains this text.").short('g');
 const JSON: OptionSpec = OptionSpec::flag(
     "json",
-    "Print each record as a line of JSON with topic, partition, offset, timestamp, key, value and headers. Data that is not UTF-8 is in key_base64 or value_base64, and data with a schema also in key_decoded or value_decoded. ottla produce --json reads this format.",
+    "Print each record as a line of JSON with its topic, partition, offset, timestamp, key, value and headers. Data that \
+     is not UTF-8 appears in key_base64 or value_base64. Data with a schema also appears in key_decoded or \
+     value_decoded. ottla produce --json reads this format.",
 )
 .short('j');
-const KEY_SEPARATOR: OptionSpec =
-    OptionSpec::value("key-separator", "TEXT", "Print the key before the value, with this separator.")
-        .short('K');
+const KEY_SEPARATOR: OptionSpec = OptionSpec::value(
+    "key-separator",
+    "TEXT",
+    "Print each record's key before its value, separated by this text.",
+)
+.short('K');
 
 const ISOLATION_LEVEL: OptionSpec = OptionSpec::value(
     "isolation-level",
     "LEVEL",
-    "read_committed leaves out records of open and aborted transactions, read_uncommitted does not. read_committed by default, unless the file of --command-config says otherwise.",
+    "read_committed hides the records of open and aborted transactions; read_uncommitted prints them. Defaults to \
+     read_committed, unless the --command-config file sets another level.",
 )
 .one_of(&["read_committed", "read_uncommitted"]);
 const REGISTRY: OptionSpec = OptionSpec::value(
     "registry",
     "URL",
-    "The URL of the schema registry; by default schema.registry.url of --command-config, or that of the cluster.",
+    "The URL of the schema registry. Defaults to schema.registry.url in the --command-config file, then to the cluster's \
+     own registry.",
 );
-const RAW: OptionSpec =
-    OptionSpec::flag("raw", "Print raw keys and values, without decoding them by schemas.");
+const RAW: OptionSpec = OptionSpec::flag(
+    "raw",
+    "Print keys and values as they are stored, without decoding them with their schemas.",
+);
 
 /// The property of consumers that decides about records of transactions.
 const ISOLATION_KEY: &str = "isolation.level";

@@ -24,8 +24,10 @@ use super::topic_names::{create_if_absent, ensure_exists};
 pub(crate) const TOOL: Tool = Tool {
     name: "produce",
     script: None,
-    summary: "Send each line of the input, or each row of a file, to a topic.",
-    description: "Sends each line of the input as a record to a topic, until the input ends; with --file, each row of a table as JSON. It prints only errors and what it assumes about a file, and at a terminal the number of records.",
+    summary: "Produce lines of input, or the rows of a file, to a topic.",
+    description: "Reads standard input and produces each line as a record to a topic. With --file, produces each row of \
+        the file as a JSON record. The command prints only errors, the assumptions it makes about a file's format and, \
+        in a terminal, the number of records produced.",
     syntax: Syntax::Operands {
         operands: &[Operand::required("TOPIC")],
         options: &[
@@ -53,40 +55,46 @@ pub(crate) const TOOL: Tool = Tool {
             COMMAND_CONFIG,
         ],
         examples: &[
-            ("ottla produce orders", "Each line that you type, until Ctrl-D."),
-            ("echo hello | ottla produce orders", "One record."),
+            ("ottla produce orders", "Produce each line that you type, until you press Ctrl-D."),
+            ("echo hello | ottla produce orders", "Produce one record."),
             (
                 "ottla produce orders --key-separator : < orders.txt",
-                "Lines with keys, such as customer-7:two apples.",
+                "Produce records with keys from lines such as customer-7:two apples.",
             ),
             (
                 "ottla consume orders --json | ottla produce copy --json",
-                "Copies a topic with its keys, headers and timestamps.",
+                "Copy a topic with its keys, headers and timestamps.",
             ),
-            ("ottla produce orders --file orders.xlsx --key id", "A JSON record for each row of a table."),
+            (
+                "ottla produce orders --file orders.xlsx --key id",
+                "Produce a JSON record for each row of a spreadsheet, with the column id as the key.",
+            ),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
 };
 
 const CREATE: OptionSpec =
-    OptionSpec::flag("create", "Create the topic with the cluster's defaults, unless it exists.");
-const KEY: OptionSpec =
-    OptionSpec::value("key", "KEY", "The key of all records. With --file: the column with the keys.")
-        .short('k');
+    OptionSpec::flag("create", "Create the topic with the cluster defaults if it does not exist.");
+const KEY: OptionSpec = OptionSpec::value(
+    "key",
+    "KEY",
+    "The key for all records. With --file: the column that contains the keys.",
+)
+.short('k');
 const KEY_SEPARATOR: OptionSpec = OptionSpec::value(
     "key-separator",
     "TEXT",
-    "The separator between key and value in each line. Without it, the whole line is the value.",
+    "The separator between the key and the value in each line. By default, the whole line is the value.",
 )
 .short('K');
 const HEADER: OptionSpec =
-    OptionSpec::value("header", "NAME=VALUE", "A header for all records. Can be repeated.")
+    OptionSpec::value("header", "NAME=VALUE", "A header to add to all records. Can be repeated.")
         .short('H')
         .repeated();
 const JSON: OptionSpec = OptionSpec::flag(
     "json",
-    "Each line is a record in the format of ottla consume --json. Only the field value is required.",
+    "Read each line as a JSON record in the format that ottla consume --json prints. Only the \"value\" field is required.",
 )
 .short('j');
 

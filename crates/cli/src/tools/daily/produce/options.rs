@@ -10,66 +10,73 @@ use super::KEY;
 pub(super) const FILE: OptionSpec = OptionSpec::value(
     "file",
     "FILE",
-    "Send each row of a table as a JSON record: CSV, TSV, a workbook (.xlsx, .xls, .xlsb, .ods), Parquet, .json or .jsonl. The whole file is checked before the first record is sent.",
+    "Produce each row of this file as a JSON record. Accepts CSV, TSV, spreadsheets (.xlsx, .xls, .xlsb, .ods), Parquet, \
+     .json and .jsonl. The whole file is validated before the first record is sent.",
 )
 .short('f');
 pub(super) const TIME: OptionSpec = OptionSpec::value(
     "time",
     "COLUMN",
-    "With --file: the column with the timestamps of the records, as dates or as seconds or milliseconds since 1970.",
+    "With --file: the column that contains the record timestamps, as dates or as seconds or milliseconds since 1970.",
 );
 pub(super) const TIME_ZONE: OptionSpec = OptionSpec::value(
     "time-zone",
     "ZONE",
-    "With --time: the zone of times that name none, such as Europe/Berlin, +01:00, UTC or local.",
+    "With --time: the time zone for timestamps that do not specify one, such as Europe/Berlin, +01:00, UTC or local.",
 );
 pub(super) const SHEET: OptionSpec =
-    OptionSpec::value("sheet", "NAME", "With --file: the sheet of a workbook that has several.");
+    OptionSpec::value("sheet", "NAME", "With --file: the sheet to read, if the spreadsheet has several.");
 pub(super) const ENCODING: OptionSpec = OptionSpec::value(
     "encoding",
     "NAME",
-    "With --file: the encoding, such as macintosh or windows-1250. UTF-8, UTF-16 and Windows-1252 are detected.",
+    "With --file: the character encoding, such as macintosh or windows-1250. UTF-8, UTF-16 and Windows-1252 are detected \
+     automatically.",
 );
 pub(super) const DELIMITER: OptionSpec = OptionSpec::value(
     "delimiter",
     "CHARACTER",
-    "With --file: the character between fields, or the word tab. Comma, semicolon, tab and | are detected.",
+    "With --file: the field delimiter, as one character or the word tab. Comma, semicolon, tab and | are detected \
+     automatically.",
 );
-pub(super) const DECIMAL_MARK: OptionSpec =
-    OptionSpec::value("decimal-mark", "MARK", "With --file: point reads 1.234 as a fraction, comma as 1234.")
-        .one_of(&["point", "comma"]);
+pub(super) const DECIMAL_MARK: OptionSpec = OptionSpec::value(
+    "decimal-mark",
+    "MARK",
+    "With --file: the decimal separator, point or comma. With comma, 1.234 is read as 1234.",
+)
+.one_of(&["point", "comma"]);
 pub(super) const DATE_ORDER: OptionSpec = OptionSpec::value(
     "date-order",
     "ORDER",
-    "With --file: dmy reads 01/02/2026 as 1 February, mdy as 2 January.",
+    "With --file: the order of day and month in dates. dmy reads 01/02/2026 as 1 February, and mdy reads it as 2 January.",
 )
 .one_of(&["dmy", "mdy"]);
-pub(super) const HEADER_LINE: OptionSpec =
-    OptionSpec::value("header-line", "NUMBER", "With --file: the line with the names of the columns.").long();
+pub(super) const HEADER_LINE: OptionSpec = OptionSpec::value(
+    "header-line",
+    "NUMBER",
+    "With --file: the number of the line that contains the column names.",
+)
+.long();
 pub(super) const LAST_LINE: OptionSpec = OptionSpec::value(
     "last-line",
     "NUMBER",
-    "With --file: the last line to send, such as the one above a total.",
+    "With --file: the number of the last line to produce, for example to skip a row of totals.",
 )
 .long();
 pub(super) const COLUMNS: OptionSpec = OptionSpec::value(
     "columns",
     "A,B,C",
-    "With --file: the names of the columns, if the file has none, or in place of those in --header-line.",
+    "With --file: the column names. Use this if the file has no header, or to replace the names in --header-line.",
 )
 .separated_by(',');
-pub(super) const NULL: OptionSpec = OptionSpec::value(
-    "null",
-    "TEXT",
-    "With --file: a text that stands for null, such as n/a. Can be repeated.",
-)
-.repeated();
+pub(super) const NULL: OptionSpec =
+    OptionSpec::value("null", "TEXT", "With --file: a value to read as null, such as n/a. Can be repeated.")
+        .repeated();
 pub(super) const TEXT: OptionSpec =
-    OptionSpec::value("text", "COLUMN", "With --file: keep this column as text. Can be repeated.").repeated();
+    OptionSpec::value("text", "COLUMN", "With --file: read this column as text. Can be repeated.").repeated();
 pub(super) const NUMBER: OptionSpec = OptionSpec::value(
     "number",
     "COLUMN",
-    "With --file: read this column as numbers, also if they have quotes or leading zeros. Can be repeated.",
+    "With --file: read this column as numbers, even if the values have quotes or leading zeros. Can be repeated.",
 )
 .repeated();
 

@@ -15,7 +15,7 @@ use super::{CANCEL, report, throttle};
 
 pub(super) const UNREGISTER: OptionSpec = OptionSpec::flag(
     "unregister",
-    "Also remove the empty broker from the cluster, so that its machine can go.",
+    "Unregister the broker once it is empty, so that its machine can be decommissioned.",
 );
 
 const CORDONED: &str = "cordoned.log.dirs";

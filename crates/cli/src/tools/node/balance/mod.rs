@@ -31,14 +31,14 @@ use survey::Survey;
 const THROTTLE: OptionSpec = OptionSpec::value(
     "throttle",
     "BYTES",
-    "How much each broker sends or copies in a second; 0 for no limit.",
+    "The maximum bytes per second that each broker sends or receives for replica moves. 0 means no limit.",
 )
 .with_default("50MiB");
-const DRY_RUN: OptionSpec = OptionSpec::flag("dry-run", "Show the plan, and change nothing.");
-const LIST: OptionSpec = OptionSpec::flag("list", "Show each move of the plan.");
+const DRY_RUN: OptionSpec = OptionSpec::flag("dry-run", "Show the plan without changing anything.");
+const LIST: OptionSpec = OptionSpec::flag("list", "List every move in the plan.");
 const CANCEL: OptionSpec = OptionSpec::flag(
     "cancel",
-    "Clean up after a run that was killed: cancel its moves, and remove its throttle.",
+    "Clean up after a run that was killed: cancel its reassignments and remove its throttle.",
 );
 
 /// Internal topics that were created in a smaller cluster get this many replicas.
@@ -49,8 +49,14 @@ const REMOVAL_SECONDS: usize = 10;
 pub(crate) const BALANCE: Tool = Tool {
     name: "balance",
     script: None,
-    summary: "Even out disks, traffic and leaders among the brokers.",
-    description: "Moves replicas and leaders until the brokers differ little in disk space, traffic and leaders, and puts the replicas of a partition into different racks. Replicas outside the region of their topic (ottla.placement) move into it; the exit status is 1 if some cannot, or if a disk stays full. Internal topics get up to three replicas, and --replication-factor raises that of others. It shows its plan and asks, and then moves a few partitions at a time, under a throttle that it removes in the end. Ctrl-C stops it, and the same command continues.",
+    summary: "Balance disk usage, traffic and leaders across brokers.",
+    description: "Moves replicas and leaders until disk usage, traffic and leader counts are about equal across brokers, \
+        and spreads the replicas of each partition across racks. Replicas outside their topic's region \
+        (ottla.placement) are moved into the region. Internal topics get up to three replicas. Use --replication-factor \
+        to add replicas to other topics.\
+        \n\nThe command shows its plan and asks for confirmation. It then moves a few partitions at a time under a \
+        replication throttle, which it removes when it finishes. Press Ctrl-C to stop, and run the same command again \
+        to resume. The exit status is 1 if a replica cannot be moved into its region or a disk remains full.",
     syntax: Syntax::Operands {
         operands: &[],
         options: &[
@@ -66,8 +72,11 @@ pub(crate) const BALANCE: Tool = Tool {
             COMMAND_CONFIG,
         ],
         examples: &[
-            ("ottla balance --dry-run", "What would move, and how long it would take."),
-            ("ottla balance --throttle 200MiB --yes", "Faster, and without a question."),
+            ("ottla balance --dry-run", "Show which replicas would move and how long the moves would take."),
+            (
+                "ottla balance --throttle 200MiB --yes",
+                "Balance with a higher throttle and without asking for confirmation.",
+            ),
             ("ottla balance --replication-factor 3", "Give all topics at least three replicas."),
         ],
     },
@@ -78,7 +87,11 @@ pub(crate) const DRAIN: Tool = Tool {
     name: "drain",
     script: None,
     summary: "Move all partitions off a broker.",
-    description: "Moves all replicas of a broker, which may be down, to the others; NODE may be several ids with commas. It shows its plan and asks, cordons the broker so that it gets no new partitions, and then moves a few partitions at a time, under a throttle that it removes in the end. Ctrl-C stops it, and the same command continues. --cancel also lets the broker take partitions again.",
+    description: "Moves all replicas from a broker to the other brokers. The broker may be down. NODE is a broker ID or \
+        a comma-separated list of IDs.\
+        \n\nThe command shows its plan, asks for confirmation, and cordons the broker so that it receives no new \
+        partitions. It then moves a few partitions at a time under a replication throttle, which it removes when it \
+        finishes. Press Ctrl-C to stop, and run the same command again to resume. --cancel also uncordons the broker.",
     syntax: Syntax::Operands {
         operands: &[Operand::required("NODE")],
         options: &[
@@ -93,8 +106,8 @@ pub(crate) const DRAIN: Tool = Tool {
             COMMAND_CONFIG,
         ],
         examples: &[
-            ("ottla drain 4 --unregister", "Take broker 4 out of the cluster."),
-            ("ottla drain 4 --cancel", "Keep it after all."),
+            ("ottla drain 4 --unregister", "Drain broker 4 and remove it from the cluster."),
+            ("ottla drain 4 --cancel", "Cancel the drain and keep broker 4 in service."),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(drain::run(arguments, console))),

@@ -11,11 +11,14 @@ use super::survey::Survey;
 pub(super) const FACTOR: OptionSpec = OptionSpec::value(
     "replication-factor",
     "N",
-    "Only add replicas, until each partition has at least this many.",
+    "Instead of balancing, add replicas until each partition has at least this many.",
 );
-pub(super) const TOPIC: OptionSpec =
-    OptionSpec::value("topic", "TOPIC", "With --replication-factor: only this topic. May be repeated.")
-        .repeated();
+pub(super) const TOPIC: OptionSpec = OptionSpec::value(
+    "topic",
+    "TOPIC",
+    "With --replication-factor: add replicas only to this topic. Can be repeated.",
+)
+.repeated();
 
 /// The replication factor that the user asks for, if any.
 pub(super) fn factor(arguments: &Arguments) -> Result<Option<usize>, Stop> {

@@ -35,18 +35,23 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 const SQL_SERVER: OptionSpec = OptionSpec::value(
     "sql-server",
     "URL",
-    "The server that knows the results of queries; by default ottla.sql.url of --command-config, or that of the cluster.",
+    "The URL of the SQL server whose queries are checked. Defaults to ottla.sql.url in the --command-config file, then \
+     to the cluster's own SQL server.",
 );
 
 pub(crate) const RESIDENCY: Tool = Tool {
     name: "residency",
     script: None,
-    summary: "Show where topics must stay, where they are, and each breach.",
-    description: "Lists the rules of ottla.placement and ottla.placement.prefixes, the racks that hold the bytes of each such topic, and each breach: replicas, tiered segments, retained MQTT messages, and topics or state of SQL queries outside the region. The exit status is 1 if there is a breach. It changes nothing; ottla balance moves replicas into their region.",
+    summary: "Check data residency rules and report violations.",
+    description: "Checks data residency. Lists the rules in ottla.placement and ottla.placement.prefixes, the racks that \
+        store each affected topic, and every violation (breach). A violation is a replica, a tiered segment, a retained \
+        MQTT message, or a topic or the state of a SQL query that is stored outside the required region.\
+        \n\nThe exit status is 1 if there is a violation. The command changes nothing; use ottla balance to move \
+        replicas into their region.",
     syntax: Syntax::Operands {
         operands: &[],
         options: &[BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG, SQL_SERVER],
-        examples: &[("ottla residency", "The rules, and what breaks them.")],
+        examples: &[("ottla residency", "List the residency rules and any violations.")],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
 };

@@ -25,21 +25,26 @@ use super::server::{self, LOG_FORMAT, LOG_LEVEL};
 pub(crate) const TOOL: Tool = Tool {
     name: "container",
     script: None,
-    summary: "Run the node of a container by its environment variables.",
-    description: "Runs the node of a container. Its configuration comes from the variables of the environment, by the rules of Apache Kafka's image: KAFKA_LOG_DIRS is log.dirs. Formats the log directories at the first start.",
+    summary: "Run a node in a container, configured by environment variables.",
+    description: "Runs a node in a container. The configuration comes from environment variables, with the same naming \
+        rules as in Apache Kafka's image: for example, KAFKA_LOG_DIRS sets log.dirs. The log directories are formatted \
+        on the first start.",
     syntax: Syntax::Operands {
         operands: &[],
         options: &[CONFIG, CONFIGURE_ONLY, LOG_FORMAT, LOG_LEVEL],
-        examples: &[("ottla container", "As the scripts of the image call it.")],
+        examples: &[("ottla container", "Start the node, as the image's startup scripts do.")],
     },
     run: Run::Plain(run),
 };
 
-const CONFIG: OptionSpec =
-    OptionSpec::value("config", "FILE", "The configuration file that is written before the start.")
-        .with_default("/opt/kafka/config/server.properties");
+const CONFIG: OptionSpec = OptionSpec::value(
+    "config",
+    "FILE",
+    "The path of the configuration file to generate before the node starts.",
+)
+.with_default("/opt/kafka/config/server.properties");
 const CONFIGURE_ONLY: OptionSpec =
-    OptionSpec::flag("configure-only", "Only write the configuration file, without a start.");
+    OptionSpec::flag("configure-only", "Generate the configuration file without starting the node.");
 
 /// The id of a new cluster. All nodes of a cluster must have the same one, so the default is that of Apache Kafka's
 /// image.

@@ -21,24 +21,29 @@ use crate::tools::daily::topic_names::ensure_exists;
 const ORPHANS: OptionSpec = OptionSpec::value(
     "orphans",
     "URL",
-    "Compare the objects in this store, such as s3://bucket/prefix or a folder, with the cluster's remote segments. Deletes nothing.",
+    "Find orphaned and missing objects by comparing this object store (such as s3://bucket/prefix or a directory) with \
+     the cluster's remote segments. Nothing is deleted.",
 );
 
 pub(crate) const TOOL: Tool = Tool {
     name: "disk",
     script: None,
     summary: "Show the disk usage of topics.",
-    description: "Shows the disk usage of topics, the largest first, and the free space of all brokers; or the replicas of one topic. \
-                  With tiered storage, it also shows what lies in the store, and what fails there.",
+    description: "Shows the disk usage of each topic, largest first, and the free space of each broker. With TOPIC, \
+        shows the replicas of that topic. If tiered storage is enabled, the command also shows the data in the object \
+        store and any tiered storage failures.",
     syntax: Syntax::Operands {
         operands: &[Operand::optional("TOPIC")],
         options: &[ORPHANS, BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG],
         examples: &[
-            ("ottla disk", "All topics and disks."),
-            ("ottla disk orders", "Each replica of the topic orders, and which of its offsets are remote."),
+            ("ottla disk", "Show all topics and disks."),
+            (
+                "ottla disk orders",
+                "Show each replica of the topic orders, and which offsets are in tiered storage.",
+            ),
             (
                 "ottla disk --orphans s3://logs/prod",
-                "Objects without a record, and segments without their objects.",
+                "List objects that belong to no known segment, and segments whose objects are missing.",
             ),
         ],
     },

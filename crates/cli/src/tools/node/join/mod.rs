@@ -35,8 +35,10 @@ use super::server::{self, LOG_FORMAT, LOG_LEVEL, Launch, LogOptions};
 pub(crate) const TOOL: Tool = Tool {
     name: "join",
     script: None,
-    summary: "Make this machine a node of a cluster that runs.",
-    description: "Makes a new or wiped machine a node of the cluster of the broker at ADDRESS. Takes the settings from that cluster, writes a configuration file unless it exists, formats the data directories and runs the node. Can be run again after any failure.",
+    summary: "Add this machine to a running cluster as a node.",
+    description: "Adds a new or wiped machine to a running cluster. ADDRESS is the address of any broker in that \
+        cluster. The command copies the settings from the cluster, writes a configuration file if none exists, formats \
+        the data directories and starts the node. It is safe to run the command again after any failure.",
     syntax: Syntax::Operands {
         operands: &[Operand::required("ADDRESS")],
         options: &[
@@ -56,15 +58,15 @@ pub(crate) const TOOL: Tool = Tool {
             LOG_LEVEL,
         ],
         examples: &[
-            ("ottla join one.example:9092", "A new broker."),
-            ("ottla join one.example:9092 --id 2", "In the place of node 2, whose machine is lost."),
+            ("ottla join one.example:9092", "Add a new broker."),
+            ("ottla join one.example:9092 --id 2", "Replace node 2 after its machine was lost."),
             (
                 "ottla join one.example:9092 --config server.properties",
-                "The node of this file, with a new disk.",
+                "Rejoin with an existing configuration file after replacing the disk.",
             ),
             (
                 "ottla join one.example:9092 --secrets one.properties",
-                "With the passwords in another node's file.",
+                "Join with the passwords from another node's configuration file.",
             ),
         ],
     },
@@ -76,53 +78,61 @@ const DEFAULT_FILE: &str = "server.properties";
 const ID: OptionSpec = OptionSpec::value(
     "id",
     "ID",
-    "The id of the node; by default one that is free. A node that is down passes on its address, rack and roles.",
+    "The node ID. Defaults to an unused ID. With the ID of a node that is down, the new node inherits that node's \
+     address, rack and roles.",
 )
 .integer();
 const CONTROLLER: OptionSpec = OptionSpec::flag(
     "controller",
-    "Also be a controller. Only in a cluster with controller.quorum.bootstrap.servers.",
+    "Also give the node the controller role. Requires a cluster that uses controller.quorum.bootstrap.servers.",
 );
 const CONFIG: OptionSpec = OptionSpec::value(
     "config",
     "FILE",
-    "The node's configuration file: used if it exists, and written otherwise.",
+    "The node's configuration file. An existing file is used; otherwise the file is created.",
 )
 .with_default(DEFAULT_FILE);
 const DIR: OptionSpec =
-    OptionSpec::value("dir", "DIR", "The data directories, separated by commas; by default ottla-data.");
+    OptionSpec::value("dir", "DIR", "The data directories, separated by commas. Defaults to ottla-data.");
 const HOST: OptionSpec = OptionSpec::value(
     "host",
     "HOST",
-    "The name by which clients and nodes reach this machine; by default its own name, or its address towards the cluster.",
+    "The host name that clients and other nodes use to reach this machine. Defaults to the machine's host name, or to \
+     the IP address from which it reaches the cluster.",
 );
 const PORT: OptionSpec = OptionSpec::value(
     "port",
     "PORT",
-    "The port for clients; by default that of the other broker. The ports of further listeners move with it.",
+    "The client port. Defaults to the port of the existing broker. The ports of other listeners shift by the same amount.",
 )
 .integer();
-const RACK: OptionSpec = OptionSpec::value("rack", "RACK", "The rack or zone of this machine.");
+const RACK: OptionSpec = OptionSpec::value("rack", "RACK", "The rack or availability zone of this machine.");
 const SECRETS: OptionSpec = OptionSpec::value(
     "secrets",
     "FILE",
-    "A copy of another node's configuration file, for what the cluster does not tell: passwords and super.users.",
+    "A copy of another node's configuration file. It supplies the settings that the cluster does not disclose: passwords \
+     and super.users.",
 );
 const OVERRIDE: OptionSpec = OptionSpec::value(
     "override",
     "KEY=VALUE",
-    "A setting that differs from the cluster's. It becomes part of a new file, and overrides one that exists for this run.",
+    "Override a setting copied from the cluster. The value is saved in a new configuration file. If the file already \
+     exists, the value applies to this run only.",
 )
 .repeated();
-const NO_START: OptionSpec =
-    OptionSpec::flag("no-start", "Only write the file and format, for a node that a service manager starts.");
+const NO_START: OptionSpec = OptionSpec::flag(
+    "no-start",
+    "Write the configuration file and format the directories, but do not start the node. Use this if a service \
+         manager starts the node.",
+);
 const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
     "command-config",
     "FILE",
-    "A properties file with client settings. By default the command logs in as the node does to other brokers.",
+    "A properties file with client settings. By default, the command authenticates with the node's inter-broker \
+     credentials.",
 );
 const TIMEOUT: OptionSpec =
-    OptionSpec::value("timeout", "DURATION", "How long to wait for each answer of the cluster.")
+    OptionSpec::value("timeout", "DURATION", "How long to wait for each response from the cluster.")
         .with_default("10s");
 
 /// The configuration file among the words after `ottla join`.

@@ -14,36 +14,50 @@ use super::server;
 
 const CONFIG: OptionSpec =
     OptionSpec::value("config", "FILE", "The node's configuration file.").with_default("server.properties");
-const DRY_RUN: OptionSpec = OptionSpec::flag("dry-run", "Only tell what would happen.");
+const DRY_RUN: OptionSpec = OptionSpec::flag("dry-run", "Show what would happen without changing anything.");
 const LOST: OptionSpec = OptionSpec::value(
     "lost",
     "IDS",
-    "For quorum: all lost nodes, separated by commas; by default the other voters.",
+    "With quorum: the IDs of all lost nodes, separated by commas. Defaults to all other voters.",
 );
 const TOPICS: OptionSpec = OptionSpec::value(
     "topics",
     "REGEX",
-    "For tiers: only the topics whose whole name matches. Missing ones are created.",
+    "With tiers: recover only topics whose full name matches this regular expression. Missing topics are created.",
 );
 const ALL: OptionSpec = OptionSpec::flag(
     "all",
-    "For tiers: also the records below a gap, and those that may have been deleted on purpose.",
+    "With tiers: also recover records that precede a missing segment, and records that may have been deleted on purpose.",
 );
 
 pub(crate) const TOOL: Tool = Tool {
     name: "recover",
     script: None,
-    summary: "Bring a cluster back from one surviving node, or from its tiered storage.",
-    description: "Without a command, tells what the disks of a node hold. quorum makes this stopped node the only voter, after most controllers are lost. rejoin lets a stopped node with another history follow the quorum, with its partitions. tiers lists the segments in the store again for a running cluster; a new one gets the tiered topics back. Each says what may be lost, asks, deletes nothing, and can be run again after any failure.",
+    summary: "Recover a cluster from a surviving node or from tiered storage.",
+    description: "Performs disaster recovery. Without COMMAND, reports what is on the node's disks. Each command reports \
+        what may be lost and asks for confirmation. No command deletes data, and each is safe to run again after a \
+        failure.\
+        \n\nThe quorum command makes this stopped node the only voter, after a majority of the controllers has been \
+        lost.\
+        \n\nThe rejoin command lets a stopped node whose metadata log has diverged rejoin the quorum and keep its \
+        partitions.\
+        \n\nThe tiers command registers the segments in tiered storage with a running cluster again. On a new cluster, \
+        it recreates the tiered topics.",
     syntax: Syntax::Operands {
         operands: &[Operand { choices: &["quorum", "rejoin", "tiers"], ..Operand::optional("COMMAND") }],
         options: &[CONFIG, DRY_RUN, YES, LOST, TOPICS, ALL, BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG],
         examples: &[
-            ("ottla recover --config server.properties", "What this node has left."),
-            ("ottla recover quorum --config server.properties", "The cluster goes on with this node."),
+            (
+                "ottla recover --config server.properties",
+                "Show the metadata and partitions that remain on this node.",
+            ),
+            (
+                "ottla recover quorum --config server.properties",
+                "Make this node the only voter, so that the cluster can run again.",
+            ),
             (
                 "ottla recover tiers --config server.properties --dry-run",
-                "What the store has, and the cluster lacks.",
+                "Show the segments that are in tiered storage but unknown to the cluster.",
             ),
         ],
     },

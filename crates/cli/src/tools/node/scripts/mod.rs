@@ -18,11 +18,15 @@ pub(crate) const TOOL: Tool = Tool {
     name: "scripts",
     script: None,
     summary: "Create a directory with Kafka's scripts and configuration files.",
-    description: "Creates DIR/bin with Kafka's scripts, which run this binary, and DIR/config with the configuration files that tutorials use.",
+    description: "Creates DIR/bin with replacements for Kafka's scripts, which run this binary, and DIR/config with the \
+        configuration files that Kafka tutorials use.",
     syntax: Syntax::Operands {
         operands: &[Operand::required("DIR")],
         options: &[],
-        examples: &[("ottla scripts ~/kafka", "Then bin/kafka-topics.sh works there as in any tutorial.")],
+        examples: &[(
+            "ottla scripts ~/kafka",
+            "Set up ~/kafka so that tutorial commands such as bin/kafka-topics.sh work there.",
+        )],
     },
     run: Run::Plain(run),
 };

@@ -13,11 +13,12 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt, reload};
 
 pub(crate) const LOG_FORMAT: OptionSpec =
-    OptionSpec::value("log-format", "text|json", "The format of the log.").with_default("text");
+    OptionSpec::value("log-format", "text|json", "The log format.").with_default("text");
 pub(crate) const LOG_LEVEL: OptionSpec = OptionSpec::value(
     "log-level",
     "level",
-    "The level of the log: error, warn, info, debug, trace or off, also by module as in info,ottla_broker::net=debug. Overrides the variable OTTLA_LOG.",
+    "The log level: error, warn, info, debug, trace or off. Levels can be set per module, as in \
+     info,ottla_broker::net=debug. Overrides the environment variable OTTLA_LOG.",
 );
 
 const VARIABLE: &str = "OTTLA_LOG";

@@ -21,20 +21,21 @@ use ottla_cli_frame::{Arguments, Console, OptionSpec, Run, Stop, Syntax, Tool};
 pub(crate) const TOOL: Tool = Tool {
     name: "server",
     script: Some("kafka-server-start"),
-    summary: "Run a node by its configuration file.",
-    description: "USAGE: ottla server server.properties [--override property=value]*",
+    summary: "Run a node with a configuration file.",
+    description: "USAGE: ottla server server.properties [--override property=value]*\n\nRuns a broker, a controller or \
+        both, with the settings in the configuration file.",
     syntax: Syntax::Options(&[OVERRIDE, CHECK, LOG_FORMAT, LOG_LEVEL]),
     run: Run::Plain(run),
 };
 
 pub(crate) const OVERRIDE: OptionSpec =
-    OptionSpec::value("override", "property=value", "Overrides a value of the configuration file.");
+    OptionSpec::value("override", "property=value", "Override a setting in the configuration file.");
 
 const CHECK: OptionSpec = OptionSpec::flag(
     "check",
-    "Only say what would stop the node from starting, and what will be different from Apache Kafka's node, or an earlier \
-     release's, on the same file and directories, which may still run. Changes nothing. Ends with status 1 if the node \
-     would not start.",
+    "Check the configuration and data directories without starting the node or changing anything. Reports what would \
+     prevent startup, and what will behave differently than under Apache Kafka or an earlier Ottla release. The old \
+     node may still be running. Exits with status 1 if the node would not start.",
 );
 
 fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {

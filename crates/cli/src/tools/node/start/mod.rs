@@ -29,8 +29,9 @@ use crate::tools::platform::deploy::{ENVIRONMENT, VARIABLE};
 pub(crate) const TOOL: Tool = Tool {
     name: "start",
     script: None,
-    summary: "Run a node without a configuration file; so does ottla alone.",
-    description: "Runs a node, broker and controller in one, without a configuration file. Formats its data directory at the first start.",
+    summary: "Run a node without a configuration file (the default tool).",
+    description: "Runs a node that is both broker and controller, without a configuration file. The data directory is \
+        formatted on the first start. Running ottla without a tool name does the same.",
     syntax: Syntax::Options(&[
         NODES,
         SECURE,
@@ -51,32 +52,33 @@ pub(crate) const TOOL: Tool = Tool {
 const NODES: OptionSpec = OptionSpec::value(
     "nodes",
     "number",
-    "The number of nodes. Several form a cluster on this machine, each as a process of its own.",
+    "The number of nodes. Several nodes form a cluster on this machine, with one process per node.",
 )
 .with_default("1")
 .integer();
 const SECURE: OptionSpec = OptionSpec::value(
     "secure",
     "certificates",
-    "TLS, logins and ACLs on every port, with the certificates that ottla tls has written to this directory.",
+    "Enable TLS, authentication and ACLs on every port, using the certificates that ottla tls created in this directory.",
 );
 pub(super) const DIRECTORY: OptionSpec = OptionSpec::value(
     "dir",
     "directory",
-    "The data directory; with several nodes ottla-data-NUMBER by default.",
+    "The data directory. With several nodes, the default is ottla-data-NUMBER.",
 )
 .with_default("ottla-data");
 const REMOTE: OptionSpec = OptionSpec::value(
     "remote",
     "url",
-    "The store for older segments of topics with remote.storage.enable=true: s3://bucket/prefix, gs://…, az://… or a folder.",
+    "The tiered storage location for topics with remote.storage.enable=true: s3://bucket/prefix, gs://…, az://… or a \
+     directory.",
 );
-const HOST: OptionSpec =
-    OptionSpec::value("host", "host", "The address to listen on for clients.").with_default("127.0.0.1");
+const HOST: OptionSpec = OptionSpec::value("host", "host", "The address on which to listen for clients.")
+    .with_default("127.0.0.1");
 pub(super) const PORT: OptionSpec = OptionSpec::value(
     "port",
     "port",
-    "The port for clients. The controller uses the next port, and further nodes use the ports after that.",
+    "The client port. The controller uses the next port, and additional nodes use the ports after that.",
 )
 .with_default("9092")
 .integer();

@@ -13,7 +13,7 @@ use super::server;
 pub(crate) const TOOL: Tool = Tool {
     name: "storage",
     script: Some("kafka-storage"),
-    summary: "Format log directories, and show their state.",
+    summary: "Format log directories and show their state.",
     description: "Formats the log directories of a node and shows their state.",
     syntax: Syntax::Commands {
         program: "kafka-storage",
@@ -26,19 +26,19 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 const CONFIG: OptionSpec =
-    OptionSpec::value("config", "CONFIG", "The configuration file of the node.").short('c').required();
+    OptionSpec::value("config", "CONFIG", "The node's configuration file.").short('c').required();
 const RELEASE_VERSION: OptionSpec = OptionSpec::value(
     "release-version",
     "RELEASE_VERSION",
-    "The release that decides about the features of a new cluster, 3.3-IV3 or later (default: 4.3-IV0).",
+    "The release version that determines the initial feature levels, 3.3-IV3 or later (default: 4.3-IV0).",
 )
 .short('r');
 const CLUSTER_ID: OptionSpec =
-    OptionSpec::value("cluster-id", "CLUSTER_ID", "The id of the cluster.").short('t').required();
+    OptionSpec::value("cluster-id", "CLUSTER_ID", "The cluster ID.").short('t').required();
 const ADD_SCRAM: OptionSpec = OptionSpec::value(
     "add-scram",
     "ADD_SCRAM",
-    "A SCRAM credential of the new cluster, such as 'SCRAM-SHA-256=[name=alice,password=alice-secret]' or \
+    "A SCRAM credential to create in the new cluster, such as 'SCRAM-SHA-256=[name=alice,password=alice-secret]' or \
      'SCRAM-SHA-512=[name=alice,iterations=8192,salt=\"N3E=\",saltedpassword=\"YCE=\"]'.",
 )
 .short('S')
@@ -54,13 +54,14 @@ const STANDALONE: OptionSpec =
         .short('s');
 const NO_INITIAL_CONTROLLERS: OptionSpec = OptionSpec::flag(
     "no-initial-controllers",
-    "Format without voters, for a node that joins a dynamic quorum.",
+    "Format without initial voters, for a node that joins an existing dynamic quorum.",
 )
 .short('N');
 const INITIAL_CONTROLLERS: OptionSpec = OptionSpec::value(
     "initial-controllers",
     "INITIAL_CONTROLLERS",
-    "The initial voters of a dynamic quorum, each as id@host:port:directory, separated by commas. The same for all nodes.",
+    "The initial voters of a dynamic quorum, as a comma-separated list of id@host:port:directory. Use the same list on \
+     all nodes.",
 )
 .short('I');
 
@@ -102,7 +103,12 @@ const COMMANDS: &[Command] = &[
         options: &[FEATURE.required()],
         exclusive: &[],
     },
-    Command { name: "random-uuid", summary: "Print a new id.", options: &[], exclusive: &[] },
+    Command {
+        name: "random-uuid",
+        summary: "Print a random UUID, for use as a cluster ID or directory ID.",
+        options: &[],
+        exclusive: &[],
+    },
 ];
 
 fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {

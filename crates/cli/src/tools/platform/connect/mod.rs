@@ -81,9 +81,16 @@ pub(crate) const WAS_BUILT_IN: BuiltInCheck = |settings| {
 pub(crate) const TOOL: Tool = Tool {
     name: "connect",
     script: None,
-    summary: "Install and run connectors.",
-    description: "USAGE: ottla connect [worker.properties [connector.properties…]] | --distributed worker.properties | \
-                  install NAME|GROUP:ARTIFACT:VERSION|DIR… | list | remove NAME… | download DIR [NAME…]",
+    summary: "Run a Kafka Connect worker and install connector plugins.",
+    description: "USAGE: ottla connect [COMMAND] [OPTION]...\
+        \n\nRuns a Kafka Connect worker, or manages its connector plugins. Use one of these forms:\
+        \n\n    ottla connect                                             Run a worker without a configuration file.\
+        \n    ottla connect worker.properties [connector.properties…]   Run a standalone worker.\
+        \n    ottla connect --distributed worker.properties             Run a distributed worker.\
+        \n    ottla connect install NAME|GROUP:ARTIFACT:VERSION|DIR…    Install plugins.\
+        \n    ottla connect list                                        List the available connectors.\
+        \n    ottla connect remove NAME…                                Remove installed plugins.\
+        \n    ottla connect download DIR [NAME…]                        Download files for offline installation.",
     syntax: Syntax::Options(&[
         BOOTSTRAP_SERVER,
         COMMAND_CONFIG,
@@ -105,25 +112,34 @@ pub(crate) const TOOL: Tool = Tool {
 const PORT: OptionSpec =
     OptionSpec::value("port", "port", "The port of the worker's REST API.").with_default("8083").integer();
 const JAVA: OptionSpec =
-    OptionSpec::flag("java", "Run Apache Kafka's worker. This is the default if Java is installed.");
+    OptionSpec::flag("java", "Run Apache Kafka's Java worker. This is the default if Java is installed.");
 const BUILT_IN: OptionSpec = OptionSpec::flag(
     "built-in",
-    "Run the worker for built-in connectors, which nodes also have. This is the default if Java is missing.",
+    "Run Ottla's own worker for built-in connectors, which nodes also include. This is the default if Java is not \
+     installed.",
 );
 const DISTRIBUTED_FILE: OptionSpec = OptionSpec::value(
     "distributed",
     "file",
-    "The properties of a distributed worker, which stores its connectors in Kafka and shares them with the workers of its group.",
+    "Run a distributed worker with this properties file. It stores connectors in Kafka and shares them with the other \
+     workers in its group.",
 );
-const HEAP: OptionSpec =
-    OptionSpec::value("heap", "MiB", "Java's heap size; 256 unless KAFKA_HEAP_OPTS says otherwise.")
-        .integer();
-const FROM: OptionSpec =
-    OptionSpec::value("from", "directory", "The files of `download`, for a machine without network access.");
+const HEAP: OptionSpec = OptionSpec::value(
+    "heap",
+    "MiB",
+    "The Java heap size in MiB. Defaults to 256, unless KAFKA_HEAP_OPTS sets it.",
+)
+.integer();
+const FROM: OptionSpec = OptionSpec::value(
+    "from",
+    "directory",
+    "Install from this directory, which ottla connect download created, on a machine without network access.",
+);
 const DIRECTORY: OptionSpec = OptionSpec::value(
     "dir",
     "directory",
-    "The installation of the worker and its connectors; by default ottla/connect below XDG_DATA_HOME or ~/.local/share.",
+    "The installation directory for the worker and its connectors. Defaults to ottla/connect under XDG_DATA_HOME or \
+     ~/.local/share.",
 );
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {

@@ -16,7 +16,8 @@ pub(crate) const STANDALONE: Tool = Tool {
     name: "connect-standalone",
     script: Some("connect-standalone"),
     summary: "Run a standalone Connect worker.",
-    description: "USAGE: ottla connect-standalone connect-standalone.properties [connector.properties | connector.json]…",
+    description: "USAGE: ottla connect-standalone connect-standalone.properties [connector.properties | \
+        connector.json]…\n\nRuns Apache Kafka's Connect worker in standalone mode, with the given connectors.",
     syntax: Syntax::Options(OPTIONS),
     run: Run::Service(|arguments, console| Box::pin(standalone(arguments, console))),
 };
@@ -25,7 +26,8 @@ pub(crate) const DISTRIBUTED: Tool = Tool {
     name: "connect-distributed",
     script: Some("connect-distributed"),
     summary: "Run a distributed Connect worker.",
-    description: "USAGE: ottla connect-distributed connect-distributed.properties",
+    description: "USAGE: ottla connect-distributed connect-distributed.properties\n\nRuns Apache Kafka's Connect worker \
+        in distributed mode.",
     syntax: Syntax::Options(OPTIONS),
     run: Run::Service(|arguments, console| Box::pin(distributed(arguments, console))),
 };
@@ -33,31 +35,42 @@ pub(crate) const DISTRIBUTED: Tool = Tool {
 pub(crate) const MIRROR_MAKER: Tool = Tool {
     name: "connect-mirror-maker",
     script: Some("connect-mirror-maker"),
-    summary: "Copy topics and groups between clusters.",
-    description: "USAGE: ottla connect-mirror-maker mm2.properties [--clusters CLUSTER…]",
+    summary: "Replicate topics and groups between clusters (MirrorMaker 2).",
+    description: "USAGE: ottla connect-mirror-maker mm2.properties [--clusters CLUSTER…]\n\nRuns MirrorMaker 2, which \
+        replicates topics and consumer groups between clusters.",
     syntax: Syntax::Options(&[CLUSTERS, HEAP, FROM, DIRECTORY, LOG_FORMAT, LOG_LEVEL]),
     run: Run::Service(|arguments, console| Box::pin(mirror_maker(arguments, console))),
 };
 
-const CLUSTERS: OptionSpec = OptionSpec::value("clusters", "CLUSTER", "The target clusters; all by default.");
+const CLUSTERS: OptionSpec = OptionSpec::value(
+    "clusters",
+    "CLUSTER",
+    "The target clusters to replicate to. Defaults to all clusters.",
+);
 
 pub(crate) const PLUGIN_PATH: Tool = Tool {
     name: "connect-plugin-path",
     script: Some("connect-plugin-path"),
-    summary: "List the plugins of Connect workers, or add missing manifests.",
-    description: "USAGE: ottla connect-plugin-path list | sync-manifests, of the installed connectors if no option names others",
+    summary: "List Connect plugins, or add their missing manifests.",
+    description: "USAGE: ottla connect-plugin-path list | sync-manifests\n\nLists Connect plugins, or adds their missing \
+        manifests. Works on the installed\nconnectors unless an option specifies other plugins.",
     syntax: Syntax::Options(&[WORKER_CONFIG, LOCATION, PATH, DRY_RUN, KEEP_NOT_FOUND, FROM, DIRECTORY]),
     run: Run::Plain(plugin_path),
 };
 
-const WORKER_CONFIG: OptionSpec =
-    OptionSpec::value("worker-config", "file", "A worker's properties file with a plugin.path.");
-const LOCATION: OptionSpec = OptionSpec::value("plugin-location", "path", "A folder or jar with plugins.");
+const WORKER_CONFIG: OptionSpec = OptionSpec::value(
+    "worker-config",
+    "file",
+    "Use the plugins in the plugin.path of this worker properties file.",
+);
+const LOCATION: OptionSpec =
+    OptionSpec::value("plugin-location", "path", "A directory or JAR file that contains plugins.");
 const PATH: OptionSpec =
-    OptionSpec::value("plugin-path", "paths", "Folders with plugins, separated by commas.");
-const DRY_RUN: OptionSpec = OptionSpec::flag("dry-run", "With sync-manifests: change nothing.");
+    OptionSpec::value("plugin-path", "paths", "Directories that contain plugins, separated by commas.");
+const DRY_RUN: OptionSpec =
+    OptionSpec::flag("dry-run", "With sync-manifests: show the changes without making them.");
 const KEEP_NOT_FOUND: OptionSpec =
-    OptionSpec::flag("keep-not-found", "With sync-manifests: keep manifests of deleted plugins.");
+    OptionSpec::flag("keep-not-found", "With sync-manifests: keep the manifests of deleted plugins.");
 
 async fn standalone(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let [file, connectors @ ..] = arguments.words() else { return usage(&STANDALONE) };

@@ -33,10 +33,23 @@ use ottla_cli_frame::{
 pub(crate) const TOOL: Tool = Tool {
     name: "connector",
     script: None,
-    summary: "Create and control connectors.",
-    description: "USAGE: ottla connector create NAME CONNECTOR|CLASS|FILE [KEY=VALUE…] | validate (as create) | list | \
-                  update NAME KEY=VALUE… | show|status|restart|pause|resume|stop|delete|offsets|reset-offsets|clear-warnings|dismiss NAME | \
-                  retry NAME [KEY=VALUE…] | snapshot NAME TABLE… | verify SINK [TABLE…] | transfer NAME TEAM",
+    summary: "Create and manage connectors.",
+    description: "USAGE: ottla connector COMMAND [OPTION]...\
+        \n\nManages the connectors of a Kafka Connect worker. COMMAND is one of:\
+        \n\n    create NAME CONNECTOR|CLASS|FILE [KEY=VALUE…]     Create a connector from a preset, class or file.\
+        \n    validate NAME CONNECTOR|CLASS|FILE [KEY=VALUE…]   Check the settings without creating a connector.\
+        \n    list                                              List all connectors.\
+        \n    show NAME                                         Print the settings, without secrets.\
+        \n    status NAME                                       Show the state, warnings and failures.\
+        \n    update NAME KEY=VALUE…                            Change settings.\
+        \n    restart|pause|resume|stop|delete NAME             Change the state, or delete the connector.\
+        \n    offsets|reset-offsets NAME                        Show or reset the offsets.\
+        \n    clear-warnings NAME                               Clear the warnings about past events.\
+        \n    retry NAME [KEY=VALUE…]                           Send dead-letter records through the sink again.\
+        \n    dismiss NAME                                      Mark dead-letter records as handled.\
+        \n    snapshot NAME TABLE…                              Re-snapshot tables of a CDC source.\
+        \n    verify SINK [TABLE…]                              Compare a sink's tables with the source database.\
+        \n    transfer NAME TEAM                                Transfer ownership to a team.",
     syntax: Syntax::Options(&[
         WORKER,
         WITH_SCHEMAS,
@@ -55,18 +68,21 @@ pub(crate) const TOOL: Tool = Tool {
 const WORKER: OptionSpec = OptionSpec::value(
     "worker",
     "url",
-    "The REST API of a Connect worker. By default ottla.connect.url of --command-config, or that of the cluster.",
+    "The URL of a Connect worker's REST API. Defaults to ottla.connect.url in the --command-config file, then to the \
+     cluster's own worker.",
 );
 const WITH_SCHEMAS: OptionSpec = OptionSpec::flag(
     "with-schemas",
-    "With create: records include their schemas, which sinks such as jdbc need.",
+    "With create: include the schema in each record, as sinks such as jdbc require.",
 );
-const TRACE: OptionSpec =
-    OptionSpec::flag("trace", "With status: show the whole stack trace of a failure, not only its cause.");
+const TRACE: OptionSpec = OptionSpec::flag(
+    "trace",
+    "With status: show the full stack trace of a failure instead of only its cause.",
+);
 
 const DROP: OptionSpec = OptionSpec::flag(
     "drop",
-    "With delete: also remove the connector's offsets, and its replication slot and publication in the database.",
+    "With delete: also delete the connector's offsets, and drop its replication slot and publication in the database.",
 );
 
 /// A worker's REST API, and how long to wait for a worker that is starting.

@@ -10,8 +10,10 @@ use tokio::time::{Instant, sleep};
 
 use super::{Worker, snapshot};
 
-pub(super) const MEND: OptionSpec =
-    OptionSpec::flag("mend", "With verify: have the source copy the tables anew that differ.");
+pub(super) const MEND: OptionSpec = OptionSpec::flag(
+    "mend",
+    "With verify: re-snapshot the tables that differ from the source. --mend is an alias.",
+);
 
 const PAUSE: Duration = Duration::from_millis(100);
 

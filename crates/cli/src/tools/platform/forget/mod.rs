@@ -30,8 +30,11 @@ use self::copies::{Origins, Scope};
 use self::search::Searcher;
 use self::services::{Services, allows, items, text, texts};
 
-const TOPICS: OptionSpec =
-    OptionSpec::value("topics", "REGEX", "Search the topics whose whole name matches.");
+const TOPICS: OptionSpec = OptionSpec::value(
+    "topics",
+    "REGEX",
+    "Search the topics whose full name matches this regular expression.",
+);
 const KEY: OptionSpec = OptionSpec::value("key", "KEY", "Find the records with this key.");
 const WHERE: OptionSpec = OptionSpec::value(
     "where",
@@ -41,13 +44,15 @@ const WHERE: OptionSpec = OptionSpec::value(
 const TEXT: OptionSpec = OptionSpec::value(
     "text",
     "TEXT",
-    "Find the records that have this text in their key, value or headers, in any letter case, also behind the escapes of JSON, URLs and HTML, or in Base64.",
+    "Find the records that contain this text in their key, value or headers. The search ignores case, and also finds \
+     text that is escaped for JSON, URLs or HTML, or encoded in Base64.",
 );
 const IGNORE_CASE: OptionSpec = OptionSpec::flag(
     "ignore-case",
-    "Let --key and --where find an id in any letter case. They always do so for mail addresses and UUIDs.",
+    "Make --key and --where case-insensitive. Email addresses and UUIDs are always compared without regard to case.",
 );
-const DRY_RUN: OptionSpec = OptionSpec::flag("dry-run", "Show what would be erased, and change nothing.");
+const DRY_RUN: OptionSpec =
+    OptionSpec::flag("dry-run", "Show what would be erased without changing anything.");
 
 /// How long the SQL server may search.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
@@ -55,8 +60,17 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 pub(crate) const TOOL: Tool = Tool {
     name: "forget",
     script: None,
-    summary: "Erase the records of a person from all replicas.",
-    description: "Searches topics, shows what it has found, and asks. Then all replicas rewrite their logs without these records, also those that return later. All other records keep their offsets. In a compacted topic all records of a found key go. It also erases in the topics' dead letters and retained MQTT messages, and in the results, state and model calls of the queries that read them, which stand still meanwhile; sums of other people stay. The exit status is 1 if some records could not be decoded, and so may still match. status says which replicas are done, and ends with a receipt; its exit status is 1 until all are.",
+    summary: "Erase a person's records from all replicas (GDPR).",
+    description: "Erases a person's records, for example to fulfill a GDPR request. The command searches the topics, \
+        shows the matches and asks for confirmation. Every replica then rewrites its log without these records; an \
+        offline replica does so when it returns. All other records keep their offsets. In a compacted topic, all \
+        records with the key of a matching record are erased.\
+        \n\nThe erasure also covers the topics' dead-letter records and retained MQTT messages, and the results, state \
+        and logged model calls of the SQL queries that read the topics. These queries are paused during the erasure. \
+        Aggregates over other people's data are kept. The exit status is 1 if some records could not be decoded and \
+        therefore may still match.\
+        \n\nottla forget status shows which replicas have finished, and prints a receipt. Its exit status is 1 until \
+        all replicas have finished.",
     syntax: Syntax::Operands {
         operands: &[
             Operand { choices: &["status"], ..Operand::optional("COMMAND") },
@@ -81,13 +95,13 @@ pub(crate) const TOOL: Tool = Tool {
         examples: &[
             (
                 "ottla forget --topics 'orders|payments' --where customer.id=42",
-                "Shows the records of a customer, and asks.",
+                "Show one customer's records and erase them after confirmation.",
             ),
             (
                 "ottla forget --topics '.*' --text ann@example.com --dry-run",
-                "Only shows where an address occurs.",
+                "Show where an email address occurs, without erasing anything.",
             ),
-            ("ottla forget status --wait", "Waits until all replicas are done, and prints the receipts."),
+            ("ottla forget status --wait", "Wait until all replicas have finished, and print the receipts."),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),

@@ -27,7 +27,8 @@ use super::services::allows;
 pub(super) const REGISTRY: OptionSpec = OptionSpec::value(
     "registry",
     "URL",
-    "The URL of the schema registry; by default schema.registry.url of --command-config, or that of the cluster.",
+    "The URL of the schema registry. Defaults to schema.registry.url in the --command-config file, then to the cluster's \
+     own registry.",
 );
 
 /// How many records of a topic are shown.

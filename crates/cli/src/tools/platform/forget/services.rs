@@ -14,12 +14,14 @@ use serde_json::Value;
 pub(super) const SQL_SERVER: OptionSpec = OptionSpec::value(
     "sql-server",
     "URL",
-    "The server that runs the queries; by default ottla.sql.url of --command-config, or that of the cluster.",
+    "The URL of the SQL server that runs the queries. Defaults to ottla.sql.url in the --command-config file, then to \
+     the cluster's own SQL server.",
 );
 pub(super) const WORKER: OptionSpec = OptionSpec::value(
     "worker",
     "URL",
-    "The Connect worker; by default ottla.connect.url of --command-config, or that of the cluster.",
+    "The URL of the Connect worker. Defaults to ottla.connect.url in the --command-config file, then to the cluster's \
+     own worker.",
 );
 
 /// A service that has just started waits up to 30 s for its topics.

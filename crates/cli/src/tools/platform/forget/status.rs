@@ -15,8 +15,10 @@ use tokio::time::{Instant, sleep};
 use super::readers::Readers;
 use super::services::{Services, TIMEOUT, items, text, texts};
 
-pub(super) const WAIT: OptionSpec =
-    OptionSpec::flag("wait", "With status: wait until all replicas are done, or one needs an operator.");
+pub(super) const WAIT: OptionSpec = OptionSpec::flag(
+    "wait",
+    "With status: wait until all replicas have finished or a replica needs operator attention.",
+);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How often a wait says what it waits for.

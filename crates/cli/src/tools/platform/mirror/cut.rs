@@ -17,9 +17,12 @@ use tokio::time::Instant;
 use super::cluster::Mirror;
 use super::{confirm, offsets};
 
-pub(super) const SAVE_TO: OptionSpec =
-    OptionSpec::value("save-to", "FOLDER", "With accept-cut: where the removed records go.")
-        .with_default("ottla-cut");
+pub(super) const SAVE_TO: OptionSpec = OptionSpec::value(
+    "save-to",
+    "FOLDER",
+    "With accept-cut: the directory in which to save the removed records.",
+)
+.with_default("ottla-cut");
 
 /// How long the command waits for the partitions to be compared with the source, and for the cut.
 const TIMEOUT: Duration = Duration::from_secs(30);

@@ -19,8 +19,11 @@ use ottla_mirror::{Phase, check_name};
 
 use cluster::Mirror;
 
-const TOPICS: OptionSpec =
-    OptionSpec::value("topics", "REGEX", "With start and promote: only the topics whose whole name matches.");
+const TOPICS: OptionSpec = OptionSpec::value(
+    "topics",
+    "REGEX",
+    "With start and promote: include only topics whose full name matches this regular expression.",
+);
 
 /// The options that only some commands take.
 const OPTIONS_OF_COMMANDS: [(&OptionSpec, &[&str]); 12] = [
@@ -41,8 +44,17 @@ const OPTIONS_OF_COMMANDS: [(&OptionSpec, &[&str]); 12] = [
 pub(crate) const TOOL: Tool = Tool {
     name: "mirror",
     script: None,
-    summary: "Follow another cluster with the same offsets, and take its place.",
-    description: "Lets this cluster follow any Kafka cluster, the source. Topics arrive with the same offsets, with their configurations, ACLs and the committed offsets of groups, and are read-only here. start says what it will copy, and begins; for a mirror that exists it replaces the settings. status shows the lag, and what waits for a decision. promote waits until the source is quiet and all is copied, and opens the topics. pause, resume and throttle control the copy. If the source has lost records, accept-cut saves them to files and removes them here, and copy-anew deletes a topic here to copy it again.",
+    summary: "Mirror another cluster with identical offsets, and fail over.",
+    description: "Mirrors any Kafka cluster (the source) into this cluster, for migration or disaster recovery. Topics \
+        are copied with identical offsets, together with their configurations, ACLs and committed group offsets. \
+        Mirrored topics are read-only until they are promoted.\
+        \n\nThe start command shows what will be copied and starts the mirror, or replaces the settings of an existing \
+        mirror. The status command shows the lag and any problems that need a decision. The promote command waits until \
+        the source receives no more writes and all records are copied, and then makes the topics writable. The pause, \
+        resume and throttle commands control the copying.\
+        \n\nIf the source has lost records that were already mirrored, accept-cut saves these records to files and \
+        removes them from this cluster. The recopy command (alias: copy-anew) deletes a topic from this cluster and \
+        mirrors it again from the beginning.",
     syntax: Syntax::Operands {
         operands: &[
             Operand {
@@ -80,14 +92,20 @@ pub(crate) const TOOL: Tool = Tool {
             COMMAND_CONFIG,
         ],
         examples: &[
-            ("ottla mirror start old --from old:9092", "This cluster follows all topics of old:9092."),
-            ("ottla mirror status", "The lag of each topic."),
-            ("ottla mirror throttle old 50MiB", "Each broker copies at most 50 MiB a second."),
+            (
+                "ottla mirror start old --from old:9092",
+                "Start a mirror named old that copies all topics from old:9092.",
+            ),
+            ("ottla mirror status", "Show the lag of each mirrored topic."),
+            ("ottla mirror throttle old 50MiB", "Limit each broker to copying 50 MiB per second."),
             (
                 "ottla mirror promote old",
-                "After the producers have stopped or moved: the topics take writes.",
+                "Make the mirrored topics writable, after the producers have stopped or moved.",
             ),
-            ("ottla mirror promote old --now", "The same without waiting, for a source that is gone."),
+            (
+                "ottla mirror promote old --now",
+                "Make the mirrored topics writable immediately, for example if the source is lost.",
+            ),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),

@@ -19,10 +19,14 @@ use super::{TOPICS, confirm, offsets, status};
 
 pub(super) const NOW: OptionSpec = OptionSpec::flag(
     "now",
-    "With promote: do not wait for the source. What is not copied yet stays only there.",
+    "With promote: do not wait for the source. Records that have not been copied yet remain only in the source.",
 );
-pub(super) const WAIT: OptionSpec =
-    OptionSpec::value("wait", "DURATION", "With promote: how long it waits at most.").with_default("5m");
+pub(super) const WAIT: OptionSpec = OptionSpec::value(
+    "wait",
+    "DURATION",
+    "With promote: the maximum time to wait for the mirror to catch up.",
+)
+.with_default("5m");
 
 /// How long `--now` waits for a last copy of the committed offsets, in case the source still answers.
 const LAST_OFFSETS_TIMEOUT: Duration = Duration::from_secs(1);

@@ -23,29 +23,33 @@ use super::{TOPICS, bytes_per_second, confirm, users};
 pub(super) const FROM: OptionSpec = OptionSpec::value(
     "from",
     "SERVERS",
-    "With start: the bootstrap servers of the source, as this cluster's brokers reach them.",
+    "With start: the bootstrap servers of the source cluster. This cluster's brokers must be able to reach them.",
 );
 pub(super) const FROM_CONFIG: OptionSpec = OptionSpec::value(
     "from-config",
     "FILE",
-    "With start: a properties file with the login and the TLS settings for the source. Each broker needs the files that it names.",
+    "With start: a properties file with the credentials and TLS settings for the source. Any files that it refers to \
+     must exist on every broker.",
 );
-pub(super) const EXCLUDE: OptionSpec =
-    OptionSpec::value("exclude", "REGEX", "With start: leave out the topics whose whole name matches.");
+pub(super) const EXCLUDE: OptionSpec = OptionSpec::value(
+    "exclude",
+    "REGEX",
+    "With start: exclude topics whose full name matches this regular expression.",
+);
 pub(super) const GROUPS: OptionSpec = OptionSpec::value(
     "groups",
     "REGEX",
-    "With start: only the offsets of the groups whose whole name matches.",
+    "With start: copy offsets only for groups whose full name matches this regular expression.",
 );
 pub(super) const WITHOUT: OptionSpec = OptionSpec::value(
     "without",
     "PARTS",
-    "With start: leave out acls, offsets or configs, separated by commas.",
+    "With start: what not to copy, as a comma-separated list of acls, offsets and configs.",
 );
 pub(super) const THROTTLE: OptionSpec = OptionSpec::value(
     "throttle",
     "BYTES",
-    "With start: how much each broker copies in a second at most, such as 50MiB.",
+    "With start: the maximum bytes per second that each broker copies, such as 50MiB.",
 );
 
 /// How long the command waits for the topics to be created.

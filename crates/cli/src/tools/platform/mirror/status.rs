@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 use super::cluster::Mirror;
 use crate::tools::node::disk::size;
 
-pub(super) const JSON: OptionSpec = OptionSpec::flag("json", "With status: print JSON, with each partition.");
+pub(super) const JSON: OptionSpec =
+    OptionSpec::flag("json", "With status: print the status as JSON, including every partition.");
 
 pub(super) async fn show(
     arguments: &Arguments,

@@ -16,7 +16,8 @@ use ottla_wire::metadata::user_scram_credential::UserScramCredentialRecord;
 pub(super) const USERS: OptionSpec = OptionSpec::value(
     "users",
     "PATH",
-    "With start: a copy of the folder __cluster_metadata-0 of a source's node, or of a snapshot in it. Its SCRAM users get the same passwords here.",
+    "With start: import the source's SCRAM users with their passwords. PATH is a copy of a source node's \
+     __cluster_metadata-0 directory, or of a snapshot in that directory.",
 );
 
 /// How many users one request adds.

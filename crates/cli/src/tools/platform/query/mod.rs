@@ -10,8 +10,13 @@ use crate::tools::daily::table_output::{FORMAT, OUTPUT};
 pub(crate) const TOOL: Tool = Tool {
     name: "query",
     script: None,
-    summary: "Query any topic and create views, in PostgreSQL's SQL.",
-    description: "Each topic is a table, with the fields of its records as columns, and _key, _time, _value, _partition, _offset and _headers. latest('topic') has the last record of each key, and latest('topic', time) those of that moment. The query runs in this process, so it works with any Kafka cluster. CREATE MATERIALIZED VIEW keeps a result up to date in the nodes, and SUBSCRIBE prints its changes. Without a query, it comes from --file or standard input.",
+    summary: "Query topics and create views with PostgreSQL-compatible SQL.",
+    description: "Runs a PostgreSQL-compatible SQL query over topics. If QUERY is omitted, it is read from --file or \
+        standard input. The query runs in this process, so it works with any Kafka cluster.\
+        \n\nEach topic is a table. Its columns are the record fields, plus _key, _time, _value, _partition, _offset and \
+        _headers. latest('topic') returns the latest record for each key, and latest('topic', time) returns the latest \
+        record for each key as of that time. CREATE MATERIALIZED VIEW makes the nodes keep a result up to date, and \
+        SUBSCRIBE prints the changes to a view.",
     syntax: Syntax::Operands {
         operands: &[Operand::optional("QUERY")],
         options: &[
@@ -30,18 +35,18 @@ pub(crate) const TOOL: Tool = Tool {
         examples: &[
             (
                 "ottla query 'select customer, sum(total) from orders group by 1 order by 2 desc limit 10'",
-                "The ten best customers.",
+                "Find the ten customers with the highest order totals.",
             ),
             (
                 "ottla query \"select * from latest('stock', '2026-12-22 10:00')\" --output stock.csv",
-                "The stock at that time, for a spreadsheet.",
+                "Export the stock at a point in time to a CSV file.",
             ),
             (
                 "ottla query 'create materialized view sales as select customer, sum(total) from orders group by 1'",
-                "A result that stays up to date.",
+                "Create a materialized view that stays up to date.",
             ),
-            ("ottla query 'subscribe sales'", "Its rows, and then each change."),
-            ("ottla query 'show tables'", "The topics, streams and tables."),
+            ("ottla query 'subscribe sales'", "Print the rows of the view sales, followed by each change."),
+            ("ottla query 'show tables'", "List the topics, streams and tables."),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(ask::run(arguments, console))),
@@ -51,22 +56,24 @@ const FILE: OptionSpec = OptionSpec::value("file", "FILE", "Read the query from 
 pub(crate) const TIME_ZONE: OptionSpec = OptionSpec::value(
     "time-zone",
     "ZONE",
-    "The zone in which times are read and printed and days begin, such as Europe/Berlin.",
+    "The time zone for parsing and printing timestamps and for day boundaries, such as Europe/Berlin.",
 )
 .with_default("UTC");
 const MEMORY: OptionSpec = OptionSpec::value(
     "memory",
     "BYTES",
-    "Memory for groups, sorts and joins. Beyond it they use files in TMPDIR.",
+    "The memory limit for grouping, sorting and joins. Larger operations spill to files in TMPDIR.",
 )
 .with_default("1GiB");
 const REGISTRY: OptionSpec = OptionSpec::value(
     "registry",
     "URL",
-    "The URL of the schema registry; by default schema.registry.url of --command-config, or that of the cluster.",
+    "The URL of the schema registry. Defaults to schema.registry.url in the --command-config file, then to the cluster's \
+     own registry.",
 );
 const SQL_SERVER: OptionSpec = OptionSpec::value(
     "sql-server",
     "URL",
-    "The server that knows streams and tables; by default ottla.sql.url of --command-config, or that of the cluster.",
+    "The URL of the SQL server that manages streams and tables. Defaults to ottla.sql.url in the --command-config file, \
+     then to the cluster's own SQL server.",
 );

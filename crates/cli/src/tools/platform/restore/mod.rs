@@ -34,49 +34,58 @@ use target::Target;
 const UNTIL: OptionSpec = OptionSpec::value(
     "until",
     "TIME",
-    "The cluster as it was then, such as 2h or \"2026-11-21 10:00\". Without Z or an offset, the time is local.",
+    "Restore to this point in time, given as an age (2h) or a date (\"2026-11-21 10:00\"). Dates are in local time \
+     unless they end in Z or a UTC offset.",
 );
 const RUN: OptionSpec =
-    OptionSpec::value("run", "NUMBER", "The cluster as it was at this run; see ottla backup list.").long();
+    OptionSpec::value("run", "NUMBER", "Restore the state as of this backup run (see ottla backup list).")
+        .long();
 const RENAME: OptionSpec = OptionSpec::value(
     "rename",
     "OLD=NEW",
-    "Give a topic another name. Groups get no offsets for it. May be repeated.",
+    "Restore a topic under a new name. Group offsets are not restored for a renamed topic. Can be repeated.",
 )
 .repeated();
 const WITHOUT: OptionSpec = OptionSpec::value(
     "without",
     "PARTS",
-    "Leave out offsets, acls, quotas or rules, separated by commas. Rules are the keys of groups and the regions and limits of prefixes.",
+    "What not to restore, as a comma-separated list of offsets, acls, quotas and rules. Rules are group configurations \
+     and the placement and limits of topic prefixes.",
 );
 const NO_RETENTION: OptionSpec = OptionSpec::flag(
     "no-retention",
-    "Set retention.ms to -1 on the topics, so that old records are not deleted at once.",
+    "Set retention.ms=-1 on the restored topics, so that old records are not deleted immediately.",
 );
-const MISSING: OptionSpec = OptionSpec::flag(
-    "missing",
-    "Only the topics that the cluster lacks, or whose partitions are all empty there.",
-);
+const MISSING: OptionSpec =
+    OptionSpec::flag("missing", "Restore only topics that are missing from the cluster or completely empty.");
 const LOCAL_BYTES: OptionSpec = OptionSpec::value(
     "local-bytes",
     "BYTES",
-    "Set local.retention.bytes on the tiered topics, for smaller disks than before.",
+    "Set local.retention.bytes on restored tiered topics, for example if the new disks are smaller.",
 )
 .long();
 const IGNORE_SPACE: OptionSpec = OptionSpec::flag(
     "ignore-space",
-    "Begin although the disks seem too small, as those that compress or grow do.",
+    "Restore even if the disks appear too small, for example because they compress data or grow automatically.",
 );
 const IGNORE_SCHEMAS: OptionSpec = OptionSpec::flag(
     "ignore-schemas",
-    "Begin although the registry here has other schemas under the ids in the records.",
+    "Restore even if this cluster's schema registry has different schemas under the schema IDs in the records.",
 );
 
 pub(crate) const TOOL: Tool = Tool {
     name: "restore",
     script: None,
     summary: "Restore topics and groups from a backup, with the same offsets.",
-    description: "Restores the last run of the backup at URL, or the moment of --until or --run. Records keep their offsets and timestamps, and each transaction counts in all of its partitions or in none. Groups, schemas, SQL queries and connectors go on from that moment. Contracts, regions and the orders of ottla forget still apply. Without --topics and --missing, ACLs, quotas and the regions of prefixes are restored, too. It says what it will do, and asks. It never overwrites a topic that has records, and the topics take no writes until all of them are whole. After a failure or a kill, the same command continues. Tiered topics stay tiered if the cluster has a store. All nodes of the cluster must run Ottla.",
+    description: "Restores the latest run of the backup at URL, or the point in time given by --until or --run. All \
+        nodes of the target cluster must run Ottla. The command shows its plan and asks for confirmation. If it fails \
+        or is killed, run the same command again to resume.\
+        \n\nRecords keep their offsets and timestamps, and each transaction is restored in all of its partitions or in \
+        none. Consumer groups, schemas, SQL queries and connectors continue from the restored point. Data contracts, \
+        placement rules and erasures made with ottla forget still apply. Unless you use --topics or --missing, ACLs, \
+        quotas and the placement rules of topic prefixes are restored too.\
+        \n\nA topic that contains records is never overwritten. The restored topics reject writes until all of them are \
+        complete. Tiered topics remain tiered if the cluster has tiered storage.",
     syntax: Syntax::Operands {
         operands: &[Operand::required("URL")],
         options: &[
@@ -99,11 +108,14 @@ pub(crate) const TOOL: Tool = Tool {
             COMMAND_CONFIG,
         ],
         examples: &[
-            ("ottla restore /mnt/backups/kafka", "Everything, as of the last run."),
-            ("ottla restore /mnt/backups/kafka --until \"2026-11-21 10:00\"", "Everything, as it was then."),
+            ("ottla restore /mnt/backups/kafka", "Restore everything from the latest backup run."),
+            (
+                "ottla restore /mnt/backups/kafka --until \"2026-11-21 10:00\"",
+                "Restore everything to a point in time.",
+            ),
             (
                 "ottla restore /mnt/backups/kafka --topics orders --until 2h --rename orders=orders-before",
-                "One topic as it was two hours ago, beside today's.",
+                "Restore one topic as it was two hours ago, under a new name next to the current topic.",
             ),
         ],
     },

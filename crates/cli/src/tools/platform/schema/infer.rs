@@ -13,8 +13,10 @@ use ottla_record::Offset;
 
 use crate::tools::daily::topic_names::partitions_of;
 
-pub(super) const CLOSED: OptionSpec =
-    OptionSpec::flag("closed", "With infer: let the schema refuse fields that no record has.");
+pub(super) const CLOSED: OptionSpec = OptionSpec::flag(
+    "closed",
+    "With infer: generate a schema that rejects fields not seen in the sampled records.",
+);
 
 /// The partitions share this many offsets.
 const OFFSETS_MAX: i64 = 10_000;

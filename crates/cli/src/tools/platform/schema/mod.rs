@@ -16,7 +16,12 @@ pub(crate) const TOOL: Tool = Tool {
     name: "schema",
     script: None,
     summary: "List, show, infer, register and check schemas.",
-    description: "USAGE: ottla schema list [PREFIX] | show SUBJECT [VERSION] | register SUBJECT FILE [--dry-run] | infer TOPIC [--closed]",
+    description: "USAGE: ottla schema COMMAND [OPTION]...\
+        \n\nManages the schemas in a schema registry. COMMAND is one of:\
+        \n\n    list [PREFIX]                       List the subjects.\
+        \n    show SUBJECT [VERSION]              Print a schema.\
+        \n    register SUBJECT FILE [--dry-run]   Register a schema, or only check its compatibility.\
+        \n    infer TOPIC [--closed]              Infer a schema from a topic's recent JSON records.",
     syntax: Syntax::Options(&[
         REGISTRY,
         TYPE,
@@ -34,12 +39,13 @@ pub(crate) const TOOL: Tool = Tool {
 const REGISTRY: OptionSpec = OptionSpec::value(
     "registry",
     "url",
-    "The URL of the schema registry. By default schema.registry.url of --command-config, or that of the cluster.",
+    "The URL of the schema registry. Defaults to schema.registry.url in the --command-config file, then to the cluster's \
+     own registry.",
 );
 const TYPE: OptionSpec = OptionSpec::value(
     "type",
     "AVRO|JSON|PROTOBUF",
-    "The schema type, if the file's extension (.avsc, .json, .proto) does not tell.",
+    "The schema type. Required if the file extension is not .avsc, .json or .proto.",
 );
 const REFERENCE: OptionSpec = OptionSpec::value(
     "reference",
@@ -48,11 +54,11 @@ const REFERENCE: OptionSpec = OptionSpec::value(
 );
 const NORMALIZE: OptionSpec = OptionSpec::flag(
     "normalize",
-    "Normalize the schema first, so that the order of unordered parts does not matter.",
+    "Normalize the schema first, so that insignificant differences in ordering are ignored.",
 );
 const DRY_RUN: OptionSpec = OptionSpec::flag(
     "dry-run",
-    "Only check whether the schema could be registered; the exit status is 1 if not.",
+    "Check whether the schema can be registered, without registering it. Exits with status 1 if it cannot.",
 );
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {

@@ -23,8 +23,9 @@ use crate::tools::node::server::{LOG_FORMAT, LOG_LEVEL};
 pub(crate) const SHELL: Tool = Tool {
     name: "sql",
     script: None,
-    summary: "Query and transform streams with SQL.",
-    description: "Runs ksqlDB statements. Without STATEMENTS, -e and -f they come from standard input. Semicolons separate them.",
+    summary: "Run streaming SQL statements (ksqlDB dialect).",
+    description: "Runs ksqlDB statements, separated by semicolons. The statements come from STATEMENTS, -e or -f, or \
+        otherwise from standard input.",
     syntax: Syntax::Operands {
         operands: &[Operand::optional("STATEMENTS")],
         options: &[
@@ -38,9 +39,12 @@ pub(crate) const SHELL: Tool = Tool {
             COMMAND_CONFIG,
         ],
         examples: &[
-            ("ottla sql", "A shell."),
-            ("ottla sql 'SHOW TOPICS'", "The topics of the cluster."),
-            ("ottla sql 'SELECT * FROM orders' -o orders.parquet", "The result of a query as a file."),
+            ("ottla sql", "Open an interactive SQL shell."),
+            ("ottla sql 'SHOW TOPICS'", "List the topics in the cluster."),
+            (
+                "ottla sql 'SELECT * FROM orders' -o orders.parquet",
+                "Export the result of a query to a Parquet file.",
+            ),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
@@ -49,8 +53,9 @@ pub(crate) const SHELL: Tool = Tool {
 pub(crate) const SERVE: Tool = Tool {
     name: "sql-server",
     script: None,
-    summary: "Run an SQL server for any Kafka cluster.",
-    description: "USAGE: ottla sql-server ksql-server.properties",
+    summary: "Run a streaming SQL server for any Kafka cluster.",
+    description: "USAGE: ottla sql-server ksql-server.properties\n\nRuns a standalone streaming SQL server for any Kafka \
+        cluster.",
     syntax: Syntax::Options(&[LOG_FORMAT, LOG_LEVEL]),
     run: Run::Plain(serve),
 };
@@ -58,12 +63,13 @@ pub(crate) const SERVE: Tool = Tool {
 const SERVER: OptionSpec = OptionSpec::value(
     "server",
     "url",
-    "The REST API of an SQL server. By default ottla.sql.url of --command-config, or that of the cluster.",
+    "The URL of the SQL server's REST API. Defaults to ottla.sql.url in the --command-config file, then to the cluster's \
+     own SQL server.",
 );
 const EXECUTE: OptionSpec =
     OptionSpec::value("execute", "statement", "Run these statements and exit.").short('e');
 const FILE: OptionSpec =
-    OptionSpec::value("file", "file", "Run the statements in a file and exit.").short('f');
+    OptionSpec::value("file", "file", "Run the statements in this file and exit.").short('f');
 
 /// The width of output whose terminal does not tell its own. A file or pipe has no limit.
 const WIDTH: usize = 120;

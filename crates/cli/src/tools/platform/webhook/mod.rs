@@ -22,8 +22,14 @@ use worker::Worker;
 pub(crate) const TOOL: Tool = Tool {
     name: "webhook",
     script: None,
-    summary: "Let other services write their events to topics, and send them records.",
-    description: "Creates and shows webhooks. Stripe, GitHub and others send their events to a URL, and a node with a listener for webhooks (ottla.webhook.listener) checks their signatures and writes them to a topic. create asks for the secret, or reads it from standard input. secret changes it, and accepts the old one for another day. test sends a signed event. send lets a Connect worker, such as that of a node with ottla.connect.listener, send the records of a topic to a URL, signed as Standard Webhooks.",
+    summary: "Receive webhook events into topics, or send records as webhooks.",
+    description: "Manages incoming and outgoing webhooks. COMMAND is create, send, list, show, test, secret or delete.\
+        \n\nThe create command adds an incoming webhook. A service such as Stripe or GitHub posts events to its URL, \
+        and a node with ottla.webhook.listener verifies their signatures and writes them to a topic. The command \
+        prompts for the signing secret or reads it from standard input. The secret command rotates the secret; the old \
+        secret remains valid for 24 hours. The test command sends a signed test event.\
+        \n\nThe send command adds an outgoing webhook, which posts the records of a topic to a URL with Standard \
+        Webhooks signatures. It runs on a Connect worker, such as a node with ottla.connect.listener.",
     syntax: Syntax::Operands {
         operands: &[
             Operand {
@@ -68,17 +74,20 @@ pub(crate) const TOOL: Tool = Tool {
             COMMAND_CONFIG,
         ],
         examples: &[
-            ("ottla webhook create stripe --topic payments", "Stripe's events go to the topic payments."),
-            ("ottla webhook create shop --preset shopify --topic orders", "Another name than the sender's."),
-            ("ottla webhook test stripe", "Sends a signed event and shows its record."),
-            ("ottla webhook show stripe", "The last events, and why others were refused."),
+            ("ottla webhook create stripe --topic payments", "Write Stripe's events to the topic payments."),
+            (
+                "ottla webhook create shop --preset shopify --topic orders",
+                "Receive Shopify's events through a webhook named shop.",
+            ),
+            ("ottla webhook test stripe", "Send a signed test event and show the resulting record."),
+            ("ottla webhook show stripe", "Show the latest events and the reasons for rejected requests."),
             (
                 "ottla webhook send shop --topic orders --to https://shop.example/hook",
-                "New records of orders go to the shop, which may be slow or away for a day.",
+                "Post new records from the topic orders to a URL. Failed deliveries are retried for a day.",
             ),
             (
                 "ottla webhook create billing --topic bills --signature header:X-Sign --signed '{header:X-Time}.{body}' --time header:X-Time",
-                "A sender without a preset.",
+                "Receive signed events from a sender that has no preset.",
             ),
         ],
     },

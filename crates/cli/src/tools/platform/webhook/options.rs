@@ -11,86 +11,97 @@ use ottla_gateway::webhook::{
 };
 
 pub(super) const TOPIC: OptionSpec =
-    OptionSpec::value("topic", "TOPIC", "The topic for the events, which is created if it does not exist. With send: the topic whose records are sent.")
+    OptionSpec::value("topic", "TOPIC", "The topic that receives the events. It is created if it does not exist. With send: the topic whose records are \
+         sent.")
         .short('t');
 pub(super) const PRESET: OptionSpec = OptionSpec::value(
     "preset",
     "SENDER",
-    "The sender, if the webhook has another name: stripe, github, shopify, slack, standard (Standard Webhooks, Svix), meta, twilio or zoom.",
+    "The sender's preset: stripe, github, shopify, slack, standard (Standard Webhooks, Svix), meta, twilio or zoom. \
+     Defaults to the webhook's name.",
 );
 pub(super) const REPLACE: OptionSpec =
-    OptionSpec::flag("replace", "Replace the settings of a webhook that exists.");
+    OptionSpec::flag("replace", "Replace the settings of an existing webhook.");
 pub(super) const SECRET_FILE: OptionSpec = OptionSpec::value(
     "secret-file",
     "PATH",
-    "A file on each node with the secret, which stays out of Kafka then.",
+    "Read the secret from this file on each node, instead of storing it in Kafka.",
 );
 pub(super) const SECRET_ENV: OptionSpec =
-    OptionSpec::value("secret-env", "NAME", "An environment variable of each node with the secret.");
+    OptionSpec::value("secret-env", "NAME", "Read the secret from this environment variable on each node.");
 pub(super) const PUBLIC_URL: OptionSpec = OptionSpec::value(
     "public-url",
     "URL",
-    "The URL of the webhook as the sender calls it. Twilio signs it, so its webhooks need this.",
+    "The public URL that the sender calls. Required for Twilio, whose signatures include the URL.",
 );
 pub(super) const VERIFY_TOKEN: OptionSpec = OptionSpec::value(
     "verify-token",
     "TEXT",
-    "The token that Meta sends when it checks the URL; by default a random one.",
+    "The token that Meta sends to verify the URL. Defaults to a random token.",
 );
 pub(super) const KEY: OptionSpec = OptionSpec::value(
     "key",
     "FIELD",
-    "The record's key: a JSON path such as data.object.id, header:NAME, form:NAME or none.",
+    "Where to find the record key: a JSON path such as data.object.id, header:NAME, form:NAME, or none.",
 )
 .short('k');
 pub(super) const ID: OptionSpec = OptionSpec::value(
     "id",
     "FIELD",
-    "The event's id, by which repeats are recognised: as --key, or body for a hash of the body.",
+    "Where to find the event ID that is used for deduplication. Accepts the same values as --key, or body for a hash of \
+     the request body.",
 );
 pub(super) const MAX_BYTES: OptionSpec = OptionSpec::value(
     "max-bytes",
     "NUMBER",
-    "The most bytes of an event; by default 1048576, and for GitHub and Meta as many as they send.",
+    "The maximum size of an event in bytes. Defaults to 1048576, or for GitHub and Meta to the largest size that they send.",
 )
 .integer();
 pub(super) const RATE: OptionSpec = OptionSpec::value(
     "rate",
     "NUMBER",
-    "The most events in a second; by default 100, and 10000 for GitHub, Twilio and Zoom.",
+    "The maximum number of events per second. Defaults to 100, or to 10000 for GitHub, Twilio and Zoom.",
 )
 .integer();
 pub(super) const SIGNATURE: OptionSpec = OptionSpec::value(
     "signature",
     "header:NAME",
-    "Without a preset: the header with the signature. header:NAME[v1] is the field v1 of a list such as t=17,v1=5257.",
+    "Without a preset: the header that contains the signature. header:NAME[v1] selects the field v1 from a list such as \
+     t=17,v1=5257.",
 );
 pub(super) const PREFIX: OptionSpec =
-    OptionSpec::value("prefix", "TEXT", "What stands before the signature in its header, such as v1=.");
+    OptionSpec::value("prefix", "TEXT", "The text that precedes the signature in its header, such as v1=.");
 pub(super) const SIGNED: OptionSpec = OptionSpec::value(
     "signed",
     "TEXT",
-    "The signed text, with {body}, {url} and {header:NAME} for these parts of the request.",
+    "A template for the text that the sender signs. {body}, {url} and {header:NAME} stand for those parts of the request.",
 )
 .with_default("{body}");
 pub(super) const HASH: OptionSpec =
     OptionSpec::value("hash", "NAME", "The hash function of the HMAC: sha1, sha256 or sha512.")
         .with_default("sha256");
 pub(super) const ENCODING: OptionSpec =
-    OptionSpec::value("encoding", "NAME", "How the signature is written: hex or base64.").with_default("hex");
+    OptionSpec::value("encoding", "NAME", "The encoding of the signature: hex or base64.")
+        .with_default("hex");
 pub(super) const TIME: OptionSpec = OptionSpec::value(
     "time",
     "header:NAME",
-    "The header with the time of the signature, in seconds from 1970.",
+    "The header that contains the signature's timestamp, in seconds since 1970.",
 );
 pub(super) const TOLERANCE: OptionSpec =
-    OptionSpec::value("tolerance", "DURATION", "How old a signature may be.").with_default("300s");
-pub(super) const BEARER: OptionSpec =
-    OptionSpec::flag("bearer", "The sender does not sign, but sends the secret as Authorization: Bearer.");
-pub(super) const BASIC: OptionSpec =
-    OptionSpec::flag("basic", "The sender logs in with the secret, which is USER:PASSWORD.");
-pub(super) const UNSIGNED: OptionSpec =
-    OptionSpec::flag("unsigned", "Accept everything. Only for a listener at 127.0.0.1 without a proxy.");
+    OptionSpec::value("tolerance", "DURATION", "The maximum age of a signature.").with_default("300s");
+pub(super) const BEARER: OptionSpec = OptionSpec::flag(
+    "bearer",
+    "Authenticate the sender by a bearer token (Authorization: Bearer SECRET) instead of a signature.",
+);
+pub(super) const BASIC: OptionSpec = OptionSpec::flag(
+    "basic",
+    "Authenticate the sender with HTTP Basic authentication. The secret is USER:PASSWORD.",
+);
+pub(super) const UNSIGNED: OptionSpec = OptionSpec::flag(
+    "unsigned",
+    "Accept all requests without authentication. Use this only with a listener on 127.0.0.1 that is not behind a proxy.",
+);
 
 /// The options for senders without a preset, of which one is required.
 const PROOFS: [&OptionSpec; 4] = [&SIGNATURE, &BEARER, &BASIC, &UNSIGNED];

@@ -25,22 +25,24 @@ use super::worker::{Outgoing, Worker};
 pub(super) const GIVE_UP: OptionSpec = OptionSpec::value(
     "give-up",
     "DURATION",
-    "With send: how long a record that does not arrive is repeated, before it becomes a dead letter.",
+    "With send: how long to retry a failed delivery before the record goes to the dead-letter topic.",
 )
 .with_default("24h");
 pub(super) const FROM_BEGINNING: OptionSpec =
-    OptionSpec::flag("from-beginning", "With send: also send the records that the topic has already.");
+    OptionSpec::flag("from-beginning", "With send: also send the records that are already in the topic.");
 pub(super) const NO_KEY: OptionSpec =
-    OptionSpec::flag("no-key", "With send: leave out the header ottla-key, which has the record's key.");
+    OptionSpec::flag("no-key", "With send: omit the HTTP header ottla-key, which contains the record key.");
 pub(super) const FORMAT: OptionSpec = OptionSpec::value(
     "format",
     "NAME",
-    "With send: avro, protobuf or json-schema, if values have a schema in the registry. They are sent as JSON.",
+    "With send: the format of values that have a schema in the registry (avro, protobuf or json-schema). The values are \
+     sent as JSON.",
 );
 pub(super) const REGISTRY: OptionSpec = OptionSpec::value(
     "registry",
     "URL",
-    "With --format: the schema registry, as the worker reaches it; by default that of the worker's node.",
+    "With --format: the URL at which the Connect worker reaches the schema registry. Defaults to the registry on the \
+     worker's node.",
 );
 
 const BYTES: &str = "org.apache.kafka.connect.converters.ByteArrayConverter";

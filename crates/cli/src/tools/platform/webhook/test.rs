@@ -20,7 +20,8 @@ use super::show::url_of;
 pub(super) const TO: OptionSpec = OptionSpec::value(
     "to",
     "URL",
-    "With send: the URL that takes the records. With test: where to send the event, such as the URL of a proxy; by default the listener of a node.",
+    "With send: the URL that receives the records. With test: the URL to send the test event to, such as a proxy; \
+     defaults to a node's webhook listener.",
 );
 
 /// The longest wait for an answer, and then for the record or for the cause of a refusal.

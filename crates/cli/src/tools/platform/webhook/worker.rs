@@ -18,7 +18,8 @@ use crate::tools::platform::connector::access_problem;
 pub(in super::super) const WORKER: OptionSpec = OptionSpec::value(
     "worker",
     "URL",
-    "The REST API of the Connect worker that sends webhooks. By default ottla.connect.url of --command-config, or that of the cluster.",
+    "The URL of the Connect worker that runs connectors and outgoing webhooks. Defaults to ottla.connect.url in the \
+     --command-config file, then to the cluster's own worker.",
 );
 
 /// How long a worker that the user has not named may take to answer. A firewall may hide its port.

@@ -24,10 +24,19 @@ use super::{WORKER, Worker, create, delete_and_drop, show, snapshot, transfer, v
 pub(crate) const TOOL: Tool = Tool {
     name: "pipeline",
     script: None,
-    summary: "Keep a copy of a database in a warehouse, a lake or another database.",
-    description: "USAGE: ottla pipeline create|check NAME --from ADDRESS --to ADDRESS [source.KEY=VALUE…] [sink.KEY=VALUE…] | \
-        update NAME (with the options and settings to change) | list | \
-                  status|pause|resume|delete NAME | verify NAME [TABLE…] | transfer NAME TEAM",
+    summary: "Replicate a database to a warehouse, data lake or database (CDC).",
+    description: "USAGE: ottla pipeline COMMAND [OPTION]...\
+        \n\nManages pipelines. A pipeline is a source connector and a sink connector that\
+        \nreplicate a database with change data capture (CDC). COMMAND is one of:\
+        \n\n    create NAME --from ADDRESS --to ADDRESS [SETTING…]   Create a pipeline.\
+        \n    check NAME --from ADDRESS --to ADDRESS [SETTING…]    Check a pipeline without creating it.\
+        \n    update NAME [OPTION…] [SETTING…]                     Change the given options and settings.\
+        \n    list                                                 List all pipelines.\
+        \n    status NAME                                          Show the state of the pipeline and its tables.\
+        \n    pause|resume|delete NAME                             Pause, resume or delete both connectors.\
+        \n    verify NAME [TABLE…]                                 Compare the target tables with the source.\
+        \n    transfer NAME TEAM                                   Transfer ownership to a team.\
+        \n\nEach SETTING is a connector setting, written as source.KEY=VALUE or sink.KEY=VALUE.",
     syntax: Syntax::Options(&[
         FROM,
         TO,
@@ -47,24 +56,27 @@ pub(crate) const TOOL: Tool = Tool {
 pub(crate) const FROM: OptionSpec = OptionSpec::value(
     "from",
     "address",
-    "The source, such as postgres://USER:PASSWORD@HOST/DATABASE; also mysql, mariadb and mongodb.",
+    "The source database, such as postgres://USER:PASSWORD@HOST/DATABASE. The other supported schemes are mysql, mariadb \
+     and mongodb.",
 );
 pub(crate) const TO: OptionSpec = OptionSpec::value(
     "to",
     "address",
-    "The target, such as clickhouse://USER:PASSWORD@HOST/DATABASE; also clickhouses, iceberg+http, iceberg+https, postgres, mysql, \
-     mariadb, snowflake, bigquery, redshift, opensearch+http, opensearch+https, redis and rediss.",
+    "The target system, such as clickhouse://USER:PASSWORD@HOST/DATABASE. The other supported schemes are clickhouses, \
+     iceberg+http, iceberg+https, postgres, mysql, mariadb, snowflake, bigquery, redshift, opensearch+http, \
+     opensearch+https, redis and rediss.",
 );
 pub(crate) const TABLES: OptionSpec = OptionSpec::value(
     "tables",
     "list",
-    "The tables to copy, as names or regular expressions. By default all.",
+    "The tables to replicate, as names or regular expressions. Defaults to all tables.",
 );
 
 pub(crate) const FORMAT: OptionSpec = OptionSpec::value(
     "format",
     "name",
-    "The format of the topics: json, the default, with a schema in each record; or avro, which loads about twice as fast.",
+    "The record format of the pipeline's topics: json (the default), which embeds the schema in each record, or avro, \
+     which loads about twice as fast.",
 );
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
