@@ -237,7 +237,7 @@ fn find_long(level: Level, argument: &str, given: &str) -> Result<OptionSpec, Pa
     }
 
     let known = || level.options.iter().copied().chain([HELP]);
-    if let Some(spec) = known().find(|spec| spec.name == name) {
+    if let Some(spec) = known().find(|spec| spec.is_called(name)) {
         return Ok(spec);
     }
     let similar: Vec<OptionSpec> = known().filter(|spec| spec.name.starts_with(name)).collect();
@@ -431,6 +431,14 @@ mod tests {
         assert_eq!(arguments.values(&PROPERTY), ["a=1", "b=2"]);
         assert_eq!(arguments.long(&COUNT), Ok(Some(-3)));
         assert_eq!(arguments.integer(&ACKS), Ok(Some(-1)));
+    }
+
+    #[test]
+    fn alias_sets_the_option() {
+        const RENAMED: &[OptionSpec] = &[FORCE.with_alias("insist")];
+        for line in ["--force", "--insist"] {
+            assert!(parse_operands(&[], RENAMED, &words(line)).expect(line).has(&FORCE), "{line}");
+        }
     }
 
     #[test]

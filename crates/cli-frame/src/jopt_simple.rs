@@ -101,7 +101,7 @@ fn recognize<'a>(
         None => (token, None),
     };
     let mut known = specs.iter().chain(&[HELP, VERSION]).chain(accepts_profile(specs).then_some(&PROFILE));
-    let found = known.find(|spec| spec.name == name).or_else(|| {
+    let found = known.find(|spec| spec.is_called(name)).or_else(|| {
         // Short names that Kafka's tool lacks, so that all our tools know the same ones.
         let letter = name.parse::<char>().ok().filter(|_| !is_long)?;
         if letter == 'h' { Some(&HELP) } else { specs.iter().find(|spec| spec.short == Some(letter)) }
@@ -182,6 +182,15 @@ mod tests {
         assert!(parse("-h").expect("parses").has(&HELP));
         assert!(!parse("flag").expect("parses").has(&FLAG));
         assert!(parse("--detail --list a").expect("parses").has(&DETAIL));
+    }
+
+    #[test]
+    fn alias_sets_the_option() {
+        let renamed = FLAG.with_alias("former");
+        for word in ["--flag", "--former"] {
+            assert!(super::parse(&[renamed], &[word.to_owned()]).expect(word).has(&renamed), "{word}");
+        }
+        assert!(parse("--former").is_err());
     }
 
     #[test]

@@ -13,6 +13,8 @@ pub const VERSION: OptionSpec = OptionSpec::flag("version", "Print the version."
 pub struct OptionSpec {
     /// Name without dashes.
     pub name: &'static str,
+    /// Another name without dashes, which the parsers accept and the help does not list.
+    pub alias: Option<&'static str>,
     /// The short name, one letter without its dash.
     pub short: Option<char>,
     /// Whether Kafka's tool lacks the short name, so that error messages leave it out.
@@ -106,6 +108,7 @@ impl OptionSpec {
     pub const fn flag(name: &'static str, description: &'static str) -> Self {
         Self {
             name,
+            alias: None,
             short: None,
             is_own_letter: false,
             argument: Argument::None,
@@ -189,6 +192,16 @@ impl OptionSpec {
     /// One argument can hold several values with this separator.
     pub const fn separated_by(self, separator: char) -> Self {
         Self { separator: Some(separator), ..self }
+    }
+
+    /// Also accepts this name, so that scripts keep working after the option is renamed.
+    pub const fn with_alias(self, alias: &'static str) -> Self {
+        Self { alias: Some(alias), ..self }
+    }
+
+    /// Whether this is the option's name or its alias.
+    pub(crate) fn is_called(&self, name: &str) -> bool {
+        self.name == name || self.alias == Some(name)
     }
 
     /// Adds a short name.

@@ -21,7 +21,7 @@ const CASES: &[(&str, Case)] = &[
     ("records deleted during a pause are a GAP", gap),
     ("a deleted topic is SOURCE_GONE, and can be promoted", deleted_topic),
     ("a topic with another id is MADE_ANEW until copy-anew", made_anew),
-    ("a compacted topic that missed a tombstone is STALE until copy-anew", stale),
+    ("a compacted topic that missed a tombstone is STALE until recopy", stale),
 ];
 
 pub(super) fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
@@ -170,7 +170,7 @@ fn stale(source: &Site<'_>, target: &Site<'_>) -> anyhow::Result<()> {
     target.run("mirror resume stale")?;
     target.until_state("stale", "STALE")?;
     ensure!(has_key(target)?, "the target has lost a record by itself");
-    target.run("mirror copy-anew stale stale --yes")?;
+    target.run("mirror recopy stale stale --yes")?;
     target.until_state("stale", "COPYING")?;
     target.until_caught_up(source, "stale")?;
     ensure!(!has_key(target)?, "the deleted key lives on");

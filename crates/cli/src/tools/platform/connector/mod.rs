@@ -58,7 +58,7 @@ pub(crate) const TOOL: Tool = Tool {
         COMMAND_CONFIG,
         TRACE,
         DROP,
-        verify::MEND,
+        verify::REPAIR,
         JSON,
         TIMEOUT,
     ]),

@@ -10,17 +10,18 @@ use tokio::time::{Instant, sleep};
 
 use super::{Worker, snapshot};
 
-pub(super) const MEND: OptionSpec = OptionSpec::flag(
-    "mend",
+pub(super) const REPAIR: OptionSpec = OptionSpec::flag(
+    "repair",
     "With verify: re-snapshot the tables that differ from the source. --mend is an alias.",
-);
+)
+.with_alias("mend");
 
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// How often a long comparison tells its progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Fails unless all tables are equal, or are copied anew.
+/// Fails unless all tables are equal, or are re-snapshotted.
 pub(super) async fn verify(
     worker: &Worker,
     arguments: &Arguments,
@@ -51,7 +52,7 @@ pub(super) async fn verify(
         sleep(PAUSE).await;
     }
     let with = |state: &'static str| found.iter().filter(move |table| table["state"] == state);
-    if arguments.has(&MEND) {
+    if arguments.has(&REPAIR) {
         let mut orders = BTreeMap::<_, Vec<_>>::new();
         for (source, pattern) in
             with("differs").filter_map(|table| table["source"].as_str().zip(table["pattern"].as_str()))
@@ -116,6 +117,13 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn mend_is_an_alias_of_repair() {
+        for line in ["verify shop --repair", "verify shop --mend"] {
+            assert!(Arguments::of_options(&[REPAIR], line).has(&REPAIR), "{line}");
+        }
+    }
 
     #[test]
     fn keys_stay_on_their_lines() {

@@ -66,6 +66,7 @@ pub(crate) const TOOL: Tool = Tool {
                     "resume",
                     "throttle",
                     "accept-cut",
+                    "recopy",
                     "copy-anew",
                 ],
                 ..Operand::required("COMMAND")
@@ -144,8 +145,8 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
             "throttle needs the bytes per second, such as 50MiB, or 0 for no limit.".to_owned(),
         )),
         ("accept-cut", topic) => cut::accept(arguments, name, topic, console).await,
-        ("copy-anew", Some(topic)) => copy_anew(arguments, name, topic, console).await,
-        ("copy-anew", None) => Err(Stop::Usage("copy-anew needs a topic.".to_owned())),
+        ("recopy" | "copy-anew", Some(topic)) => copy_anew(arguments, name, topic, console).await,
+        ("recopy" | "copy-anew", None) => Err(Stop::Usage(format!("{command} needs a topic."))),
         _ => Err(Stop::Usage(format!("{command} takes only the name of the mirror."))),
     }
 }

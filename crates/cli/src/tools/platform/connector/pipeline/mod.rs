@@ -42,7 +42,7 @@ pub(crate) const TOOL: Tool = Tool {
         TO,
         TABLES,
         FORMAT,
-        verify::MEND,
+        verify::REPAIR,
         JSON,
         WORKER,
         BOOTSTRAP_SERVER,
