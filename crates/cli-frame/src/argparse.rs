@@ -60,15 +60,17 @@ impl ParseError {
     pub(super) fn in_plain_words(&self) -> String {
         match self {
             Self::Unrecognized(word) if word.starts_with('-') => format!("there is no option {word}"),
-            Self::Unrecognized(word) => format!("\"{word}\" is one word too many"),
+            Self::Unrecognized(word) => format!("unexpected argument \"{word}\""),
             Self::OperandMissing(name) => format!("{name} is missing"),
             Self::ValueMissing(option) | Self::ValuesMissing(option) => format!("{option} needs a value"),
-            Self::ValueOfFlag(option, value) => format!("{option} takes no value, not even \"{value}\""),
+            Self::ValueOfFlag(option, value) => {
+                format!("{option} does not accept a value, but got \"{value}\"")
+            }
             Self::Malformed { option, value, .. } => {
-                format!("{option} is a number, which \"{value}\" is not")
+                format!("{option} must be a number, not \"{value}\"")
             }
             Self::Choice { option, value, choices } => {
-                format!("{option} is one of {}, not \"{value}\"", choices.join(", "))
+                format!("{option} must be one of {}, not \"{value}\"", choices.join(", "))
             }
             other => other.to_string(),
         }

@@ -188,7 +188,7 @@ fn execute(tool: &Tool, arguments: &Arguments, console: &mut Console<'_>) -> Res
 /// Does work over the network on a runtime of one thread.
 pub fn block_on<T>(work: impl Future<Output = Result<T, Stop>>) -> Result<T, Stop> {
     let runtime = Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.context("cannot start the runtime for the network")?;
+    let runtime = runtime.context("cannot start the network runtime")?;
     let ended = runtime.block_on(work);
 
     // Does not wait for a thread that still reads standard input.

@@ -17,9 +17,7 @@ pub fn without_unit(key: &str, value: &str) -> Result<String, String> {
         milliseconds(value).map(|number| number.to_string())
     } else if key.ends_with(".bytes") {
         bytes(value).map_err(|units| {
-            format!(
-                "{key}={value}: {units} would be right, or the number of bytes; this unit has two meanings"
-            )
+            format!("{key}={value}: this unit is ambiguous; use {units} or a number of bytes")
         })?
     } else {
         None
@@ -32,7 +30,7 @@ pub fn bytes_per_second(text: &str) -> Result<i64, Stop> {
     let number = without_unit("throttle.bytes", text).ok().and_then(|number| number.trim().parse().ok());
     let wrong = || {
         Stop::Usage(format!(
-            "{text} is no number of bytes per second; 50MiB, 500KiB, 1000000 or 0 would be right."
+            "{text} is not a valid number of bytes per second; use a value such as 50MiB, 500KiB, 1000000 or 0."
         ))
     };
     number.filter(|number| *number >= 0).ok_or_else(wrong)
@@ -92,10 +90,7 @@ mod tests {
     #[test]
     fn ambiguous_units_are_refused() {
         let error = without_unit("retention.bytes", "1GB").unwrap_err();
-        assert_eq!(
-            error,
-            "retention.bytes=1GB: 1GiB would be right, or the number of bytes; this unit has two meanings"
-        );
-        assert!(without_unit("segment.bytes", "10k").unwrap_err().contains("10KiB would be right"));
+        assert_eq!(error, "retention.bytes=1GB: this unit is ambiguous; use 1GiB or a number of bytes");
+        assert!(without_unit("segment.bytes", "10k").unwrap_err().contains("use 10KiB or"));
     }
 }

@@ -17,7 +17,10 @@ pub fn confirm(arguments: &Arguments, console: &mut Console<'_>, question: &str)
     console.take_input().read_line(&mut answer).context("cannot read the answer")?;
     match answer.trim().to_ascii_lowercase().as_str() {
         "y" | "yes" => Ok(()),
-        "" => Err(anyhow!("nothing has changed, since there was no answer; scripts use --yes").into()),
+        "" => {
+            Err(anyhow!("nothing has changed, because there was no confirmation; use --yes in scripts")
+                .into())
+        }
         _ => Err(anyhow!("nothing has changed").into()),
     }
 }

@@ -67,8 +67,9 @@ impl JavaOptions {
         };
         let Some((path, file)) = self.jaas_file()? else { return Ok(()) };
         let module = module_of(&file, &["KafkaClient"], mechanism);
-        let missing =
-            || anyhow!("{path}, which {VARIABLE} names, has no login module for {mechanism} in KafkaClient");
+        let missing = || {
+            anyhow!("{path}, which is set in {VARIABLE}, has no login module for {mechanism} in KafkaClient")
+        };
         properties.insert(JAAS.to_owned(), module.ok_or_else(missing)?.to_text());
         Ok(())
     }

@@ -25,11 +25,14 @@ pub(super) fn read_secret(secret: &str, key: &str) -> Result<String, String> {
 }
 
 fn fetch(secret: &str) -> anyhow::Result<Value> {
-    let variable =
-        |name: &str| env::var(name).map_err(|_| anyhow!("{name} is not set: this is no pod of Kubernetes"));
+    let variable = |name: &str| {
+        env::var(name)
+            .map_err(|_| anyhow!("{name} is not set: this process is not running in a Kubernetes pod"))
+    };
     let (host, port) = (variable("KUBERNETES_SERVICE_HOST")?, variable("KUBERNETES_SERVICE_PORT")?);
     let server =
-        HostPort { host, port: port.parse().context("KUBERNETES_SERVICE_PORT is no port")? }.to_string();
+        HostPort { host, port: port.parse().context("KUBERNETES_SERVICE_PORT is not a valid port")? }
+            .to_string();
     let read = |name: &str| {
         let text = fs::read_to_string(format!("{ACCOUNT}/{name}"));
         text.map(|text| text.trim().to_owned()).with_context(|| format!("cannot read {ACCOUNT}/{name}"))
@@ -48,14 +51,14 @@ fn fetch(secret: &str) -> anyhow::Result<Value> {
     let request = HttpRequest { method: "GET", host: &server, target: &target, headers: &headers, body: &[] };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let response = runtime.block_on(request.send_protected(&Some(tls.client()?), LIMIT));
-    let response = response.with_context(|| format!("the API of Kubernetes at {server} does not answer"))?;
+    let response = response.with_context(|| format!("the Kubernetes API at {server} does not respond"))?;
     match response.status {
-        200 => serde_json::from_slice(&response.body).context("the API of Kubernetes has sent no JSON"),
+        200 => serde_json::from_slice(&response.body).context("the Kubernetes API did not return JSON"),
         401 | 403 => bail!(
             "the pod's service account may not read it; it needs a role with the verb get for this secret"
         ),
         404 => bail!("there is no such secret"),
-        status => bail!("the API of Kubernetes answers with the status {status}"),
+        status => bail!("the Kubernetes API returned the status {status}"),
     }
 }
 
@@ -64,7 +67,7 @@ fn target(namespace: &str, name: &str) -> anyhow::Result<String> {
         text.starts_with(|first: char| first.is_ascii_alphanumeric())
             && text.chars().all(|letter| letter.is_ascii_alphanumeric() || "-.".contains(letter))
     };
-    ensure!(is_name(namespace) && is_name(name), "${{PROVIDER:NAMESPACE/NAME:KEY}} would be right");
+    ensure!(is_name(namespace) && is_name(name), "expected ${{PROVIDER:NAMESPACE/NAME:KEY}}");
     Ok(format!("/api/v1/namespaces/{namespace}/secrets/{name}"))
 }
 
@@ -78,7 +81,7 @@ fn value(secret: &Value, key: &str) -> anyhow::Result<String> {
     {
         let bytes = encoded.as_str().and_then(|encoded| BASE64_STANDARD.decode(encoded).ok());
         let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
-        values.push(text.with_context(|| format!("its key {name} holds no text"))?);
+        values.push(text.with_context(|| format!("its key {name} does not contain text"))?);
     }
     ensure!(!values.is_empty(), "it has no key {key}");
     Ok(values.join("\n"))
@@ -96,7 +99,7 @@ mod tests {
         assert_eq!(value(&secret, "ca.crt").unwrap(), "new");
         assert_eq!(value(&secret, "*.crt").unwrap(), "new\nold");
         assert_eq!(value(&secret, "ca.key").unwrap_err().to_string(), "it has no key ca.key");
-        assert_eq!(value(&secret, "ca.p12").unwrap_err().to_string(), "its key ca.p12 holds no text");
+        assert_eq!(value(&secret, "ca.p12").unwrap_err().to_string(), "its key ca.p12 does not contain text");
     }
 
     #[test]

@@ -26,14 +26,17 @@ const REFUSED_LIMIT: Duration = Duration::from_millis(400);
 impl Arguments {
     /// Waits until a node answers, for `--timeout` at most, and returns the address of the first that does.
     pub async fn find_node(&self, config: &ClientConfig) -> Result<Option<Address>, Stop> {
-        self.search(self.node_timeout()?, self.has(&TIMEOUT), config, " --timeout 30s waits longer.").await
+        self.search(self.node_timeout()?, self.has(&TIMEOUT), config, " To wait longer, use --timeout 30s.")
+            .await
     }
 
     /// The value of `--timeout`.
     pub(super) fn node_timeout(&self) -> Result<Duration, Stop> {
         let text = self.value(&TIMEOUT)?.unwrap_or_default();
         let wrong = || {
-            Stop::Usage(format!("--timeout {text} is no length of time: 30s, 500ms or 2m would be right."))
+            Stop::Usage(format!(
+                "--timeout {text} is not a valid duration; use a value such as 30s, 500ms or 2m."
+            ))
         };
         parse_duration(text).ok_or_else(wrong)
     }
@@ -63,7 +66,7 @@ impl Arguments {
         match found {
             Ok(address) => Ok(Some(address)),
             Err(none) if self.is_of_script() => {
-                tracing::warn!("{none}; trying on");
+                tracing::warn!("{none}; retrying");
                 Ok(None)
             }
             Err(none) => Err(Stop::Message(format!("{none}\n{}", remedy(&none, longer)))),
@@ -99,19 +102,21 @@ fn is_final(none: &NoNodeAnswers, is_node_starting: impl Fn() -> bool) -> bool {
 fn remedy(none: &NoNodeAnswers, longer: &str) -> String {
     let any = |is_cause: fn(&ConnectionError) -> bool| none.causes.iter().any(|(_, error)| is_cause(error));
     if any(|error| error.to_string().contains("node's certificate has expired")) {
-        "A node reads a replaced file by itself. On its machine, this names the file: ottla server FILE --check".to_owned()
+        "The node reloads the certificate file when you replace it. To find the file, run this on the node's machine: \
+         ottla server FILE --check".to_owned()
     } else if any(|error| error.to_string().contains("CertificateExpired")) {
         // With TLS 1.3, the node's refusal arrives after the handshake.
         "This client's certificate has expired: replace its key store.".to_owned()
     } else if any(|error| matches!(error, ConnectionError::Connect { .. }) && !error.is_controller_port()) {
         format!(
-            "Run ottla in another terminal to start one, or name another with --bootstrap-server.{longer}"
+            "Run ottla in another terminal to start a node, or specify another node with --bootstrap-server.{longer}"
         )
     } else if any(is_of_settings) {
-        "Write these settings to a file, a line such as security.protocol=SSL for each, and name it with --command-config FILE."
+        "Write these settings to a file, one per line (such as security.protocol=SSL), and pass the file with \
+         --command-config FILE."
             .to_owned()
     } else {
-        "Name the node with --bootstrap-server HOST:PORT.".to_owned()
+        "Specify the node with --bootstrap-server HOST:PORT.".to_owned()
     }
 }
 
@@ -169,6 +174,6 @@ mod tests {
             assert!(remedy(of_settings).ends_with("--command-config FILE."));
         }
         let controller = ConnectionError::controller_port("a:9093".to_owned());
-        assert_eq!(remedy(controller), "Name the node with --bootstrap-server HOST:PORT.");
+        assert_eq!(remedy(controller), "Specify the node with --bootstrap-server HOST:PORT.");
     }
 }

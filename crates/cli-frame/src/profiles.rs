@@ -69,7 +69,7 @@ impl Profiles {
         let is_legal = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
         ensure!(
             is_legal && name.starts_with(char::is_alphanumeric),
-            "the name of a profile begins with a letter or digit, and has only a-z, A-Z, 0-9, '.', '_' and '-'"
+            "a profile name must begin with a letter or digit, and may contain only a-z, A-Z, 0-9, '.', '_' and '-'"
         );
         Ok(self.0.join(format!("{name}{EXTENSION}")))
     }
@@ -147,7 +147,7 @@ impl Arguments {
         if named.is_some()
             && let Some(other) = OWN_CONNECTION[1..].iter().find(|name| self.names_connection(name, tool))
         {
-            return Err(Stop::Usage(format!("--profile and --{other} exclude each other.")));
+            return Err(Stop::Usage(format!("--profile and --{other} cannot be used together.")));
         }
 
         // The login of the current profile must not go to another cluster.
@@ -166,8 +166,9 @@ impl Arguments {
             && let Some(option) = SERVICE_ADDRESSES.iter().find(|option| self.has_named(option))
         {
             return Err(Stop::Usage(format!(
-                "the profile {name} is in use, and its login must not go to another cluster. If --{option} is a service of its cluster, \
-                 add --profile {name}; otherwise add --bootstrap-server or --command-config."
+                "the profile {name} is in use, and its credentials must not be sent to another cluster. If --{option} is \
+                 a service of the profile's cluster, add --profile {name}; otherwise add --bootstrap-server or \
+                 --command-config."
             )));
         }
 
@@ -274,8 +275,8 @@ mod tests {
     fn wrong_profile_is_refused() {
         for (line, cause) in [
             ("--profile stagin", "did you mean staging?"),
-            ("--profile ../prod", "begins with a letter"),
-            ("--profile prod --command-config file", "exclude each other"),
+            ("--profile ../prod", "must begin with a letter"),
+            ("--profile prod --command-config file", "cannot be used together"),
         ] {
             assert!(selected("topics", line).unwrap_err().contains(cause), "{line}");
         }

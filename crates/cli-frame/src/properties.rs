@@ -39,7 +39,7 @@ pub fn remove_serializers(properties: &mut ClientProperties) {
         if let Some(class) =
             properties.remove(key).filter(|class| !class.trim().starts_with("org.apache.kafka."))
         {
-            tracing::warn!("{key}={class} has no effect: this tool takes keys and values as they are");
+            tracing::warn!("{key}={class} has no effect: this tool does not convert keys or values");
         }
     }
 }

@@ -11,7 +11,7 @@ pub fn random_bytes() -> [u8; 16] {
             // The system never returns fewer for so short a request.
             Ok(_) => return bytes,
             Err(Errno::INTR) => {}
-            Err(errno) => panic!("the machine yields no random bytes: {errno}"),
+            Err(errno) => panic!("cannot get random bytes from the operating system: {errno}"),
         }
     }
 }

@@ -117,7 +117,7 @@ impl Service {
         // The error leaves the address out, since it may have a password.
         ensure!(
             client.url().split(',').all(|url| matches!(url.parse(), Ok(ResourceUrl::Http { .. }))),
-            "the address of the {} is wrong: http://HOST:PORT or https://HOST:PORT would be right, without a user or a password",
+            "the address of the {} is invalid: use http://HOST:PORT or https://HOST:PORT, without a user or a password",
             self.title
         );
         // A registry of another vendor has its own login and stores, beside those for Kafka.
@@ -154,20 +154,21 @@ impl Service {
                     | ErrorKind::BrokenPipe
             );
             is_cut.then(|| {
-                format!("{text}; if its port has TLS, use https://{host}, and name the trust store in the file of --command-config")
+                format!("{text}; if its port uses TLS, use https://{host}, and set the truststore in the --command-config file")
             })?
         } else if speaks_no_tls(error) {
             format!(
-                "the port speaks no TLS; use http://{host}, on the command line or as {key} in the file of --command-config"
+                "the port does not use TLS; use http://{host}, on the command line or as {key} in the --command-config file"
             )
         } else if text.contains("not valid for name") {
-            format!("{text}; call it by a name in its certificate")
+            format!("{text}; connect with a host name that its certificate lists")
         } else if text.contains("is not trusted") || text.contains("BadSignature") {
             // The signature is bad if the store has another authority with the same name.
-            "its certificate is not trusted; ssl.truststore.location in the file of --command-config must name a store with its authority"
+            "its certificate is not trusted; set ssl.truststore.location in the --command-config file to a truststore \
+             with its certificate authority"
                 .to_owned()
         } else if text.contains("CertificateRequired") {
-            "it wants a client certificate; set ssl.keystore.location in the file of --command-config"
+            "it requires a client certificate; set ssl.keystore.location in the --command-config file"
                 .to_owned()
         } else if text.contains("invalid peer certificate") {
             format!("{text}; the server needs another certificate")
@@ -181,11 +182,11 @@ impl Service {
     pub fn denial(self, client: &ServiceClient, status: u16, message: &str) -> Option<String> {
         let remedy = match status {
             401 if client.withholds_login() => {
-                "no login was sent, since this address has no TLS: use https://"
+                "no credentials were sent, because this address does not use TLS: use https://"
             }
-            401 if client.has_login() => "check the login in the file of --command-config",
-            403 if client.has_login() => "an administrator gives rights with ottla acls --add",
-            401 | 403 => "name a file with the login of a Kafka client: --command-config FILE",
+            401 if client.has_login() => "check the credentials in the --command-config file",
+            403 if client.has_login() => "an administrator can grant permissions with ottla acls --add",
+            401 | 403 => "pass a file with Kafka client credentials: --command-config FILE",
             _ => return None,
         };
         let message = message.trim().trim_end_matches('.');
@@ -378,8 +379,8 @@ mod tests {
         };
         let (secured, none) = (file("SASL_SSL", &[]), ClientProperties::new());
         assert!(remedy("a:1", &none, 401).ends_with("--command-config FILE"));
-        assert!(remedy("a:1", &secured, 401).ends_with("this address has no TLS: use https://"));
-        assert!(remedy("https://a:1", &secured, 401).contains("check the login"));
+        assert!(remedy("a:1", &secured, 401).ends_with("this address does not use TLS: use https://"));
+        assert!(remedy("https://a:1", &secured, 401).contains("check the credentials"));
         assert!(remedy("https://a:1", &secured, 403).ends_with("ottla acls --add"));
         assert_eq!(remedy("https://a:1", &secured, 400), "");
     }

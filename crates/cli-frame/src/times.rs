@@ -73,7 +73,8 @@ pub fn in_both_zones(time: Timestamp, first: &TimeZone, now: &Zoned) -> String {
 pub fn utc_remark(option: &str, text: &str, time_ms: i64, now: &Zoned) -> Option<String> {
     let time = Timestamp::from_millisecond(time_ms).ok()?;
     let is_open = has_open_zone(text);
-    let zone = if is_open { " is taken as UTC, unless it ends in an offset such as +02:00" } else { "" };
+    let zone =
+        if is_open { " is interpreted as UTC, unless it ends in an offset such as +02:00" } else { "" };
     let both = in_both_zones(time, &TimeZone::UTC, now);
     (is_open || time > now.timestamp()).then(|| format!("--{option} {text}{zone}: {both}"))
 }
@@ -156,7 +157,7 @@ mod tests {
         assert_eq!(
             remark("2026-11-25 10:30", "2026-11-25T10:30:00Z").as_deref(),
             Some(
-                "--to-datetime 2026-11-25 10:30 is taken as UTC, unless it ends in an offset such as +02:00: \
+                "--to-datetime 2026-11-25 10:30 is interpreted as UTC, unless it ends in an offset such as +02:00: \
                  2026-11-25 10:30:00 UTC, which is 2026-11-25 11:30:00 +01:00, in the future"
             )
         );

@@ -145,7 +145,7 @@ fn parse(text: &str) -> Result<Vec<TopicPartition>, String> {
             entry.get("partition").and_then(Value::as_i64).and_then(|number| i32::try_from(number).ok());
         let (Some(topic), Some(partition)) = (topic, partition) else {
             return Err(format!(
-                "{entry} is no partition, {{\"topic\": \"foo\", \"partition\": 1}} would be right"
+                "{entry} is not a valid partition; expected an object such as {{\"topic\": \"foo\", \"partition\": 1}}"
             ));
         };
         let partition = TopicPartition::new(topic.trim(), partition);
@@ -244,7 +244,7 @@ mod tests {
         );
         assert_eq!(
             error(r#"{"partitions": [{"topic": "foo"}]}"#),
-            r#"{"topic":"foo"} is no partition, {"topic": "foo", "partition": 1} would be right"#
+            r#"{"topic":"foo"} is not a valid partition; expected an object such as {"topic": "foo", "partition": 1}"#
         );
     }
 

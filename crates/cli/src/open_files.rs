@@ -8,6 +8,6 @@ pub(crate) fn allow_all_open_files() {
     let limit = getrlimit(Resource::Nofile);
     let wanted = rustix::process::Rlimit { current: limit.maximum, maximum: limit.maximum };
     if let Err(error) = setrlimit(Resource::Nofile, wanted) {
-        tracing::warn!(%error, open_files = limit.current, "cannot have more open files");
+        tracing::warn!(%error, open_files = limit.current, "cannot raise the limit on open files");
     }
 }

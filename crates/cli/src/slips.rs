@@ -26,16 +26,16 @@ pub(super) fn right_form(word: &str) -> Option<&'static str> {
     Some(match word {
         // It is no alias, since the user may not expect that all nodes stop.
         "stop" | "down" | "shutdown" => {
-            "ottla server-stop stops all nodes on this machine, and with --port 9092 only one"
+            "ottla server-stop stops all nodes on this machine; add --port 9092 to stop only one"
         }
         "restart" => "stop the node with Ctrl-C or ottla server-stop, and start it as before",
         "run" | "serve" | "up" => {
-            "ottla alone starts a node, and ottla server FILE one with a configuration file"
+            "ottla without arguments starts a node, and ottla server FILE starts a node with a configuration file"
         }
         "status" | "health" | "info" | "ps" => {
-            "ottla top shows the state of a cluster, and ottla connector list that of its connectors"
+            "ottla top shows the state of a cluster, and ottla connector list shows the state of its connectors"
         }
-        "list" | "ls" => "ottla topics list shows the topics, and ottla lag the groups",
+        "list" | "ls" => "ottla topics list shows the topics, and ottla lag shows the groups",
         "create" => "ottla topics create NAME creates a topic",
         "send" | "publish" | "write" => "ottla produce TOPIC sends each line of its input",
         "read" | "cat" | "tail" | "subscribe" => {

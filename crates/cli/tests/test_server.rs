@@ -49,9 +49,17 @@ fn ends_with_its_parent() -> io::Result<()> {
 #[test]
 fn wrong_options_are_explained() -> io::Result<()> {
     for (option, value, expected) in [
-        ("--topic", "orders:many", "--topic: \"orders:many\" is no topic, a name such as orders or orders:3"),
-        ("--override", "num.partitions", "--override: \"num.partitions\" has no value, num.partitions=VALUE"),
-        ("--port", "70000", "--port: 70000 is no port, one from 1 to 65535"),
+        (
+            "--topic",
+            "orders:many",
+            "--topic: \"orders:many\" is not a valid topic; use a value such as orders or orders:3",
+        ),
+        (
+            "--override",
+            "num.partitions",
+            "--override: \"num.partitions\" has no value; use num.partitions=VALUE",
+        ),
+        ("--port", "70000", "--port: 70000 is not a valid port; use a number from 1 to 65535"),
     ] {
         let ended = Command::new(OTTLA).args(["test-server", option, value]).output()?;
         let said = String::from_utf8_lossy(&ended.stderr);

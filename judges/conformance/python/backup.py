@@ -391,7 +391,7 @@ def second_attempts(work, cluster):
     chunks = sorted(path for path in url.glob("data/*/*") if "checkpoint" not in path.name)
     (url / "runs").unlink()
     cluster.write("large", values[-1:])
-    assert "has continued an earlier attempt" in cluster.tool("backup", url, *only)
+    assert "resumed an earlier attempt" in cluster.tool("backup", url, *only)
     [added] = set(url.glob("data/*/*")) - set(chunks)
     assert added.stat().st_size < 1_000_000 and "is whole" in run(OTTLA, "backup", "verify", url).stdout
 
@@ -413,7 +413,7 @@ def second_attempts(work, cluster):
     cluster.delete("small")
     cluster.create("small", 1)
     cluster.write("small", "x")
-    assert "only --rename restores: small-0 offsets 1 to 1" in cluster.tool("restore", url, "--missing", "--yes")
+    assert "restore only with --rename: small-0 offsets 1 to 1" in cluster.tool("restore", url, "--missing", "--yes")
 
 
 def into_tiers(work):

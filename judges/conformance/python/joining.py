@@ -67,7 +67,7 @@ def static_voters(network, work):
     # Both choose an id before either has started.
     assert "node 4, a broker, at BROKER://five.example:9092" in five.run("join", address, "--no-start")
     four.start("join", address)
-    four.machine.says("`ottla balance` gives it its share")
+    four.machine.says("run `ottla balance` to move some to it")
     assert "log.retention.hours=77" in four.file.read_text()
     until(lambda: "four.example" in tool("cluster", "list-endpoints").stdout, "broker 4")
     assert "Node 4 of server.properties runs already" in four.run("join", address)
@@ -190,7 +190,7 @@ def dynamic_voters(network, work):
     third.file.unlink()
     shutil.rmtree(third.data)
     third.start("join", address, "--secrets", first.file)
-    third.machine.says("since it has ottla.balance=auto")
+    third.machine.says("because ottla.balance=auto is set")
 
     yield "top tells a controller that was formatted by hand how to get its vote"
     fourth.machine.kill()

@@ -111,7 +111,7 @@ def dynamic_voters(home):
     write("orders", range(100, 150))
     kill(two, three)
     before = one.recover()
-    assert "no terminal" in one.recover("quorum", status=1) and "--dry-run" in one.recover("quorum", "--dry-run")
+    assert "requires a terminal" in one.recover("quorum", status=1) and "--dry-run" in one.recover("quorum", "--dry-run")
     assert one.recover() == before
     said = one.recover("quorum", "--yes")
     assert "lost: orders-0 offsets 100 and later" in said and "\nlost: single-0 offsets 0 and later" in said

@@ -98,7 +98,7 @@ impl Service {
     fn remedy(self) -> String {
         let Self { name, title, .. } = self;
         format!(
-            "set ottla.{name}.listener on a node of the named cluster, or name the address of its {title}"
+            "set ottla.{name}.listener on a node of the specified cluster, or specify the address of its {title}"
         )
     }
 }
@@ -153,11 +153,14 @@ impl Search {
 
         match identity {
             Ok(Identity::Unreported) if runs_elsewhere => denying.ok_or_else(|| {
-                not_ready(format!("the named cluster has its own at {}, which does not answer", addresses[0]))
+                not_ready(format!(
+                    "the specified cluster runs this service at {}, which does not respond",
+                    addresses[0]
+                ))
             }),
             Ok(Identity::Denied) if is_in_no_broker && guess.has_login() => {
                 Err(io::Error::other(Unconfirmed(format!(
-                    "it refuses the login that the named cluster accepts, so it may belong to another cluster; {}",
+                    "it rejects the credentials that the specified cluster accepts, so it may belong to another cluster; {}",
                     self.service.remedy()
                 ))))
             }
@@ -177,7 +180,8 @@ impl Search {
         let unknown = |cause: String| {
             let title = self.service.title;
             not_ready(format!(
-                "cannot check that it belongs to the named cluster: {cause}; name the address of the {title} to skip the check"
+                "cannot check that it belongs to the specified cluster: {cause}; specify the address of the {title} to \
+                 skip the check"
             ))
         };
 

@@ -85,7 +85,8 @@ async fn add(admin: &Admin, arguments: &Arguments, console: &mut Console<'_>) ->
         if found(admin, &members).await?.is_empty() {
             writeln!(
                 console.err()?,
-                "Warning: the cluster keeps no member of {group}. The ACL counts only for users whom a directory or a token puts there; see ottla team."
+                "Warning: the cluster has no stored members of {group}. The ACL applies only to users who are in that \
+                 group through LDAP or a token; see ottla team."
             )?;
         }
     }

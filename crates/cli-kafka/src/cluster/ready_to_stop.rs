@@ -68,7 +68,8 @@ struct View {
 pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let node = arguments.integer(&NODE)?.unwrap_or_default();
     let text = arguments.value(&WAIT)?.unwrap_or_default();
-    let wrong = || Stop::Usage(format!("--wait {text} is no length of time: 30s or 10m would be right."));
+    let wrong =
+        || Stop::Usage(format!("--wait {text} is not a valid duration; use a value such as 30s or 10m."));
     let (wait, started) = (parse_duration(text).ok_or_else(wrong)?, Instant::now());
     let (admin, limit) = arguments.reporting_admin().await?;
     let mut has_waited = false;
@@ -96,7 +97,7 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
                     "Add replicas with `ottla balance --replication-factor 3`, or accept the outage with --ignore-too-few-replicas."
                 }
                 false => {
-                    "`ottla top` names nodes that are down. --wait 10m waits for replicas that catch up."
+                    "`ottla top` lists the nodes that are down. Use --wait 10m to wait for replicas to catch up."
                 }
             };
             writeln!(console.out(), "{remedy}")?;

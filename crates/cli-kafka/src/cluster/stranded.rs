@@ -21,8 +21,9 @@ pub(super) async fn warn(admin: &Admin, id: i32, console: &mut Console<'_>) -> i
         Ok(partitions) if partitions.is_empty() => Ok(()),
         Ok(partitions) => writeln!(
             console.err()?,
-            "Warning: broker {id} still has replicas, {} in all: {}.\nThese partitions stay under-replicated, or without a \
-             leader if it had the only one. `ottla drain {id}` moves the replicas; where it had the only one, start the broker first.",
+            "Warning: broker {id} still has replicas, {} in all: {}.\nThese partitions remain under-replicated, or have \
+             no leader if this broker had the only replica. `ottla drain {id}` moves the replicas; to move an only \
+             replica, start the broker first.",
             partitions.len(),
             some_of(&partitions)
         ),

@@ -26,7 +26,9 @@ pub(super) async fn warn(
             unmatched(&patterns, &cluster.nodes.iter().filter_map(|node| node.rack.as_deref()).collect())
         }
         Err(error) => {
-            vec![format!("cannot tell whether the region has brokers: {error}. `ottla residency` tells.")]
+            vec![format!(
+                "cannot tell whether the region has brokers: {error}. Check with `ottla residency`."
+            )]
         }
     };
     warnings.iter().try_for_each(|warning| writeln!(console.err()?, "Warning: {warning}"))

@@ -83,7 +83,7 @@ impl TextLines {
         if replaced.is_some() && !std::mem::replace(&mut self.has_warned, true) {
             let count = self.count;
             tracing::warn!(
-                "line {count} of the input is not UTF-8: U+FFFD takes the place of letters that cannot be read"
+                "line {count} of the input is not UTF-8: invalid characters are replaced with U+FFFD"
             );
         }
         replaced.unwrap_or(line)

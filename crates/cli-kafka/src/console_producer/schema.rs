@@ -61,7 +61,7 @@ async fn known(
     let prefix = if part == Part::Key { "key" } else { "value" };
     let property = |name: &str| properties.get(&format!("{prefix}.{name}")).map(String::as_str);
     if let Some(id) = property("schema.id") {
-        let wrong = || anyhow!("{prefix}.schema.id: '{id}' is no id, a whole number would be right");
+        let wrong = || anyhow!("{prefix}.schema.id: '{id}' is not a valid id; expected an integer");
         let id = id.trim().parse().map_err(|_| wrong())?;
         let text = schemas.registry().schema(SchemaId::Id(id)).await?;
         return Ok(Some(Known { id, schema: schemas.read(&text).await? }));

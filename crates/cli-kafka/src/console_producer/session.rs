@@ -208,7 +208,10 @@ impl Sending {
                 exception(error)
             )?,
             ToolStyle::Ottla => {
-                writeln!(err, "A record with key: {key}, value: {value} did not get to {topic}: {error}")?;
+                writeln!(
+                    err,
+                    "A record with key: {key}, value: {value} was not delivered to {topic}: {error}"
+                )?;
             }
         }
         Ok(())

@@ -52,8 +52,8 @@ pub(super) fn parse_offsets(text: &str) -> Result<Vec<OffsetRow>, String> {
             rows.first().filter(|first| first.offset.group.is_some() != offset.group.is_some())
         {
             return Err(format!(
-                "line {line}, column 1: one of this line and line {} names a group, the other does not; all or none would be \
-                 right",
+                "line {line}, column 1: only one of this line and line {} has a group; either all lines or none must \
+                 have one",
                 first.line
             ));
         }
@@ -76,18 +76,15 @@ fn offset_line(cells: Vec<Cell>) -> Result<OffsetLine, String> {
         [only] if only.text.contains([';', '\t']) => {
             let separator = if only.text.contains(';') { "semicolons" } else { "tabs" };
             return Err(format!(
-                "column {}: `{}` has {separator} between its values, commas would be right",
+                "column {}: `{}` has {separator} between its values; expected commas",
                 only.column, only.text
             ));
         }
         [first, ..] => {
             let count = cells.len();
-            return Err(format!(
-                "column {}: {count} values, topic,partition,offset would be right",
-                first.column
-            ));
+            return Err(format!("column {}: {count} values; expected topic,partition,offset", first.column));
         }
-        [] => return Err("column 1: no values, topic,partition,offset would be right".to_owned()),
+        [] => return Err("column 1: no values; expected topic,partition,offset".to_owned()),
     };
     let number: i32 = partition.number("partition")?;
     let before: i64 = offset.number("offset")?;
@@ -113,7 +110,7 @@ struct Cell {
 
 impl Cell {
     fn number<N: FromStr>(&self, name: &str) -> Result<N, String> {
-        let wrong = |_| format!("column {}: {name} `{}` is no whole number", self.column, self.text);
+        let wrong = |_| format!("column {}: {name} `{}` is not an integer", self.column, self.text);
         self.text.parse().map_err(wrong)
     }
 }
@@ -206,15 +203,12 @@ mod tests {
         for (text, error) in [
             (
                 "t,1,2\nfull;1;50",
-                "line 2, column 1: `full;1;50` has semicolons between its values, commas would be right",
+                "line 2, column 1: `full;1;50` has semicolons between its values; expected commas",
             ),
-            (
-                "full\t1\t50",
-                "line 1, column 1: `full\t1\t50` has tabs between its values, commas would be right",
-            ),
-            ("t,1", "line 1, column 1: 2 values, topic,partition,offset would be right"),
-            ("t, x,1", "line 1, column 4: partition `x` is no whole number"),
-            ("t,1,1.2E+11", "line 1, column 5: offset `1.2E+11` is no whole number"),
+            ("full\t1\t50", "line 1, column 1: `full\t1\t50` has tabs between its values; expected commas"),
+            ("t,1", "line 1, column 1: 2 values; expected topic,partition,offset"),
+            ("t, x,1", "line 1, column 4: partition `x` is not an integer"),
+            ("t,1,1.2E+11", "line 1, column 5: offset `1.2E+11` is not an integer"),
             (
                 "full,1,-1",
                 "line 1, column 8: Invalid negative offset -1; for the end or the beginning use --to-latest or --to-earliest",
@@ -223,7 +217,7 @@ mod tests {
             ("\"t\"x,1,2", "line 1, column 1: a comma must follow the closing quote"),
             (
                 "t,1,2\ng,t,1,2",
-                "line 2, column 1: one of this line and line 1 names a group, the other does not; all or none would be right",
+                "line 2, column 1: only one of this line and line 1 has a group; either all lines or none must have one",
             ),
         ] {
             assert_eq!(parse_offsets(text).unwrap_err(), error, "{text}");

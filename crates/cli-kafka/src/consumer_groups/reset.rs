@@ -332,7 +332,7 @@ fn from_file(file: &str, group: &str, is_single: bool) -> Result<Vec<OffsetRow>,
     if let Some(row) = rows.iter().find(|row| row.offset.group.is_none() && !is_single) {
         let line = row.line;
         return Err(format!(
-            "{file}: line {line}, column 1: group,topic,partition,offset would be right for several groups"
+            "{file}: line {line}, column 1: expected group,topic,partition,offset for several groups"
         ));
     }
     let is_for_group = |row: &OffsetRow| row.offset.group.as_deref().is_none_or(|named| named == group);
@@ -429,9 +429,7 @@ mod tests {
         assert_eq!(read("\u{feff}t,0,5\r\nt,1,0,\r\n", "h", true), Ok(plan));
         assert_eq!(
             read("t,0,5\n", "h", false).unwrap_err(),
-            format!(
-                "{file}: line 1, column 1: group,topic,partition,offset would be right for several groups"
-            )
+            format!("{file}: line 1, column 1: expected group,topic,partition,offset for several groups")
         );
         assert!(read("t,0,-1\n", "h", true).unwrap_err().contains("Invalid negative offset"));
     }

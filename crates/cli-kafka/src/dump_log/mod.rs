@@ -65,6 +65,5 @@ fn dump(
 /// The offset in the name of a segment's file.
 fn base_offset(file: &JavaFile) -> anyhow::Result<i64> {
     let stem = file.stem();
-    stem.parse()
-        .map_err(|_| anyhow::anyhow!("the name of {file} begins with {stem:?}, an offset would be right"))
+    stem.parse().map_err(|_| anyhow::anyhow!("the name of {file} begins with {stem:?}; expected an offset"))
 }

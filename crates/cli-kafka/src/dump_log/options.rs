@@ -173,7 +173,7 @@ impl<'a> Options<'a> {
         match decoder::Class::by_name(name) {
             Some(class) => Ok(class),
             None => bail!(
-                "--{}: there is no decoder class {name}; {} would be right",
+                "--{}: there is no decoder class {name}; expected one of {}",
                 option.name,
                 decoder::Class::names().join(", ")
             ),

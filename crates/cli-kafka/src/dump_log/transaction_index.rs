@@ -22,7 +22,8 @@ pub(super) fn dump(file: &JavaFile, out: &mut dyn Write) -> Result<(), Stop> {
         let version = version(&index.entry(slot)?);
         if version > VERSION_MAX {
             let position = slot * ENTRY_LEN as i64;
-            let what = format!("version {version} is unknown, at most {VERSION_MAX} would be right");
+            let what =
+                format!("version {version} is unknown; the highest supported version is {VERSION_MAX}");
             return Err(anyhow::anyhow!("{file} at position {position}: {what}").into());
         }
     }

@@ -22,7 +22,10 @@ pub(crate) async fn warn_of_dead_letters(
 ) -> io::Result<()> {
     match Box::pin(fault(admin, group, topic)).await {
         Some(fault) => {
-            writeln!(console.err()?, "\nWarning: Share group '{group}' gets no dead letters: {fault}")
+            writeln!(
+                console.err()?,
+                "\nWarning: Share group '{group}' cannot write dead-letter records: {fault}"
+            )
         }
         None => Ok(()),
     }

@@ -242,16 +242,16 @@ fn wrong_options() {
     check_wrong(&["dump-log", "--deep-iteration"], "Missing required argument \"[files]\"");
     check_wrong(&["dump-log"], "Missing required argument \"[files]\"");
     check_wrong(&["produce"], "ottla produce: TOPIC is missing");
-    check_wrong(&["produce", "a", "b"], "ottla produce: \"b\" is one word too many");
+    check_wrong(&["produce", "a", "b"], "ottla produce: unexpected argument \"b\"");
     check_wrong(
         &["consume", "a", "--folow"],
         "ottla consume: there is no option --folow\nDid you mean --follow?",
     );
+    check_wrong(&["consume", "a", "--count", "x"], "ottla consume: --count/-n must be a number, not \"x\"");
     check_wrong(
-        &["consume", "a", "--count", "x"],
-        "ottla consume: --count/-n is a number, which \"x\" is not",
+        &["completion", "tcsh"],
+        "ottla completion: SHELL must be one of bash, zsh, fish, not \"tcsh\"",
     );
-    check_wrong(&["completion", "tcsh"], "ottla completion: SHELL is one of bash, zsh, fish, not \"tcsh\"");
     check(
         "ottla",
         &["dump-log", "--files", "a", "--files", "b"],

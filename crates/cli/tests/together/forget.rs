@@ -126,7 +126,7 @@ fn receipt_names_what_an_officer_may_not_search_or_see() {
     assert_eq!(node.consume("people"), "b=joe\n");
     for note in [
         "the topic salaries (you lack READ",
-        "connectors, dead letters and retained messages that you may not see",
+        "connectors, dead-letter records and retained messages that you may not see",
     ] {
         assert!(receipt.contains(&format!("Not checked: {note}")), "{receipt}");
     }

@@ -123,7 +123,7 @@ fn until_balanced(node: &Node<'_>) -> anyhow::Result<()> {
         let log = fs::read_to_string(node.log())?;
         if log[skipped..]
             .lines()
-            .any(|line| line.contains("balancing has ended a step") && line.contains("left=0"))
+            .any(|line| line.contains("balancing has finished a step") && line.contains("left=0"))
         {
             return Ok(());
         }

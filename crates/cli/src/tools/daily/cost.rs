@@ -78,7 +78,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
             .map(|name| format!(" Did you mean {name}?"))
             .unwrap_or_default();
         return Err(Stop::Message(format!(
-            "There is no topic {topic}, or you lack the right DESCRIBE for it.{similar}"
+            "There is no topic {topic}, or you lack the DESCRIBE permission on it.{similar}"
         )));
     }
     if arguments.has(&JSON) {
@@ -109,7 +109,7 @@ fn write_bill(out: &mut dyn Write, bill: &Bill, prices: Prices) -> io::Result<()
         seconds @ ..7200.0 => format!("{:.0} minutes", seconds / 60.0),
         seconds => format!("{:.0} hours", seconds / 3600.0),
     };
-    writeln!(out, "Dollars a month: a calculation from the last {counted}, with the prices {prices}.")?;
+    writeln!(out, "Dollars a month, estimated from the last {counted} with the prices {prices}.")?;
     bill.notes.iter().try_for_each(|note| writeln!(out, "{note}"))?;
     let total = &bill.total;
     let item = |name: &str, item: Item, amount: fn(f64) -> String| {

@@ -145,7 +145,7 @@ async fn is_hidden(admin: &Admin, id: &str) -> bool {
 fn absence(id: &str, known: &[KafkaString], is_hidden: bool) -> String {
     let similar = most_similar(id, known.iter().map(KafkaString::as_str));
     let similar = similar.map(|name| format!(" Did you mean {name}?")).unwrap_or_default();
-    let unseen = if is_hidden { ", or you lack the right DESCRIBE for it" } else { "" };
+    let unseen = if is_hidden { ", or you lack the DESCRIBE permission on it" } else { "" };
     format!("There is no consumer group {id}{unseen}.{similar} ottla lag lists all groups.")
 }
 
@@ -319,7 +319,7 @@ fn write_note(console: &mut Console<'_>, without: &[String]) -> std::io::Result<
     let names = some_of(without);
     writeln!(
         console.err()?,
-        "The lag counts from the first record if there is no valid committed offset: {names}. Consumers with \
+        "The lag is measured from the first record where there is no valid committed offset: {names}. Consumers with \
          auto.offset.reset=latest, the default, will start at the end instead."
     )
 }
@@ -486,7 +486,7 @@ mod tests {
         );
         assert_eq!(
             absence("pay", &[], true),
-            "There is no consumer group pay, or you lack the right DESCRIBE for it. ottla lag lists all groups."
+            "There is no consumer group pay, or you lack the DESCRIBE permission on it. ottla lag lists all groups."
         );
     }
 }

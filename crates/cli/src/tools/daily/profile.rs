@@ -73,7 +73,10 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         }
         ["use"] if arguments.has(&NONE) => {
             profiles.set_current(None)?;
-            Ok(writeln!(console.out(), "Commands that name no cluster go to the node on this machine.")?)
+            Ok(writeln!(
+                console.out(),
+                "Commands that specify no cluster now connect to the node on this machine."
+            )?)
         }
         ["use", name] => {
             profiles.existing(name)?;
@@ -81,10 +84,11 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
             if let Some(other) = profiles.default_name(console)?.filter(|other| other != name) {
                 writeln!(console.err()?, "Warning: in this shell, OTTLA_PROFILE={other} takes precedence.")?;
             }
-            Ok(writeln!(console.out(), "Commands that name no cluster use the profile {name}.")?)
+            Ok(writeln!(console.out(), "Commands that specify no cluster now use the profile {name}.")?)
         }
         ["show"] => {
-            let name = profiles.default_name(console)?.context("no profile is in use; name one")?;
+            let name =
+                profiles.default_name(console)?.context("no profile is in use; specify a profile name")?;
             show(&profiles, &name, arguments.has(&JSON), console)
         }
         ["show", name] => show(&profiles, name, arguments.has(&JSON), console),
@@ -96,9 +100,9 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
             fs::remove_file(&file).with_context(|| format!("cannot remove {file}"))?;
             Ok(writeln!(console.out(), "The profile {name} is deleted.")?)
         }
-        _ => {
-            Err(Stop::Usage("list takes no name, and the other commands need that of a profile.".to_owned()))
-        }
+        _ => Err(Stop::Usage(
+            "list does not accept a name, and the other commands require a profile name.".to_owned(),
+        )),
     }
 }
 

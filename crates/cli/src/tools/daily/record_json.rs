@@ -89,7 +89,7 @@ pub(crate) fn read(line: &[u8]) -> Result<LineRecord<'static>, String> {
     let headers = match object.remove(HEADERS) {
         None | Some(Value::Null) => Vec::new(),
         Some(Value::Array(headers)) => headers.into_iter().map(header).collect::<Result<_, _>>()?,
-        Some(_) => return Err(format!("{HEADERS} is no list of objects with a {KEY} and a {VALUE}")),
+        Some(_) => return Err(format!("{HEADERS} is not a list of objects with a {KEY} and a {VALUE}")),
     };
     let timestamp = time(object.remove(TIMESTAMP).as_ref())?;
     object.retain(|name, _| !IGNORED.contains(&name.as_str()));
@@ -105,7 +105,7 @@ pub(crate) fn read(line: &[u8]) -> Result<LineRecord<'static>, String> {
 }
 
 fn expected(what: &str) -> String {
-    format!("{what} is no object such as {{\"key\": \"k\", \"value\": \"v\"}}")
+    format!("{what} is not an object such as {{\"key\": \"k\", \"value\": \"v\"}}")
 }
 
 fn header(header: Value) -> Result<LineHeader<'static>, String> {
@@ -121,7 +121,7 @@ fn refuse_unknown(left: &Map<String, Value>, what: &str, known: &[&str]) -> Resu
     let Some(name) = left.keys().next() else { return Ok(()) };
     let similar = most_similar(name, known.iter().copied());
     let similar = similar.map_or_else(|| ".".to_owned(), |similar| format!(", did you mean {similar}?"));
-    Err(format!("{name:?} is no field of {what}{similar} Its fields are {}", known.join(", ")))
+    Err(format!("{name:?} is not a field of {what}{similar} Its fields are {}", known.join(", ")))
 }
 
 /// Takes a field out, or its Base64 form. `None` if neither exists, `Some(None)` if it is null.
@@ -132,17 +132,17 @@ fn take(object: &mut Map<String, Value>, name: &str) -> Result<Option<Option<Vec
         (Some(_), Some(_)) => Err(format!("it has both {name} and {encoded_name}")),
         (Some(Value::Null), None) => Ok(Some(None)),
         (Some(Value::String(text)), None) => Ok(Some(Some(text.into_bytes()))),
-        (Some(_), None) => Err(format!("{name} is neither a text in quotes nor null")),
+        (Some(_), None) => Err(format!("{name} must be a string or null")),
         (None, Some(Value::String(text))) => match STANDARD.decode(text) {
             Ok(bytes) => Ok(Some(Some(bytes))),
-            Err(error) => Err(format!("{encoded_name} is no Base64: {error}")),
+            Err(error) => Err(format!("{encoded_name} is not valid Base64: {error}")),
         },
-        (None, Some(_)) => Err(format!("{encoded_name} is no text in quotes")),
+        (None, Some(_)) => Err(format!("{encoded_name} must be a string")),
     }
 }
 
 fn time(value: Option<&Value>) -> Result<Option<Timestamp>, String> {
-    let wrong = || format!("{TIMESTAMP} is no time such as 2026-11-21T10:00:00.000Z");
+    let wrong = || format!("{TIMESTAMP} is not a valid time such as 2026-11-21T10:00:00.000Z");
     match value {
         None | Some(Value::Null) => Ok(None),
         Some(Value::String(text)) => {
@@ -211,22 +211,22 @@ mod tests {
             ("{}", none),
             (
                 r#"{"key":"ann","amount":13}"#,
-                "it has no field \"value\", and \"amount\" is no field of a record. Its fields are key, value, headers, timestamp. To delete \
+                "it has no field \"value\", and \"amount\" is not a field of a record. Its fields are key, value, headers, timestamp. To delete \
                  a key from a compacted topic, write \"value\": null",
             ),
             (
                 r#"{"Key":"ann","value":"13"}"#,
-                "\"Key\" is no field of a record, did you mean key? Its fields are key, value, headers, timestamp",
+                "\"Key\" is not a field of a record, did you mean key? Its fields are key, value, headers, timestamp",
             ),
-            (r#"{"key":"ann","value_base64":null}"#, "value_base64 is no text in quotes"),
+            (r#"{"key":"ann","value_base64":null}"#, "value_base64 must be a string"),
             (r#"{"key":"ann","value":null,"value_base64":"/wA="}"#, "it has both value and value_base64"),
             (
                 r#"{"value":"v","headers":[{"key":"h"}]}"#,
-                "a header is no object such as {\"key\": \"k\", \"value\": \"v\"}",
+                "a header is not an object such as {\"key\": \"k\", \"value\": \"v\"}",
             ),
             (
                 r#"{"value":"v","headers":[{"key":"h","text":"x","value":null}]}"#,
-                "\"text\" is no field of a header. Its fields are key, value",
+                "\"text\" is not a field of a header. Its fields are key, value",
             ),
         ] {
             assert_eq!(read(line.as_bytes()).unwrap_err(), message, "{line}");
@@ -237,11 +237,11 @@ mod tests {
     fn errors_name_the_cause() {
         for (line, message) in [
             ("hello", "expected value at line 1 column 1"),
-            ("7", "the line is no object such as {\"key\": \"k\", \"value\": \"v\"}"),
-            (r#"{"value":{"a":1}}"#, "value is neither a text in quotes nor null"),
-            (r#"{"key_base64":"?"}"#, "key_base64 is no Base64: Invalid symbol 63, offset 0."),
-            (r#"{"timestamp":7}"#, "timestamp is no time such as 2026-11-21T10:00:00.000Z"),
-            (r#"{"headers":{}}"#, "headers is no list of objects with a key and a value"),
+            ("7", "the line is not an object such as {\"key\": \"k\", \"value\": \"v\"}"),
+            (r#"{"value":{"a":1}}"#, "value must be a string or null"),
+            (r#"{"key_base64":"?"}"#, "key_base64 is not valid Base64: Invalid symbol 63, offset 0."),
+            (r#"{"timestamp":7}"#, "timestamp is not a valid time such as 2026-11-21T10:00:00.000Z"),
+            (r#"{"headers":{}}"#, "headers is not a list of objects with a key and a value"),
         ] {
             assert_eq!(read(line.as_bytes()).unwrap_err(), message, "{line}");
         }

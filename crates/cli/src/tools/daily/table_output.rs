@@ -37,7 +37,9 @@ impl TableOutput {
         let format = match (arguments.value(&FORMAT)?.and_then(Format::of_name), path) {
             (None, None) => return Ok(None),
             (Some(Format::Parquet), None) if console.terminals().out => {
-                return Err(Stop::Usage("Parquet is not for a terminal; add --output FILE.".to_owned()));
+                return Err(Stop::Usage(
+                    "Parquet cannot be written to a terminal; add --output FILE.".to_owned(),
+                ));
             }
             (Some(format), _) => format,
             (None, Some(path)) => Format::of_path(Path::new(path)).ok_or_else(|| {

@@ -54,8 +54,11 @@ type Ends = BTreeMap<TopicPartition, i64>;
 
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let text = arguments.value(&INTERVAL)?.unwrap_or_default();
-    let wrong =
-        || Stop::Usage(format!("--interval {text} is no length of time: 500ms, 2s or 1m would be right."));
+    let wrong = || {
+        Stop::Usage(format!(
+            "--interval {text} is not a valid duration; use a value such as 500ms, 2s or 1m."
+        ))
+    };
     let interval = parse_duration(text).filter(|interval| !interval.is_zero()).ok_or_else(wrong)?;
     let (admin, limit) = arguments.reporting_admin().await.map_err(with_quorum_remedy)?;
     let mut signals = StopSignals::listen()?;

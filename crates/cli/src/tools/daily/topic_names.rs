@@ -20,7 +20,7 @@ pub(crate) async fn ensure_exists(admin: &Admin, topic: &str, arguments: &Argume
     let servers = arguments.value(&BOOTSTRAP_SERVER)?;
     Err(Stop::Message(match is_hidden(admin, topic).await {
         true => format!(
-            "There is no topic {topic}, or you lack the right DESCRIBE for it.{} To grant it: ottla acls{} --add \
+            "There is no topic {topic}, or you lack the DESCRIBE permission on it.{} To grant it: ottla acls{} --add \
              --allow-principal User:NAME --operation Describe --topic {topic}",
             similar(topic, known),
             server_option(servers)

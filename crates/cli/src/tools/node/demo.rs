@@ -92,11 +92,15 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     if is_console(&client)? || node_options.is_empty() && is_opening(&client, arguments)? {
         if let Some((option, _)) = node_options.first() {
             let url = client.url();
-            return Err(anyhow!("--{option} is for a new node, but one answers at {url}; leave it out, or choose a free port with --console").into());
+            return Err(anyhow!("--{option} applies only to a new node, but a node is already running at {url}; omit the option, or \
+                 choose a free port with --console").into());
         }
         writeln!(console.out(), "{}", act(&client, action)?)?;
         if action == Action::Start {
-            writeln!(console.out(), "It runs in the node, until ottla demo stop or ottla demo remove.")?;
+            writeln!(
+                console.out(),
+                "It runs in the node until you run ottla demo stop or ottla demo remove."
+            )?;
         }
         return Ok(());
     }
@@ -106,14 +110,15 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
         || arguments.has(&COMMAND_CONFIG)
         || names_cluster(arguments)
     {
-        return Err(
-            anyhow!("no console answers at {url}; start its node, or name another with --console").into()
-        );
+        return Err(anyhow!(
+            "no console answers at {url}; start its node, or specify another console with --console"
+        )
+        .into());
     }
     match action {
         Action::Stop => Ok(writeln!(console.out(), "No node answers at {url}, so no demo runs there.")?),
         Action::Remove if !Path::new(directory).exists() => {
-            let remedy = "name the node's console with --console, or its data with --dir";
+            let remedy = "specify the node's console with --console, or its data directory with --dir";
             Err(anyhow!("no node answers at {url}, and there is no directory {directory}; {remedy}").into())
         }
         Action::Start | Action::Remove => with_own_node(arguments, console, &client, action),
@@ -148,7 +153,7 @@ fn with_own_node(
     })?;
     match call.map(JoinHandle::join) {
         Some(Ok(done)) => Ok(done?),
-        _ => Err(anyhow!("the call of the console has not ended in order").into()),
+        _ => Err(anyhow!("the request to the console did not complete").into()),
     }
 }
 
@@ -161,7 +166,7 @@ fn client(arguments: &Arguments) -> Result<ServiceClient, Stop> {
     if names_cluster(arguments) && !arguments.has(&CONSOLE) {
         let guess = arguments.service(Service::CONSOLE, &OptionSpec::value(CONSOLE.name, "", ""))?;
         let found = ottla_cli_frame::block_on(async { Ok(guess.locate(PROBE_TIMEOUT).await.cloned()) })?;
-        return Ok(found.context("cannot find the console of the cluster; name it with --console")?);
+        return Ok(found.context("cannot find the console of the cluster; specify it with --console")?);
     }
 
     let mut client = ServiceClient::new(arguments.value(&CONSOLE)?.unwrap_or_default());
@@ -178,17 +183,19 @@ fn is_console(client: &ServiceClient) -> anyhow::Result<bool> {
     let url = client.url();
     match call(client, "GET", "/api/session", PROBE_TIMEOUT) {
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(false),
-        Err(error) => bail!("cannot call the console at {url}: {error}; --console names another address"),
+        Err(error) => {
+            bail!("cannot call the console at {url}: {error}; use --console to specify another address")
+        }
         Ok((_, answer)) if answer["needsSignIn"] == true => {
             bail!(
-                "the console at {url} needs a login; name a file with that of a Kafka client: --command-config FILE"
+                "the console at {url} needs a login; pass a file with Kafka client credentials: --command-config FILE"
             )
         }
         Ok((_, answer)) if answer.get("needsSignIn").is_some() => Ok(true),
         Ok((_, answer)) => match answer["error"]["message"].as_str() {
             Some(message) => bail!("{url} refuses: {message}"),
             None => bail!(
-                "another program than the console listens at {url}; choose a free port: ottla demo --console 127.0.0.1:8090"
+                "a program other than the console listens at {url}; choose a free port: ottla demo --console 127.0.0.1:8090"
             ),
         },
     }
@@ -226,13 +233,18 @@ fn act(client: &ServiceClient, action: Action) -> anyhow::Result<String> {
     let (status, answer) = call(client, method, path, ACTION_TIMEOUT)
         .with_context(|| format!("the console at {url} does not answer"))?;
     if status != 200 {
-        bail!("{}", answer["error"]["message"].as_str().unwrap_or("the console refuses without a reason"));
+        bail!(
+            "{}",
+            answer["error"]["message"]
+                .as_str()
+                .unwrap_or("the console rejected the request without a reason")
+        );
     }
     Ok(match (action, answer["board"].as_str().unwrap_or_default()) {
         (Action::Start, board) => format!("The demo shop is open. Its board: {url}/#/boards/{board}"),
         (Action::Stop, _) if answer["state"] == "absent" => "This cluster has no demo.".to_owned(),
         (Action::Stop, _) => {
-            "The demo is stopped. ottla demo lets it go on, and ottla demo remove deletes it.".to_owned()
+            "The demo is stopped. ottla demo resumes it, and ottla demo remove deletes it.".to_owned()
         }
         (Action::Remove, _) => "The demo is removed.".to_owned(),
     })

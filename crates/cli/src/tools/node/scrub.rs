@@ -66,7 +66,7 @@ struct Findings {
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let rate = arguments.value(&RATE)?.unwrap_or_default().parse::<u32>().ok().filter(|rate| *rate > 0);
     let rate = rate.ok_or_else(|| {
-        Stop::Usage("--rate takes a whole number of MiB per second, such as 100.".to_owned())
+        Stop::Usage("--rate must be a whole number of MiB per second, such as 100.".to_owned())
     })?;
     let topic = arguments.words().first().map(String::as_str);
     let (admin, limit) = arguments.reporting_admin().await?;
@@ -201,7 +201,7 @@ impl Findings {
             let columns =
                 [Left("BROKER"), Right("VERIFIED"), Right("REPAIRS"), Right("DAMAGED"), Right("QUARANTINE")];
             write_columns(out, columns, &self.reports.iter().map(row).collect::<Vec<_>>())?;
-            writeln!(out, "VERIFIED and REPAIRS count from the broker's start.\n")?;
+            writeln!(out, "VERIFIED and REPAIRS are totals since the broker started.\n")?;
         }
 
         for (broker, report) in &self.reports {
@@ -226,7 +226,10 @@ impl Findings {
             }
         }
         if self.hides_damage() {
-            writeln!(out, "Topics that you may not describe have damaged replicas or lost records.")?;
+            writeln!(
+                out,
+                "Topics that you have no permission to describe have damaged replicas or lost records."
+            )?;
         }
         for (broker, cause) in &self.failures {
             writeln!(out, "Broker {broker} was not checked: {cause}")?;

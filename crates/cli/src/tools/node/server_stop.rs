@@ -82,7 +82,7 @@ impl Choice {
             ([], None) => {}
             ([], Some(port)) if node_id.is_none() && role.is_none() => {
                 let port = u16::try_from(port).ok().filter(|port| *port > 0);
-                let port = port.with_context(|| "--port: one from 1 to 65535 would be right".to_owned())?;
+                let port = port.with_context(|| "--port must be a number from 1 to 65535".to_owned())?;
                 return Ok(Self::Port(port));
             }
             ([file], None) if node_id.is_none() && role.is_none() => {
@@ -90,12 +90,15 @@ impl Choice {
                 return Ok(Self::File(file));
             }
             _ => {
-                let usage = "give one of a configuration file, --port, --node-id and --process-role";
+                let usage = "specify only one of a configuration file, --port, --node-id and --process-role";
                 return Err(Stop::Usage(usage.to_owned()));
             }
         }
         if node_id.is_some() && role.is_some() {
-            writeln!(console.out(), "Both --node-id and --process-role are given; --node-id decides.")?;
+            writeln!(
+                console.out(),
+                "Both --node-id and --process-role are given; --node-id takes precedence."
+            )?;
         }
         Ok(match (node_id, role) {
             (Some(node_id), _) => Self::Setting("node.id", node_id.to_owned()),
@@ -122,7 +125,7 @@ impl fmt::Display for Choice {
         match self {
             Self::All => write!(f, "runs"),
             Self::Port(port) => write!(f, "listens on port {port}"),
-            Self::File(file) => write!(f, "runs by {}", file.display()),
+            Self::File(file) => write!(f, "runs with {}", file.display()),
             Self::Setting(key, value) => write!(f, "has {key}={value} in its configuration file"),
         }
     }
@@ -134,9 +137,7 @@ fn signal(console: &Console<'_>) -> anyhow::Result<Signal> {
         "TERM" | "15" => Ok(Signal::TERM),
         "INT" | "2" => Ok(Signal::INT),
         "KILL" | "9" => Ok(Signal::KILL),
-        _ => {
-            Err(anyhow!("SIGNAL: {name:?} is no signal that stops a node; TERM, INT or KILL would be right"))
-        }
+        _ => Err(anyhow!("SIGNAL: {name:?} is not a signal that stops a node; use TERM, INT or KILL")),
     }
 }
 

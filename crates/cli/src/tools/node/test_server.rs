@@ -182,7 +182,7 @@ impl Drop for TemporaryDirectory {
 
 async fn run_in_memory(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let parent = getppid();
-    let mut signals = StopSignals::listen_with_hangup().context("cannot listen to signals")?;
+    let mut signals = StopSignals::listen_with_hangup().context("cannot install signal handlers")?;
     allow_all_open_files();
     let server = builder(arguments)?.start().map_err(|error| explained(&error))?;
     writeln!(console.out(), "bootstrap.servers={}", server.bootstrap_servers())?;
@@ -202,18 +202,18 @@ async fn run_in_memory(arguments: &Arguments, console: &mut Console<'_>) -> Resu
 fn builder(arguments: &Arguments) -> Result<TestServerBuilder, Stop> {
     let port = arguments.integer(&PORT)?.unwrap_or_default();
     let port = u16::try_from(port)
-        .map_err(|_| anyhow!("--port: {port} is no port, one from 1 to {} would be right", u16::MAX))?;
+        .map_err(|_| anyhow!("--port: {port} is not a valid port; use a number from 1 to {}", u16::MAX))?;
     let mut builder = TestServer::builder().port(port);
     for topic in arguments.values(&TOPIC) {
         let (name, partitions) = parse_topic(topic).with_context(|| {
-            format!("--topic: {topic:?} is no topic, a name such as orders or orders:3 would be right")
+            format!("--topic: {topic:?} is not a valid topic; use a value such as orders or orders:3")
         })?;
         builder = builder.topic(name, partitions);
     }
     for text in arguments.values(&OVERRIDE) {
         let (key, value) = text
             .split_once('=')
-            .with_context(|| format!("--override: {text:?} has no value, {text}=VALUE would be right"))?;
+            .with_context(|| format!("--override: {text:?} has no value; use {text}=VALUE"))?;
         builder = builder.config(key, value);
     }
     Ok(builder)

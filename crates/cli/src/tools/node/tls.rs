@@ -84,15 +84,16 @@ fn authority(directory: &Path) -> anyhow::Result<(String, Issuer<'static, KeyPai
         write_new(&key, KEY_MODE, &pair.serialize_pem())?;
     }
     let text = read(&certificate)?;
-    let pair = KeyPair::from_pem(&read(&key)?).with_context(|| format!("{} is no key", key.display()))?;
+    let pair = KeyPair::from_pem(&read(&key)?)
+        .with_context(|| format!("{} is not a valid private key", key.display()))?;
     let issuer = Issuer::from_ca_cert_pem(&text, pair)
-        .with_context(|| format!("{} is not a certificate of an authority", certificate.display()))?;
+        .with_context(|| format!("{} is not a CA certificate", certificate.display()))?;
     let (_, pem) = x509_parser::pem::parse_x509_pem(text.as_bytes())?;
     let end = pem.parse_x509()?.validity().not_after;
     anyhow::ensure!(
         end.timestamp() * 1000 >= ottla_io::now_ms(),
-        "the authority {} expired on {}, so peers would refuse its certificates; name a new directory, and give its {AUTHORITY} to all \
-         nodes and clients",
+        "the authority {} expired on {}, so peers would refuse its certificates; choose a new directory, and give its \
+         {AUTHORITY} to all nodes and clients",
         certificate.display(),
         end.to_datetime().date()
     );

@@ -80,7 +80,7 @@ fn named<T: Copy>(
     let plain = |text: &str| text.replace(['-', '_'], "").to_lowercase();
     values.iter().copied().find(|value| plain(name(*value)) == plain(wanted)).ok_or_else(|| {
         let names = Vec::from_iter(values.iter().map(|value| name(*value))).join(", ");
-        Stop::Usage(format!("--{} {wanted}: one of {names} would be right.", option.name))
+        Stop::Usage(format!("--{} {wanted}: expected one of {names}.", option.name))
     })
 }
 
@@ -97,7 +97,7 @@ fn request_of(arguments: &Arguments) -> Result<ReviewRequest, Stop> {
         .value(&HOST)?
         .map(str::parse)
         .transpose()
-        .map_err(|_| Stop::Usage("--host takes an IP address.".to_owned()))?;
+        .map_err(|_| Stop::Usage("--host must be an IP address.".to_owned()))?;
     let user = arguments.value(&USER)?.map(|name| match Principal::group_name(name) {
         Some(group) => Principal::group(group),
         None => Principal::user(name.strip_prefix("User:").unwrap_or(name)),
@@ -116,7 +116,7 @@ fn request_of(arguments: &Arguments) -> Result<ReviewRequest, Stop> {
         ("who", Some(name)) => Ok(ReviewRequest::Resource(operation, resource, name)),
         ("check", Some(name)) => Ok(ReviewRequest::Check(user, host, operation, resource, name)),
         _ => Err(Stop::Usage(
-            "who and check need the name of a topic. show and teams take none; --user names a user."
+            "who and check require a topic name. show and teams do not accept a name; use --user to select a user."
                 .to_owned(),
         )),
     }
@@ -148,7 +148,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     if !items(&answer["exceptHosts"]).is_empty() {
         writeln!(
             console.err()?,
-            "The result is the opposite from {}; --host names an address.",
+            "The result is the opposite from {}; use --host to specify an address.",
             joined(&answer["exceptHosts"])
         )?;
     }
@@ -157,7 +157,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     {
         writeln!(
             console.err()?,
-            "Tokens can put further users into groups. Only the identity provider knows them."
+            "Tokens can add more users to groups. Only the identity provider knows those users."
         )?;
     }
     if answer["isAllowed"] == false { Err(Stop::Status(1)) } else { Ok(()) }

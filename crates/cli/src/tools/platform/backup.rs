@@ -118,13 +118,16 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
             return Err(Stop::Usage(format!("{command} needs the URL of the backup.")));
         }
         [url] => return make_runs(arguments, url, console).await,
-        _ => return Err(Stop::Usage("Give a URL alone, or after list or verify.".to_owned())),
+        _ => return Err(Stop::Usage("Specify a URL, either alone or after list or verify.".to_owned())),
     };
     if let Some(option) = [TOPICS, EXCLUDE, FOLLOW, INTERVAL, FULL, KEEP, RACK, EXISTING]
         .iter()
         .find(|option| arguments.has(option))
     {
-        return Err(Stop::Usage(format!("--{} is for a run, not for {command}.", option.name)));
+        return Err(Stop::Usage(format!(
+            "--{} applies only to making a backup, not to {command}.",
+            option.name
+        )));
     }
     let backup = open(arguments, &store_settings(url, console)?)?;
     if command == "list" {
@@ -206,7 +209,7 @@ fn length_of_time(arguments: &Arguments, option: &OptionSpec) -> Result<Option<D
         parse_age(text).and_then(|span| Duration::try_from(span.to_duration(&Zoned::now()).ok()?).ok());
     let wrong = || {
         Stop::Usage(format!(
-            "--{} {text}: a length of time such as 30s, 10m, 12h or 30d would be right.",
+            "--{} {text} is not a valid duration; use a value such as 30s, 10m, 12h or 30d.",
             option.name
         ))
     };
@@ -232,7 +235,7 @@ async fn make_runs(arguments: &Arguments, url: &str, console: &mut Console<'_>) 
             && backup.runs().await.is_err()
         {
             return Err(anyhow!(
-                "no backup is begun in {backup}: /etc/fstab names {}, and nothing is mounted there; mount it",
+                "cannot start a backup in {backup}: /etc/fstab lists {}, but nothing is mounted there; mount it",
                 point.display()
             )
             .into());
@@ -258,7 +261,7 @@ async fn make_runs(arguments: &Arguments, url: &str, console: &mut Console<'_>) 
                 if let Err(error) = &tidied {
                     writeln!(
                         console.err()?,
-                        "Warning: the run counts, but what is no longer needed is not deleted: {error}"
+                        "Warning: the run is complete, but obsolete backup data could not be deleted: {error}"
                     )?;
                 }
                 if !arguments.has(&FOLLOW) {
@@ -305,12 +308,15 @@ async fn make_run(
     if *continued_bytes > 0 {
         writeln!(
             console.out(),
-            "It has continued an earlier attempt, which had copied {}.",
+            "It resumed an earlier attempt, which had copied {}.",
             size(*continued_bytes)
         )?;
     }
     if partitions == 0 {
-        writeln!(console.err()?, "Warning: no topic is selected, or this user may describe none.")?;
+        writeln!(
+            console.err()?,
+            "Warning: no topic is selected, or this user has no permission to describe any."
+        )?;
     }
     manifest.notes.iter().try_for_each(|note| writeln!(console.out(), "Note: {note}"))?;
     manifest.losses.iter().try_for_each(|loss| writeln!(console.err()?, "Warning: {loss}"))?;
@@ -388,9 +394,10 @@ async fn check(backup: &Backup, console: &mut Console<'_>) -> Result<(), Stop> {
     let places = count(verified.damages, "place");
     let last = *backup.runs().await.map_err(failed)?.end();
     let remedy = if verified.last_whole_run == Some(last) {
-        "That is the last one: the damage is before the last full run. ottla backup --keep deletes those runs once that full run is older than its time."
+        "That is the latest run: the damage precedes the last full run. ottla backup --keep deletes the damaged runs \
+         once that full run is older than the retention period."
     } else {
-        "ottla backup --full makes a run that needs no earlier one."
+        "Use ottla backup --full to make a backup that does not depend on earlier runs."
     };
     Err(anyhow!("{backup} is damaged in {places}. {usable}. {remedy}").into())
 }

@@ -16,7 +16,7 @@ pub(crate) fn read_clusters<'a>(
     let mut clusters: Vec<OtherCluster> = Vec::new();
     for pair in pairs {
         let Some((name, file)) = pair.split_once(separator) else {
-            bail!("'{pair}' is no NAME{separator}FILE");
+            bail!("'{pair}' does not have the form NAME{separator}FILE");
         };
         let (name, file) = (name.trim(), file.trim());
         let is_plain = |character: char| character.is_ascii_alphanumeric() || "._-".contains(character);
@@ -85,7 +85,7 @@ mod tests {
         );
         let twice = format!("west:{0};west:{0}", file.display());
         assert_eq!(read(twice).unwrap_err(), "two clusters have the name west");
-        assert_eq!(read("west".to_owned()).unwrap_err(), "'west' is no NAME:FILE");
+        assert_eq!(read("west".to_owned()).unwrap_err(), "'west' does not have the form NAME:FILE");
         assert!(read("a/b:x".to_owned()).unwrap_err().starts_with("the name 'a/b' may only have"));
         assert!(read("west:/nowhere".to_owned()).unwrap_err().contains("/nowhere"));
     }

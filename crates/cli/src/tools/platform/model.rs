@@ -31,7 +31,8 @@ pub(crate) const TOOL: Tool = Tool {
 
 fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let (name, folder) = (&arguments.words()[1], &arguments.words()[2]);
-    let folder = std::path::absolute(folder).with_context(|| format!("'{folder}' is no path of a folder"))?;
+    let folder =
+        std::path::absolute(folder).with_context(|| format!("'{folder}' is not a valid directory path"))?;
     let mut report = |file: &str, bytes: u64| {
         // The download is worth more than its report.
         let _ = writeln!(console.err_alone(), "Fetching {file}, {} KiB", bytes.div_ceil(1024));

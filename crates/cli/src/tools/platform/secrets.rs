@@ -60,7 +60,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
             )?)
         }
         ["rewrite"] => rewrite(arguments, console).await,
-        _ => Err(Stop::Usage("add-key needs a file, and rewrite takes none.".to_owned())),
+        _ => Err(Stop::Usage("add-key requires a file, and rewrite does not accept one.".to_owned())),
     }
 }
 
@@ -97,7 +97,7 @@ async fn rewrite(arguments: &Arguments, console: &mut Console<'_>) -> Result<(),
     let topics = admin.list_topics().await?;
     let has = |name: &str| topics.iter().any(|topic| topic.name == name);
     if connectors["topic"].as_str().is_some_and(|topic| has(&format!("{topic}-java"))) {
-        let remedy = "give them their passwords by variables such as ${env:NAME}";
+        let remedy = "supply their passwords through variables such as ${env:NAME}";
         writeln!(
             console.err()?,
             "Warning: Apache's worker stores the settings of connectors in Java without encryption; {remedy}."

@@ -127,12 +127,12 @@ pub(super) fn check_prefix(prefix: &str, name: &str, teams: &BTreeMap<String, Te
     if prefix.is_empty() || !prefix.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
     {
         return Err(format!(
-            "--prefix {prefix}: the beginning of a topic's name would be right, such as {name}. with its dot."
+            "--prefix {prefix} is invalid; use the beginning of a topic name, such as {name}. with its dot."
         ));
     }
     if let Some(taken) = OF_SERVICES.into_iter().find(|taken| overlaps(taken)) {
         return Err(format!(
-            "--prefix {prefix} would open the services' own topics, which begin with {taken}."
+            "--prefix {prefix} would grant access to the services' own topics, which begin with {taken}."
         ));
     }
     match teams
@@ -140,7 +140,7 @@ pub(super) fn check_prefix(prefix: &str, name: &str, teams: &BTreeMap<String, Te
         .find(|(other, team)| *other != name && team.prefixes.iter().any(|other| overlaps(other)))
     {
         Some((other, _)) => Err(format!(
-            "--prefix {prefix} shares names with the team {other}. To share topics, use ottla acls."
+            "--prefix {prefix} overlaps with a prefix of the team {other}. To share topics, use ottla acls."
         )),
         None => Ok(()),
     }
@@ -154,7 +154,8 @@ pub(super) fn check_no_denial(rules: &BTreeSet<AccessRule>, team: &Principal) ->
             && !rule.is_namesake_exclusion()
     }) {
         Some(AccessRule { operation, resource_name, .. }) => Err(format!(
-            "An ACL denies {team} {operation} on {resource_name}, and would end with the team. Remove it first with ottla acls."
+            "An ACL denies {team} {operation} on {resource_name}, and would stop applying if the team were deleted. \
+             Remove it first with ottla acls."
         )),
         None => Ok(()),
     }
@@ -175,7 +176,7 @@ pub(super) fn size(text: &str) -> Option<u64> {
 fn limit(option: &OptionSpec, text: &str) -> Result<Option<u64>, Stop> {
     match size(text) {
         None if !text.trim().eq_ignore_ascii_case("none") => Err(Stop::Usage(format!(
-            "--{} {text}: a number such as 100 or 50G, or none, would be right.",
+            "--{} {text}: expected a number such as 100 or 50G, or none.",
             option.name
         ))),
         number => Ok(number),
@@ -197,9 +198,9 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         (Team::all(&rules), arguments.words().iter().map(String::as_str).collect::<Vec<_>>());
     match words[..] {
         ["list"] => list(&admin, &teams, arguments.has(&JSON), console).await,
-        ["list", _] | [_] | [] => {
-            Err(Stop::Usage("list takes no name, and the other commands need that of a team.".to_owned()))
-        }
+        ["list", _] | [_] | [] => Err(Stop::Usage(
+            "list does not accept a name, and the other commands require a team name.".to_owned(),
+        )),
         ["create", name] if teams.contains_key(name) => {
             Err(Stop::Message(format!("There is a team {name} already; ottla team change changes it.")))
         }
@@ -216,14 +217,14 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
             delete(&admin, rules.iter().filter(is_own)).await?;
             Ok(writeln!(
                 console.out(),
-                "The team {name} is deleted. Its topics stay, and its jobs stop for lack of rights."
+                "The team {name} is deleted. Its topics stay, and its jobs stop because they lose their permissions."
             )?)
         }
         ["remove", name] => {
             let mut members = members(arguments, name)?;
             let prefix = arguments.value(&PREFIX)?;
             if let Some(prefix) = prefix.filter(|prefix| !teams[name].prefixes.contains(*prefix)) {
-                return Err(Stop::Message(format!("{prefix} is no prefix of {name}.")));
+                return Err(Stop::Message(format!("{prefix} is not a prefix of {name}.")));
             }
             members.extend(prefix.into_iter().flat_map(|prefix| Team::prefix_rules(name, prefix)));
 
@@ -231,7 +232,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
             let namesake = AccessRule::membership(&team, &team);
             match members.iter().find(|member| !rules.contains(member) && **member != namesake) {
                 Some(stranger) => Err(Stop::Message(format!(
-                    "{} is no member that the cluster keeps for {name}.",
+                    "{} is not a member that was added to {name}.",
                     stranger.principal
                 ))),
                 None if members.is_empty() => {
@@ -287,7 +288,7 @@ fn members(arguments: &Arguments, team: &str) -> Result<BTreeSet<AccessRule>, St
         .into_iter()
         .map(|name| Principal::group(Principal::group_name(name).unwrap_or(name)));
     let member = |member: Principal| match member.name() {
-        "" | "*" => Err(Stop::Usage(format!("{member} cannot be a member: name each user or group."))),
+        "" | "*" => Err(Stop::Usage(format!("{member} cannot be a member: specify each user or group."))),
         _ => Ok(AccessRule::membership(&member, &Principal::group(team))),
     };
     users.chain(groups).map(member).collect()
@@ -307,9 +308,9 @@ fn group_warning(name: &str, found: &Value) -> Option<String> {
     match (found["group"]["dn"].as_str()?, found["group"]["problem"].as_str()?) {
         ("", "") => Some(format!("the directory has no group {name}, so {effect}; check its spelling")),
         (_, "") => None,
-        (_, problem) => {
-            Some(format!("the group {name} needs attention: {problem}. A DN or SID names exactly one group"))
-        }
+        (_, problem) => Some(format!(
+            "the group {name} needs attention: {problem}. A DN or SID identifies exactly one group"
+        )),
     }
 }
 

@@ -47,7 +47,7 @@ pub(super) fn run(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()> {
     let from = pipeline.source.address.clone();
     pipeline.source.run(&[table("orders"), table("people"), table("pets")])?;
     let refusal = pipeline.ottla(&["pipeline", "check", NAME, "--from", &from, "--to", &from])?.stderr;
-    ensure!(refusal.contains("one database"), "{refusal}");
+    ensure!(refusal.contains("the same database"), "{refusal}");
 
     pipeline.options.push("--tables=order.*");
     pipeline.create()?;

@@ -151,7 +151,8 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     if let Some(until) = arguments.value(&UNTIL)? {
         if follows {
             return Err(Stop::Usage(
-                "--until is for records that are there; it excludes --follow and --from end.".to_owned(),
+                "--until applies to existing records, and cannot be used with --follow or --from end."
+                    .to_owned(),
             ));
         }
         let now = Zoned::now();
@@ -203,7 +204,7 @@ fn decoder(
     match Service::REGISTRY.client(given, &properties) {
         // The file may be for other programs as well, which support more kinds of URLs.
         Err(error) if given.is_none() => {
-            tracing::warn!("{error:#}; no schemas are read");
+            tracing::warn!("{error:#}; records are not decoded with schemas");
             Ok(None)
         }
         registry => Ok(Some(Decoder::new(registry?))),
@@ -332,8 +333,8 @@ fn write_summary(
     if let Some((partition, end)) = open.filter(|_| !printer.is_enough()) {
         writeln!(
             console.err()?,
-            "From offset {end} on, {partition} waits for a transaction that is open; --isolation-level read_uncommitted prints what \
-             is there."
+            "{partition} has an open transaction from offset {end} on; use --isolation-level read_uncommitted to print \
+             its records."
         )?;
     }
     if console.terminals().err {

@@ -95,7 +95,7 @@ impl Printer {
             } else if remark_at.take_if(|due| *due <= Instant::now()).is_some() {
                 writeln!(
                     console.err()?,
-                    "Still waiting for {}. ottla top shows a missing leader, or a store that fails.",
+                    "Still waiting for {}. Run ottla top to check for a missing leader or a tiered storage failure.",
                     left[0]
                 )?;
             }
@@ -160,8 +160,8 @@ impl Printer {
         if let Some(why) = decoder.take_notice() {
             writeln!(
                 console.err()?,
-                "Some keys or values seem to have a schema, and are printed as they are: {why}. --registry names another registry, \
-                 --raw asks none."
+                "Some keys or values seem to have a schema, but are printed undecoded: {why}. Use --registry to specify \
+                 another registry, or --raw to skip decoding."
             )?;
         }
         Ok(decoded)
@@ -192,13 +192,15 @@ fn table(arguments: &Arguments, follows: bool, console: &Console<'_>) -> Result<
     };
     if arguments.has(&JSON) || arguments.has(&KEY_SEPARATOR) {
         return wrong(
-            "--json and --key-separator are for lines; --metadata adds keys and timestamps to a table.",
+            "--json and --key-separator cannot be used with table output; use --metadata to add keys and timestamps to a \
+             table.",
         );
     }
     let waits = output.format() != ottla_table_files::Format::JsonLines;
     if waits && follows && output.path().is_none() && !arguments.has(&COUNT) {
         return wrong(
-            "CSV and Parquet need all fields before their first row; follow with --format jsonl, or add --output.",
+            "CSV and Parquet need to know all columns before the first row; with --follow, use --format jsonl or add \
+             --output.",
         );
     }
     RecordTable::new(output, arguments.has(&METADATA), console).map(Some)

@@ -44,7 +44,8 @@ impl Start {
         let time = parse_time(text, now).filter(|time| time.as_millisecond() >= 0);
         let wrong = || {
             format!(
-                "--from \"{text}\" is no time and no offset: {EXAMPLES}, 1200, -10, beginning or end would be right"
+                "--from \"{text}\" is not a valid time or offset; use a value such as {EXAMPLES}, 1200, -10, beginning \
+                 or end"
             )
         };
         Ok(Self::Time(time.ok_or_else(wrong)?.as_millisecond()))
@@ -112,11 +113,14 @@ pub(super) fn parse_until(text: &str, start: Start, now: &Zoned) -> Result<i64, 
         Ok(number) => Timestamp::from_millisecond(number).ok().filter(|_| number >= MILLISECONDS_MIN),
         Err(_) => parse_time(text, now),
     };
-    let wrong =
-        || format!("--until \"{text}\" is no time: {EXAMPLES}, or milliseconds since 1970 would be right");
+    let wrong = || {
+        format!(
+            "--until \"{text}\" is not a valid time; use a value such as {EXAMPLES}, or milliseconds since 1970"
+        )
+    };
     match (time.ok_or_else(wrong)?.as_millisecond(), start) {
         (until_ms, Start::Time(from_ms)) if until_ms <= from_ms => Err(format!(
-            "--until \"{text}\" is not after --from; a date stands for the midnight at its start"
+            "--until \"{text}\" is not after --from; a date without a time means midnight at the start of that day"
         )),
         (until_ms, _) => Ok(until_ms),
     }
@@ -147,8 +151,8 @@ mod tests {
         assert_eq!(parse("2h"), Ok(Start::Time(1_795_588_980_000)));
         assert_eq!(
             parse("soon").unwrap_err(),
-            "--from \"soon\" is no time and no offset: 30m, 2h, 7d, 2026-11-21, \"2026-11-21 10:00\" or today, 1200, -10, \
-             beginning or end would be right"
+            "--from \"soon\" is not a valid time or offset; use a value such as 30m, 2h, 7d, 2026-11-21, \"2026-11-21 10:00\" or today, 1200, -10, \
+             beginning or end"
         );
     }
 
@@ -158,7 +162,7 @@ mod tests {
         let until = |text: &str| parse_until(text, parse("2026-11-21").unwrap(), &now);
         assert_eq!(until("2h"), Ok(1_795_588_980_000));
         assert_eq!(until("1795588980000"), Ok(1_795_588_980_000));
-        assert!(until("17").unwrap_err().contains("is no time"));
+        assert!(until("17").unwrap_err().contains("is not a valid time"));
         assert!(until("2026-11-21").unwrap_err().contains("is not after --from"));
     }
 

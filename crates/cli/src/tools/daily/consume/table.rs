@@ -55,14 +55,14 @@ impl RecordTable {
         if tombstones > 0 {
             writeln!(
                 console.err()?,
-                "Records without a value are rows with a null in {VALUE}: {tombstones}."
+                "Records without a value, written as rows with a null in {VALUE}: {tombstones}."
             )?;
         }
         let Some(objects) = objects else { return output.finish(console) };
         for name in objects.mixed_fields() {
             writeln!(
                 console.err()?,
-                "{name} has values of several types, which are text in CSV; JSON lines and Parquet keep them."
+                "{name} has values of several types, which CSV stores as text; JSON lines and Parquet preserve the types."
             )?;
         }
         let mut columns = objects.columns();

@@ -59,7 +59,7 @@ impl Import<'_> {
         let Deliveries { arrived, first_error, .. } = deliveries;
         let topic = self.topic;
         let ended = match first_error {
-            Some(error) => Err(Stop::Message(format!("A record did not get to {topic}: {error}"))),
+            Some(error) => Err(Stop::Message(format!("A record was not delivered to {topic}: {error}"))),
             None if ended.is_ok() && arrived != all => {
                 Err(Stop::Message(format!("{} has changed while it was read.", self.path)))
             }
@@ -108,7 +108,7 @@ impl Import<'_> {
         let age_ms = u64::try_from(Time::now().as_millisecond() - oldest.as_millisecond()).ok()?;
         (value("cleanup.policy")?.contains("delete") && age_ms > retention_ms).then(|| {
             format!(
-                "its times go back to {oldest}, so retention may delete records within minutes, unless you run \
+                "its timestamps go back to {oldest}, so retention may delete records within minutes, unless you run \
                  \"ottla configs --alter --topic {topic} --add-config retention.ms=-1\" now"
             )
         })

@@ -149,7 +149,7 @@ async fn send_lines(
 ) -> Result<u64, Stop> {
     let terminals = console.terminals();
     if terminals.input && terminals.err {
-        writeln!(console.err()?, "Each line is a record for {topic}. Ctrl-D ends.")?;
+        writeln!(console.err()?, "Each line is produced as a record to {topic}. Press Ctrl-D to finish.")?;
     }
     let session = Session {
         producer,
@@ -181,12 +181,12 @@ impl Lines {
     fn of(arguments: &Arguments) -> Result<Self, Stop> {
         let wrong = |message: &str| Err(Stop::Usage(message.to_owned()));
         if [&KEY, &KEY_SEPARATOR, &JSON].into_iter().filter(|option| arguments.has(option)).count() > 1 {
-            return wrong("Only one of --key, --key-separator and --json can say what the keys are.");
+            return wrong("Only one of --key, --key-separator and --json can be used.");
         }
         let mut properties = ClientProperties::new();
         if let Some(separator) = arguments.value(&KEY_SEPARATOR)? {
             if separator.is_empty() {
-                return wrong("--key-separator is empty, and would stand everywhere.");
+                return wrong("--key-separator must not be empty.");
             }
             properties.insert("parse.key".to_owned(), "true".to_owned());
             properties.insert("key.separator".to_owned(), separator.to_owned());
@@ -194,7 +194,7 @@ impl Lines {
         let mut headers = Vec::new();
         for header in arguments.values(&HEADER) {
             let Some((name, value)) = header.split_once('=') else {
-                return wrong(&format!("--header \"{header}\" has no =, as name=value has."));
+                return wrong(&format!("--header \"{header}\" must have the form name=value."));
             };
             headers.push((name.as_bytes().to_vec(), value.as_bytes().to_vec()));
         }
@@ -250,10 +250,11 @@ impl RecordReader for Lines {
                  Send a table with --file, convert it to lines, or send bytes with --json as {{\"value_base64\": \"...\"}}."
             )),
             Some(reader) => reader.read(line),
-            None => record_json::read(line).map_err(|why| format!("Line {number} is no record: {why}")),
+            None => {
+                record_json::read(line).map_err(|why| format!("Line {number} is not a valid record: {why}"))
+            }
         };
-        let mut record =
-            record.map_err(|why| format!("{why}\nWhat stood before it was sent, and nothing else."))?;
+        let mut record = record.map_err(|why| format!("{why}\nOnly the preceding lines were sent."))?;
         record.key = record.key.or_else(|| self.key.clone().map(Cow::Owned));
         let headers = self.headers.iter().cloned();
         record.headers.extend(headers.map(|(name, value)| (Cow::Owned(name), Some(Cow::Owned(value)))));
@@ -322,7 +323,7 @@ mod tests {
             (true, Some("No key separator found on line number 2: 'x'"))
         );
         let (is_skipped, error) = skips(&["--json"], "");
-        assert!(is_skipped && error.unwrap().starts_with("Line 2 is no record: "));
+        assert!(is_skipped && error.unwrap().starts_with("Line 2 is not a valid record: "));
     }
 
     #[test]
@@ -339,10 +340,10 @@ mod tests {
     fn errors_name_the_line() {
         assert_eq!(
             record(&["--key-separator", ":"], "ab").unwrap_err(),
-            "No key separator found on line number 1: 'ab'\nWhat stood before it was sent, and nothing else."
+            "No key separator found on line number 1: 'ab'\nOnly the preceding lines were sent."
         );
-        assert!(record(&["--json"], "hello").unwrap_err().starts_with("Line 1 is no record: "));
+        assert!(record(&["--json"], "hello").unwrap_err().starts_with("Line 1 is not a valid record: "));
         assert!(record(&["--json", "--key", "k"], "").unwrap_err().contains("Only one of --key"));
-        assert!(record(&["--header", "x"], "").unwrap_err().contains("has no ="));
+        assert!(record(&["--header", "x"], "").unwrap_err().contains("must have the form name=value"));
     }
 }

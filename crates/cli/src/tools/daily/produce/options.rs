@@ -100,7 +100,8 @@ pub(super) const OF_FILES: [&OptionSpec; 13] = [
 pub(super) fn read_options(arguments: &Arguments) -> Result<ReadOptions, Stop> {
     if arguments.has(&TIME_ZONE) && !arguments.has(&TIME) {
         return Err(Stop::Usage(
-            "--time-zone is for the column of --time; values stay as the file has them.".to_owned(),
+            "--time-zone applies only to the --time column; values are sent as they are in the file."
+                .to_owned(),
         ));
     }
     let text = |option| arguments.value(option).map(|text| text.map(str::to_owned));
@@ -140,7 +141,7 @@ fn time_zone(name: &str) -> Result<TimeZone, Stop> {
         "UTC" | "utc" | "Z" => Ok(TimeZone::UTC),
         _ => DateTimeParser::new().parse_time_zone(name).map_err(|_| {
             Stop::Usage(format!(
-                "--time-zone {name} is not known; Europe/Berlin, +01:00, UTC or local would be right."
+                "--time-zone {name} is unknown; use a value such as Europe/Berlin, +01:00, UTC or local."
             ))
         }),
     }
@@ -150,8 +151,6 @@ fn delimiter(text: &str) -> Result<u8, Stop> {
     match text.as_bytes() {
         b"tab" | b"\\t" => Ok(b'\t'),
         [byte] if !matches!(byte, b'"' | b'\n' | b'\r') => Ok(*byte),
-        _ => Err(Stop::Usage(format!(
-            "--delimiter {text} is neither one character of ASCII nor the word tab."
-        ))),
+        _ => Err(Stop::Usage(format!("--delimiter {text} must be one ASCII character or the word tab."))),
     }
 }

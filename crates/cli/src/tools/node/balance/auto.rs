@@ -80,10 +80,7 @@ impl<'a> Balancer<'a> {
     async fn run(mut self) {
         while is_on(self.node) {
             if let Err(error) = self.look().await {
-                tracing::warn!(
-                    error = format!("{error:#}"),
-                    "automatic balancing has failed, and tries again"
-                );
+                tracing::warn!(error = format!("{error:#}"), "automatic balancing failed and will retry");
                 self.survey_due = Instant::now() + SURVEY_INTERVAL;
             }
             sleep(LOOK_INTERVAL).await;
@@ -146,10 +143,10 @@ impl<'a> Balancer<'a> {
         if self.replicas_of_command.is_some()
             && (self.replicas_of_command != former || !survey.reassigning.is_empty())
         {
-            return Some("`ottla drain` or `ottla balance` runs".to_owned());
+            return Some("`ottla drain` or `ottla balance` is running".to_owned());
         }
         if survey.reassigning.len() > throttle.former_moves(survey).len() {
-            return Some("other reassignments run".to_owned());
+            return Some("other reassignments are in progress".to_owned());
         }
         if let Some(id) = survey.missing_brokers().first() {
             return Some(format!("broker {id} is down"));
@@ -165,7 +162,7 @@ impl<'a> Balancer<'a> {
         self.unmeasured_surveys = if is_measured { 0 } else { self.unmeasured_surveys + 1 };
         (1..=UNMEASURED_MAX)
             .contains(&self.unmeasured_surveys)
-            .then(|| "new leaders measure their traffic".to_owned())
+            .then(|| "new leaders are still measuring their traffic".to_owned())
     }
 
     async fn step(&mut self, survey: Survey, mut throttle: Throttle) -> anyhow::Result<()> {
@@ -214,7 +211,7 @@ impl<'a> Balancer<'a> {
             left,
             bytes = progress.bytes,
             refusal = run.refusal,
-            "automatic balancing has ended a step"
+            "automatic balancing has finished a step"
         );
         // After a whole plan the wide tolerance counts again, so that changing traffic does not keep partitions moving.
         self.is_under_way = done > 0 && left > 0;

@@ -98,7 +98,7 @@ impl<'a> Command<'a> {
             let whose = if owner == Owner::Auto {
                 "automatic balancing"
             } else {
-                "an earlier run, which may still be at work"
+                "an earlier run, which may still be running"
             };
             let moves = report::count(self.former_moves().len(), "running move");
             writeln!(console.out(), "This takes over the throttle and {moves} of {whose}.")?;
@@ -116,7 +116,7 @@ impl<'a> Command<'a> {
         mut plan: Plan,
         next: impl Fn(&Survey, usize) -> Plan,
     ) -> Result<(), Stop> {
-        let mut signals = StopSignals::listen_with_hangup().context("cannot listen to signals")?;
+        let mut signals = StopSignals::listen_with_hangup().context("cannot install signal handlers")?;
         let mut idle_plans = 0;
         loop {
             let (rate, former) = (self.rate_for(&plan), self.former_moves());
@@ -134,9 +134,13 @@ impl<'a> Command<'a> {
             line.end(console, &run)?;
             let signal = ended?;
             let cancelled =
-                finished.context("the moves or their throttle are left; --cancel removes them")?;
+                finished.context("some moves or their throttle remain; use --cancel to remove them")?;
             if let Some(signal) = signal {
-                writeln!(console.err()?, "Stopped: {} The same command continues.", cleaned_up(cancelled))?;
+                writeln!(
+                    console.err()?,
+                    "Stopped: {} Run the same command to resume.",
+                    cleaned_up(cancelled)
+                )?;
                 return Err(Stop::Status(signal.exit_status()));
             }
             let (progress, refusal) = (run.progress(), run.refusal.take());
@@ -148,8 +152,8 @@ impl<'a> Command<'a> {
             }
             idle_plans = if progress.done == 0 { idle_plans + 1 } else { 0 };
             if idle_plans == IDLE_PLANS_MAX {
-                let cause =
-                    refusal.unwrap_or_else(|| "the cluster changes faster than a plan is made".to_owned());
+                let cause = refusal
+                    .unwrap_or_else(|| "the cluster is changing too quickly to compute a plan".to_owned());
                 return Err(
                     anyhow!("{} cannot begin: {cause}", report::count(plan.moves.len(), "move")).into()
                 );
@@ -165,10 +169,13 @@ impl<'a> Command<'a> {
     /// Cancels the moves of a killed run, and removes its throttle.
     pub(super) async fn cancel(&mut self, console: &mut Console<'_>) -> Result<(), Stop> {
         if self.arguments.has(&DRY_RUN) {
-            return Err(Stop::Usage("--cancel and --dry-run exclude each other.".to_owned()));
+            return Err(Stop::Usage("--cancel and --dry-run cannot be used together.".to_owned()));
         }
         if !self.has_leftovers() {
-            return Ok(writeln!(console.out(), "No run has left moves or a throttle.")?);
+            return Ok(writeln!(
+                console.out(),
+                "There are no moves or throttles left over from an earlier run."
+            )?);
         }
         let mut run =
             Run::new(&self.admin, &self.throttle, Owner::Command, self.rate, self.survey.clone(), Vec::new());
@@ -182,7 +189,7 @@ fn cleaned_up((cancelled, left): (usize, usize)) -> String {
     match left {
         0 => format!("{cancelled} cancelled, and the throttle removed."),
         _ => format!(
-            "{cancelled} cancelled. {left} must go on, with the throttle, since no old replica is in sync."
+            "{cancelled} cancelled. {left} must continue, with the throttle, because no old replica is in sync."
         ),
     }
 }
@@ -210,7 +217,10 @@ async fn follow(
             match run.survey.cluster.brokers.get(id).map(|broker| broker.state) {
                 Some(BrokerState::Cordoned) => *was_cordoned = true,
                 Some(BrokerState::Serving) if *was_cordoned => {
-                    return Err(anyhow!("the drain ends, since broker {id} was uncordoned meanwhile").into());
+                    return Err(anyhow!(
+                        "the drain has stopped, because broker {id} was uncordoned in the meantime"
+                    )
+                    .into());
                 }
                 _ => {}
             }

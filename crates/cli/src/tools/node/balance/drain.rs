@@ -36,7 +36,7 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
         uncordon(&command, &live).await?;
         return Ok(writeln!(
             console.out(),
-            "New partitions may go to {named} again; `ottla balance` moves others back."
+            "New partitions can be assigned to {named} again; `ottla balance` moves existing partitions back."
         )?);
     }
 
@@ -60,7 +60,7 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
     {
         writeln!(
             console.out(),
-            "Broker {id} has {CORDONED}={cordon}. Set that again if you keep it after all.\n"
+            "Broker {id} has {CORDONED}={cordon}. Restore that value if you decide to keep the broker.\n"
         )?;
     }
     if !command.propose(console, &plan, &format!("Drain {named}?"))? {
@@ -98,7 +98,9 @@ fn node_ids(text: &str) -> Result<Vec<i32>, Stop> {
     let ids: Option<Vec<i32>> =
         text.split(',').map(|id| id.trim().parse().ok().filter(|id| *id >= 0)).collect();
     let mut ids = ids.ok_or_else(|| {
-        Stop::Usage(format!("{text} is no id of a broker; 4, or 4,5 for two, would be right."))
+        Stop::Usage(format!(
+            "{text} is not a valid broker id; use a value such as 4, or 4,5 for two brokers."
+        ))
     })?;
     ids.sort_unstable();
     ids.dedup();
@@ -150,7 +152,8 @@ async fn uncordon(command: &Command<'_>, brokers: &[i32]) -> anyhow::Result<()> 
     configure(&command.admin, &cordoned, &delete(CORDONED)).await?;
     match brokers.iter().find(|id| is_closed(id) && !cordoned.contains(id)) {
         Some(id) => Err(anyhow!(
-            "broker {id} has {CORDONED} in its file, or no working log directory; mend that, and restart it"
+            "broker {id} has {CORDONED} in its configuration file, or no working log directory; fix that, and restart \
+             the broker"
         )),
         None => Ok(()),
     }
@@ -173,13 +176,14 @@ async fn write_next_steps(
         let rest = match state {
             None => ", and no longer registered.".to_owned(),
             Some(BrokerState::Down) if is_unregistered => format!(
-                ", and no longer registered. If it was cordoned, so is the next broker {id}, until `ottla drain {id} --cancel`."
+                ", and no longer registered. If it was cordoned, a new broker with the id {id} is cordoned too, until \
+                 you run `ottla drain {id} --cancel`."
             ),
             Some(BrokerState::Down) => format!(
                 ", but was not cordoned, since it is down: it gets partitions again if it returns. `ottla drain {id} --unregister` removes it."
             ),
             _ if is_unregistered => {
-                ", and no longer registered. Stop it for good: at a start it would register again.".to_owned()
+                ", and no longer registered. Stop it permanently, because it would register again if restarted.".to_owned()
             }
             _ => format!(
                 ". `ottla drain {id} --unregister` removes it from the cluster, and `ottla drain {id} --cancel` keeps it."
@@ -189,12 +193,13 @@ async fn write_next_steps(
         match voters.iter().find(|voter| voter.id == id) {
             Some(voter) if voter.directory_id != ottla_wire::Uuid::ZERO => writeln!(
                 console.out(),
-                "It is also a controller. Before it goes: ottla metadata-quorum remove-controller --controller-id {id} --controller-directory-id {}",
+                "It is also a controller. Before you remove it, run: ottla metadata-quorum remove-controller \
+                 --controller-id {id} --controller-directory-id {}",
                 voter.directory_id
             )?,
             Some(_) => writeln!(
                 console.out(),
-                "It is also one of the controllers in controller.quorum.voters, and the quorum still counts on it."
+                "It is also one of the controllers in controller.quorum.voters, and the quorum still depends on it."
             )?,
             None => {}
         }

@@ -64,7 +64,8 @@ fn shortfall(plan: &Plan, factor: usize) -> String {
     let partitions = report::count(plan.obstacles.len(), "partition");
     match plan.obstacles.iter().all(|(_, obstacle)| *obstacle == Obstacle::TooFewBrokers) {
         true => format!(
-            "{partitions} cannot get {factor} replicas, since too few brokers take any. Add one with `ottla join`"
+            "{partitions} cannot get {factor} replicas, because too few brokers accept replicas. Add a broker with \
+             `ottla join`"
         ),
         false => format!("{partitions} cannot get {factor} replicas:\n{}", report::obstacles(plan)),
     }

@@ -45,10 +45,11 @@ fn time(duration: Duration) -> String {
 pub(super) fn write_notes(out: &mut dyn Write, survey: &Survey) -> io::Result<()> {
     let mut notes = Vec::new();
     for id in survey.missing_brokers() {
-        notes.push(format!("Broker {id} is down, so its partitions stay as they are. If it is gone for good: ottla drain {id}"));
+        notes.push(format!("Broker {id} is down, so its partitions stay as they are. If it is permanently gone, run: ottla drain {id}"));
     }
     for (id, _) in survey.cluster.brokers.iter().filter(|(_, broker)| broker.state == BrokerState::Cordoned) {
-        notes.push(format!("Broker {id} is cordoned, so it gets no partitions, and its own stay. To end that: ottla drain {id} --cancel"));
+        notes.push(format!("Broker {id} is cordoned, so it keeps its partitions and gets no new ones. To uncordon it, run: ottla drain \
+             {id} --cancel"));
     }
     let without_rack: Vec<i32> = survey
         .cluster
@@ -59,13 +60,14 @@ pub(super) fn write_notes(out: &mut dyn Write, survey: &Survey) -> io::Result<()
         .collect();
     if !without_rack.is_empty() && without_rack.len() < survey.cluster.brokers.len() {
         notes.push(format!(
-            "Without broker.rack, each counts as a rack of its own: {}.",
+            "Brokers without broker.rack are each treated as a separate rack: {}.",
             brokers(&without_rack)
         ));
     }
     if survey.unmeasured() > 0 {
         let partitions = count(survey.unmeasured(), "partition");
-        notes.push(format!("The traffic of {partitions} counts as none: a leader needs 10 s to measure it, and Apache Kafka never does."));
+        notes.push(format!("The traffic of {partitions} is assumed to be zero: a leader needs 10 s to measure traffic, and Apache Kafka \
+             brokers do not measure it."));
     }
     if notes.is_empty() { Ok(()) } else { writeln!(out, "{}\n", notes.join("\n")) }
 }
@@ -162,7 +164,7 @@ pub(super) fn write_summary(
         0 => Ok(()),
         worse => writeln!(
             out,
-            "Warning: {} will be in fewer racks, since no broker with room is in another.",
+            "Warning: {} will be in fewer racks, because no broker in another rack has enough space.",
             count(worse, "partition")
         ),
     }
@@ -181,8 +183,8 @@ pub(super) fn obstacles(plan: &Plan) -> String {
                  replication factor with `ottla reassign-partitions`"
             }
             Obstacle::RegionTooSmall => {
-                "the topic's region (ottla.placement) has too few brokers that take replicas. Add one with such a broker.rack, or \
-                 lower the replication factor with `ottla reassign-partitions`"
+                "the topic's region (ottla.placement) has too few brokers that accept replicas. Add a broker whose \
+                 broker.rack is in the region, or lower the replication factor with `ottla reassign-partitions`"
             }
             Obstacle::NoRoom => {
                 "the other disks would be more than 90 % full. Add a broker or a disk, or delete records"
@@ -192,7 +194,8 @@ pub(super) fn obstacles(plan: &Plan) -> String {
                  unclean`, or delete the topic; then run this again"
             }
             Obstacle::Reassigning => {
-                "another reassignment runs. Run this again after it; `ottla reassign-partitions --list` shows it"
+                "another reassignment is in progress. Run this command again when it has finished; `ottla \
+                 reassign-partitions --list` shows it"
             }
         };
         let more = if names.len() > 3 { format!(" and {} more", names.len() - 3) } else { String::new() };

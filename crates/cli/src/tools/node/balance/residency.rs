@@ -190,10 +190,12 @@ impl Findings {
             return;
         };
         self.warnings.extend(controllers.iter().map(|id| {
-            format!("controller {id} runs {other}. While it is active, it places replicas anywhere, and it may drop the key.")
+            format!("controller {id} runs {other}. While it is active, it places replicas anywhere, and it may drop the \
+                 setting.")
         }));
         self.warnings.extend(brokers.iter().map(|id| {
-            format!("broker {id} runs {other}. It hides the key from the SQL queries, connectors, backups and tools that ask it.")
+            format!("broker {id} runs {other}. It hides the setting from the SQL queries, connectors, backups and tools that \
+                 ask it.")
         }));
     }
 
@@ -233,9 +235,10 @@ impl Findings {
             let needed = region_of(survey, source);
             if !found.is_within(&needed) {
                 self.breaches.push(format!(
-                    "{source} must stay in {needed}, but {RETAINED_TOPIC} has its retained MQTT messages, and may lie in {found}. A \
-                     node with MQTT mends that within seconds if a rack is in both, and enough brokers have one. Otherwise start such \
-                     brokers, or end the retention with empty retained messages."
+                    "{source} must stay in {needed}, but {RETAINED_TOPIC} has its retained MQTT messages, and may be \
+                     stored in {found}. A node with MQTT fixes this within seconds if the two regions share a rack with \
+                     enough brokers. Otherwise start brokers in such a rack, or clear the retained messages by \
+                     publishing empty ones."
                 ));
             }
         }
@@ -255,7 +258,7 @@ impl Findings {
             }
             if region.is_nowhere() {
                 self.breaches.push(format!(
-                    "The query {query} reads topics whose regions share no rack: {}. End it.",
+                    "The query {query} reads topics whose regions share no rack: {}. Terminate the query.",
                     listed(read)
                 ));
                 continue;
@@ -272,15 +275,16 @@ impl Findings {
             }
             if result.is_none() && !query.starts_with("CST_") {
                 self.warnings.push(format!(
-                    "the result of the query {query} must stay in {region}, and no SQL server has named its topic; see --sql-server. If the \
-                     query is older than that rule, set {PLACEMENT} on the topic that SHOW QUERIES names."
+                    "the result of the query {query} must stay in {region}, but no SQL server has reported its topic; \
+                     see --sql-server. If the query is older than that rule, set {PLACEMENT} on the topic that SHOW \
+                     QUERIES lists."
                 ));
             }
             let has_state = internal.iter().any(|topic| topic.ends_with("-changelog"));
             for &node in nodes.iter().filter(|node| has_state && !region.allows(rack_of(survey, **node))) {
                 self.breaches.push(format!(
-                    "The state of the query {query} must stay in {region}, but node {node} with {} runs SQL. Remove its \
-                     ottla.sql.listener and its directory of SQL's state, or end the query.",
+                    "The state of the query {query} must stay in {region}, but node {node} with {} runs SQL. Remove the \
+                     node's ottla.sql.listener and its SQL state directory, or terminate the query.",
                     rack_text(rack_of(survey, node))
                 ));
             }
@@ -288,8 +292,8 @@ impl Findings {
         let of_calls = region_of(MODEL_CALLS);
         if !covers_all(survey, MODEL_CALLS) {
             self.warnings.push(format!(
-                "{MODEL_CALLS} may lie in {of_calls}, and has what SELECT statements and queries that are older than a rule ask of \
-                 models. Set its {PLACEMENT}, or use ottla.sql.model.audit=hashes."
+                "{MODEL_CALLS} may be stored in {of_calls}, and contains the model requests of SELECT statements and of \
+                 queries that are older than a placement rule. Set its {PLACEMENT}, or use ottla.sql.model.audit=hashes."
             ));
         }
     }

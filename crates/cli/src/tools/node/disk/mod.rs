@@ -60,7 +60,9 @@ struct Disk {
 async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let (topic, url) = (arguments.words().first().map(String::as_str), arguments.value(&ORPHANS)?);
     if topic.is_some() && url.is_some() {
-        return Err(Stop::Usage("--orphans compares a whole store, and takes no topic.".to_owned()));
+        return Err(Stop::Usage(
+            "--orphans checks a whole object store, and does not accept a topic.".to_owned(),
+        ));
     }
     let (admin, limit) = arguments.reporting_admin().await?;
     let admin = admin.survey(limit).await?;

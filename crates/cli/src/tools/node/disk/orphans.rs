@@ -107,7 +107,8 @@ impl Comparison {
         if *objects == orphans.len() {
             writeln!(
                 out,
-                "\nNo segment of the cluster has an object here. Is this the store of its brokers, with their prefix?"
+                "\nNo segment of the cluster has an object here. Check that this is the object store and prefix that the \
+                 brokers use."
             )?;
         } else {
             let mut rows = Vec::new();
@@ -129,7 +130,7 @@ impl Comparison {
             )?;
             writeln!(
                 out,
-                "Restore the objects, or give up the records up to their end with ottla delete-records."
+                "Restore the objects, or delete the records up to the end of these segments with ottla delete-records."
             )?;
         }
         console.note_failure();

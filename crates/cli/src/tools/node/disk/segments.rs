@@ -25,7 +25,7 @@ impl SegmentReader {
     async fn read(&mut self, admin: &Admin) -> anyhow::Result<()> {
         let selector = TopicSelector::Name(METADATA_TOPIC.into());
         let described = admin.describe_topics(&[selector], DescribeTopicsOptions::default()).await?;
-        let topic = match described.into_values().next().context("the answer does not have it")? {
+        let topic = match described.into_values().next().context("the response does not include it")? {
             Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => return Ok(()),
             topic => topic?,
         };

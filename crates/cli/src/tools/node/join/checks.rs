@@ -42,7 +42,7 @@ pub(super) fn wishes(wishes: &Wishes, config: &ServerConfig, file: &str) -> anyh
     ];
     match contradictions.into_iter().find(|(_, _, differs)| *differs) {
         Some((option, key, _)) => bail!(
-            "{file} exists, and its {key} differs from {option}; change the file, or name a new one with --config"
+            "{file} exists, and its {key} differs from {option}; change the file, or specify a new file with --config"
         ),
         None => Ok(()),
     }
@@ -89,7 +89,8 @@ pub(super) fn fits(config: &ServerConfig, cluster: &Cluster) -> anyhow::Result<(
         let has_racks = cluster.membership.brokers.iter().all(|broker| broker.rack.is_some());
         ensure!(
             !has_racks || config.keys.general.broker_rack.is_some(),
-            "all brokers of the cluster have a rack, and this one has none: give it one with --rack, or broker.rack in its file"
+            "all brokers of the cluster have a rack, and this one has none: set --rack, or broker.rack in its \
+             configuration file"
         );
     }
     for (key, own, theirs) in shared {
@@ -125,7 +126,7 @@ fn quorum(config: &ServerConfig, cluster: &Cluster) -> anyhow::Result<()> {
         cluster.has_dynamic_voters && own.is_superset(&voters) && own.iter().any(|voter| *voter != id);
     ensure!(
         own == voters || is_former_list || own.is_empty() && !is_static_controller,
-        "controller.quorum.voters names the nodes {own:?}, but the voters of the cluster are {voters:?}"
+        "controller.quorum.voters lists the nodes {own:?}, but the voters of the cluster are {voters:?}"
     );
     ensure!(
         own.is_empty() || is_former_list || !cluster.has_dynamic_voters || !config.process_roles.controller,
@@ -133,7 +134,7 @@ fn quorum(config: &ServerConfig, cluster: &Cluster) -> anyhow::Result<()> {
     );
     ensure!(
         config.names_other_controllers(),
-        "controller.quorum.bootstrap.servers names only this node; list the controllers of the cluster there"
+        "controller.quorum.bootstrap.servers lists only this node; add the controllers of the cluster to it"
     );
     let mut addresses = quorum.nodes.iter().flat_map(|node| &node.listeners);
     ensure!(
@@ -173,11 +174,11 @@ mod tests {
         let said = refusal(&cluster(&[]), 2, &["controller.quorum.voters=2@n2.example:9093"]);
         assert_eq!(
             said,
-            "controller.quorum.voters names the nodes {2}, but the voters of the cluster are {1, 2, 3}"
+            "controller.quorum.voters lists the nodes {2}, but the voters of the cluster are {1, 2, 3}"
         );
         let dynamic = Cluster { has_dynamic_voters: true, ..cluster(&[]) };
         let said = refusal(&dynamic, 2, &["controller.quorum.bootstrap.servers=n2.example:9093"]);
-        assert!(said.contains("names only this node"), "{said}");
+        assert!(said.contains("lists only this node"), "{said}");
     }
 
     #[test]

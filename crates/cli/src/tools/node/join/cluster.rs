@@ -42,8 +42,8 @@ pub(super) struct Model {
 impl Cluster {
     pub(super) async fn describe(admin: &Admin, contact: Address) -> anyhow::Result<Self> {
         let membership = Membership::describe(admin).await.context(
-            "the cluster does not describe its nodes; a majority of its controllers must run, and the user needs the right Describe \
-             on the cluster",
+            "the cluster does not describe its nodes; a majority of its controllers must be running, and the user needs \
+             the Describe permission on the cluster",
         )?;
         let features =
             admin.describe_features(None).await.context("the cluster does not describe its features")?;
@@ -88,8 +88,9 @@ impl Model {
                 None => {}
             }
         }
-        Err(failure
-            .context("no broker tells its settings; the user needs the right DescribeConfigs on the cluster"))
+        Err(failure.context(
+            "no broker returned its settings; the user needs the DescribeConfigs permission on the cluster",
+        ))
     }
 
     fn new(id: i32, address: Address, entries: &[ConfigEntry]) -> Self {
@@ -128,7 +129,7 @@ pub(super) async fn wait_until_down(admin: &Admin, id: i32) -> anyhow::Result<()
                 let place =
                     now.broker(id).map_or_else(String::new, |broker| format!(" at {}", broker.address));
                 bail!(
-                    "node {id} runs{place}, and no other may take its id; stop it first, or choose another id"
+                    "node {id} runs{place}, so its id cannot be reused; stop it first, or choose another id"
                 );
             }
         }

@@ -124,7 +124,7 @@ pub(super) fn check_networks(model: &Model, wishes: &Wishes, overrides: &[&str])
         let is_given = overrides.iter().any(|text| text.split_once('=').is_some_and(|(name, _)| name == key));
         ensure!(
             hosts.len() <= 1 || is_given,
-            "node {} has several hosts in {key}={}; name those of this machine with --override {key}=LIST",
+            "node {} has several hosts in {key}={}; specify this machine's hosts with --override {key}=LIST",
             model.id,
             model.text(key).or_else(|| model.text("listeners")).unwrap_or_default()
         );
@@ -133,8 +133,9 @@ pub(super) fn check_networks(model: &Model, wishes: &Wishes, overrides: &[&str])
 }
 
 pub(super) fn absolute_dirs(list: &str) -> anyhow::Result<Vec<String>> {
-    let path =
-        |dir: &str| absolute(dir.trim()).with_context(|| format!("--dir {list} is no list of directories"));
+    let path = |dir: &str| {
+        absolute(dir.trim()).with_context(|| format!("--dir {list} is not a valid list of directories"))
+    };
     list.split(',').map(|dir| Ok(path(dir)?.components().as_path().display().to_string())).collect()
 }
 
@@ -243,7 +244,7 @@ impl Place<'_> {
     ) -> anyhow::Result<(String, String)> {
         let name = self.model.controller_names().next().unwrap_or_default();
         let leader = voter_address(cluster, cluster.membership.quorum.leader);
-        let leader = leader.context("the cluster does not tell the addresses of its controllers")?;
+        let leader = leader.context("the cluster does not report the addresses of its controllers")?;
         let own = self
             .model
             .listeners("listeners")
@@ -290,8 +291,8 @@ pub(super) fn with_secrets(
     }
     ensure!(
         missing.is_empty(),
-        "node {id} does not tell the values of these keys:\n  {}\ngive them with --secrets FILE, such as a copy of the file of \
-         node {id}; --override KEY= leaves one out",
+        "node {id} does not disclose the values of these settings:\n  {}\nsupply them with --secrets FILE, such as a \
+         copy of the configuration file of node {id}; --override KEY= omits a setting",
         missing.join("\n  "),
         id = model.id
     );

@@ -37,7 +37,8 @@ impl<'a> Directories<'a> {
         for dir in &self.found.empty {
             if let Some(folder) = folders(dir)?.first() {
                 bail!(
-                    "{dir} is not formatted, but holds {folder}; nothing is formatted over data: choose an empty directory"
+                    "{dir} is not formatted, but contains {folder}; a directory with data is never formatted, so choose \
+                     an empty directory"
                 );
             }
         }

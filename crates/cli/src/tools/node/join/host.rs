@@ -19,7 +19,11 @@ pub(super) fn towards(broker: &Address) -> anyhow::Result<String> {
     if is_loopback(&broker.host) {
         return Ok(broker.host.clone());
     }
-    let unknown = || format!("cannot tell the address of this machine towards {broker}; name it with --host");
+    let unknown = || {
+        format!(
+            "cannot determine the address from which this machine reaches {broker}; specify it with --host"
+        )
+    };
     let own = source_address(broker).with_context(unknown)?;
     if broker.host.parse::<IpAddr>().is_ok() {
         return Ok(own.to_string());

@@ -189,7 +189,8 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     };
     if arguments.value(&SECRETS)?.is_some_and(|secrets| file::is_same(secrets, file)) {
         return Err(Stop::Usage(format!(
-            "--secrets names {file}, which is this node's own file, so it would take the other node's id: rename the copy."
+            "--secrets {file} is this node's own configuration file, so the node would get the other node's id: rename \
+             the copy."
         )));
     }
     let given = Path::new(file).exists().then(|| Resolved::new(read(file)?)).transpose()?;
@@ -197,10 +198,8 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     // A file with nothing but secrets describes no node, and has no login of one.
     let other_node = secrets.clone().and_then(|written| Resolved::new(written).ok());
 
-    let runtime = Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .context("cannot start the runtime for the network")?;
+    let runtime =
+        Builder::new_current_thread().enable_all().build().context("cannot start the network runtime")?;
     let (admin, cluster) =
         runtime.block_on(Box::pin(connect(arguments, given.as_ref().or(other_node.as_ref()))))?;
     let join = Join { arguments, file, wishes, admin, cluster };
@@ -247,7 +246,7 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
             writeln!(console.err()?, "ottla join: {error:#}")?;
         }
         join.write_welcome(&config, console)?;
-        writeln!(console.out(), "From now on, this starts it: ottla server {file}")
+        writeln!(console.out(), "From now on, start the node with: ottla server {file}")
     })
 }
 
@@ -255,7 +254,9 @@ fn wishes(arguments: &Arguments) -> Result<Wishes, Stop> {
     let text = |spec: &OptionSpec| arguments.value(spec).map(|value| value.map(str::to_owned));
     let port = |port: i32| {
         let valid = u16::try_from(port).ok().filter(|port| *port > 0);
-        valid.ok_or_else(|| Stop::Usage(format!("--port {port} is no port: 1 to 65535 would be right.")))
+        valid.ok_or_else(|| {
+            Stop::Usage(format!("--port {port} is not a valid port; use a number from 1 to 65535."))
+        })
     };
     let id = arguments.integer(&ID)?;
     if let Some(id) = id.filter(|id| *id < 0) {
@@ -274,7 +275,8 @@ fn wishes(arguments: &Arguments) -> Result<Wishes, Stop> {
 /// `node` has the login for the cluster, unless the command line names another.
 async fn connect(arguments: &Arguments, node: Option<&Resolved>) -> Result<(Admin, Cluster), Stop> {
     let text = arguments.value(&TIMEOUT)?.unwrap_or_default();
-    let wrong = || Stop::Usage(format!("--timeout {text} is no length of time: 30s or 2m would be right."));
+    let wrong =
+        || Stop::Usage(format!("--timeout {text} is not a valid duration; use a value such as 30s or 2m."));
     let limit = parse_duration(text).ok_or_else(wrong)?;
     let settings = arguments.value(&COMMAND_CONFIG)?;
     let mut config = admin_client(settings, Some(&arguments.words()[0]))?.client().config().clone();
@@ -284,9 +286,10 @@ async fn connect(arguments: &Arguments, node: Option<&Resolved>) -> Result<(Admi
     }
     let address = find_node(&config, limit).await.map_err(|none| {
         anyhow!(
-            "{none}\nADDRESS is a broker that runs. If it requires TLS or a login, name its inter-broker listener and give a copy \
-             of its file with --secrets, or give client settings with --command-config.\nA node that has joined before needs no \
-             other to start: ottla server FILE"
+            "{none}\
+             \nADDRESS must be a running broker. If it requires TLS or a login, use its inter-broker listener and pass \
+             a copy of its configuration file with --secrets, or pass client settings with --command-config.\
+             \nA node that has already joined can start on its own: ottla server FILE"
         )
     })?;
     let admin = Admin::new(config).with_timeout(limit);
@@ -315,7 +318,7 @@ impl Join<'_> {
         let written = configuration::with_secrets(learnt, &self.cluster.model, secrets, &overrides)?;
         let node = Resolved::new(written.clone())?;
         if node.config.node_id != id {
-            return Err(Stop::Usage("--override cannot set node.id; --id does.".to_owned()));
+            return Err(Stop::Usage("--override cannot set node.id; use --id.".to_owned()));
         }
         self.check(&node).await?;
         file::write(self.file, &written, self.wishes.id.is_none())?;
@@ -421,8 +424,11 @@ impl Join<'_> {
         let Some(directory) = self.missing_vote(config) else { return Ok(()) };
         let id = config.node_id;
         let taken = runtime.block_on(Box::pin(vote::take(&self.admin, config, directory)));
-        taken
-            .with_context(|| format!("node {id} runs, but has no vote; run this command again beside it"))?;
+        taken.with_context(|| {
+            format!(
+                "node {id} is running, but is not a voter; run this command again while the node is running"
+            )
+        })?;
         Ok(writeln!(console.out(), "Node {id} is a voter of the metadata quorum.")?)
     }
 
@@ -435,7 +441,7 @@ impl Join<'_> {
     fn write_next_steps(&self, config: &ServerConfig, console: &mut Console<'_>) -> io::Result<()> {
         writeln!(console.out(), "Start the node with: ottla server {}", self.file)?;
         if self.missing_vote(config).is_some() && !config.keys.quorum.controller_quorum_auto_join_enable {
-            writeln!(console.out(), "Then run this command again, which gives the controller its vote.")?;
+            writeln!(console.out(), "Then run this command again to make the controller a voter.")?;
         }
         self.write_source_of_partitions(config, console)
     }
@@ -449,10 +455,10 @@ impl Join<'_> {
             0 if self.cluster.model.balances_itself => {
                 writeln!(
                     console.out(),
-                    "The cluster gives it partitions by itself, since it has ottla.balance=auto."
+                    "The cluster assigns partitions to it automatically, because ottla.balance=auto is set."
                 )
             }
-            0 => writeln!(console.out(), "It has no partitions yet: `ottla balance` gives it its share."),
+            0 => writeln!(console.out(), "It has no partitions yet: run `ottla balance` to move some to it."),
             count if single > 0 => writeln!(
                 console.out(),
                 "{single} of its {count} partitions have no other replica; `ottla balance --replication-factor N` adds some. \

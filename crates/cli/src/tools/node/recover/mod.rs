@@ -87,7 +87,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         "quorum" => recovery.become_quorum(console),
         "rejoin" => recovery.rejoin(console),
         "tiers" => Box::pin(recovery.relist_tiers(console)).await,
-        other => Err(Stop::Usage(format!("{other} is no command: quorum, rejoin or tiers would be right."))),
+        other => Err(Stop::Usage(format!("{other} is not a command; use quorum, rejoin or tiers."))),
     }
 }
 
@@ -100,7 +100,7 @@ impl Recovery<'_> {
         }
         if !self.arguments.has(&YES) && !console.terminals().input {
             return Err(anyhow!(
-                "nothing has changed, since there is no terminal to ask at; scripts use --yes"
+                "nothing has changed, because confirmation requires a terminal; use --yes in scripts"
             )
             .into());
         }

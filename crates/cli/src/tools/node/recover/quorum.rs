@@ -48,9 +48,11 @@ impl Recovery<'_> {
         write_summary(&survivor, out)?;
         Ok(writeln!(
             out,
-            "\nIf a majority of the voters can run, start them. If not, take the survivor with the highest epoch, and then end offset:\n  \
-             ottla recover quorum --config {file}\nIf a quorum runs, and this node stops for its other history:\n  \
-             ottla recover rejoin --config {file}"
+            "\nIf a majority of the voters can run, start them. Otherwise, choose the surviving node with the highest \
+             epoch, and among those the highest end offset:\
+             \n  ottla recover quorum --config {file}\
+             \nIf a quorum is running, and this node stops with the error \"another history\":\
+             \n  ottla recover rejoin --config {file}"
         )?)
     }
 
@@ -60,7 +62,11 @@ impl Recovery<'_> {
         let lost = match self.arguments.value(&LOST)? {
             Some(ids) => {
                 ids.split_terminator(',').map(|id| id.trim().parse()).collect::<Result<_, _>>().map_err(
-                    |_| Stop::Usage(format!("--lost {ids} is no list of nodes: 2,3 would be right.")),
+                    |_| {
+                        Stop::Usage(format!(
+                            "--lost {ids} is not a valid list of node ids; use a value such as 2,3."
+                        ))
+                    },
                 )?
             }
             None => lost_voters(&survivor)?,
@@ -96,13 +102,14 @@ impl Recovery<'_> {
             let names = id_list(&plan.adopted);
             writeln!(
                 out,
-                "Taken from the disk, with one replica; check their settings and numbers of partitions: {names}."
+                "Topics recovered from the disk, with one replica; check their settings and partition counts: {names}."
             )?;
         }
         if metadata.has_static_voters {
             writeln!(
                 out,
-                "The voters become dynamic for good, which Apache Kafka supports from 3.9 on. {file} can stay as it is."
+                "The quorum permanently becomes dynamic, which Apache Kafka supports from 3.9 on. {file} does not need \
+                 to change."
             )?;
         }
         if self.agrees(console, &format!("Make node {id} the only voter?"))? {
@@ -121,14 +128,16 @@ impl Recovery<'_> {
         if !self.config.keys.quorum.ottla_quorum_absent_voters.is_empty() {
             writeln!(
                 out,
-                "Remove ottla.quorum.absent.voters from all files: with it, empty nodes could found another cluster."
+                "Remove ottla.quorum.absent.voters from all configuration files: with it, empty nodes could form a \
+                 separate cluster."
             )?;
         }
         let address = self.broker_address().unwrap_or_else(|| "BROKER".to_owned());
         writeln!(out, "Start it, and then the other survivors:\n  ottla server {}", self.file)?;
         writeln!(
             out,
-            "Let no lost node return until the survivors lead their partitions: it could be elected, with the history that was given up."
+            "Do not start a lost node until the surviving nodes lead their partitions: it could be elected leader with \
+             the discarded history."
         )?;
         writeln!(
             out,
@@ -155,7 +164,8 @@ impl Recovery<'_> {
         if !entities.is_empty() {
             writeln!(
                 out,
-                "Writes, groups and tiered topics wait for {MIN_ISR}. To go on with one copy until then:"
+                "Writes, groups and tiered topics are blocked until {MIN_ISR} is met. To continue with one replica until \
+                 then:"
             )?;
         }
         entities.iter().try_for_each(|entity| {
@@ -168,7 +178,7 @@ impl Recovery<'_> {
         let node = self.lock(&disk)?;
         if !self.config.names_other_controllers() {
             return Err(anyhow!(
-                "{file} names no other controller; list the quorum in controller.quorum.bootstrap.servers"
+                "{file} lists no other controller; list the quorum in controller.quorum.bootstrap.servers"
             )
             .into());
         }
@@ -179,8 +189,9 @@ impl Recovery<'_> {
         }
         writeln!(
             out,
-            "\nThe node gives up these metadata for the quorum's, and its partitions follow their leaders. Partitions that the quorum does \
-             not know, and records that their leaders lack, move to *-stray directories, which `ottla recover` lists."
+            "\nThe node replaces this metadata with the quorum's, and its partitions follow their leaders. Partitions \
+             that the quorum does not know, and records that their leaders lack, move to *-stray directories, which \
+             `ottla recover` lists."
         )?;
         if self.agrees(console, &format!("Set the metadata log of node {id} aside?"))? {
             if let Some(kept) = node.set_metadata_aside(Timestamp(now_ms())).map_err(anyhow::Error::from)? {
@@ -188,9 +199,10 @@ impl Recovery<'_> {
             }
             writeln!(
                 console.out(),
-                "This starts the node, and gives a controller its vote:\n  ottla join BROKER --config {file}\n\
-                 If its partitions then have no leader, though all survivors run:\n  \
-                 ottla leader-election --election-type unclean --all-topic-partitions"
+                "Run this to start the node and, if it is a controller, make it a voter:\
+                 \n  ottla join BROKER --config {file}\
+                 \nIf its partitions still have no leader although all surviving nodes are running:\
+                 \n  ottla leader-election --election-type unclean --all-topic-partitions"
             )?;
         }
         Ok(())

@@ -80,7 +80,7 @@ impl Recovery<'_> {
     pub(super) async fn relist_tiers(&self, console: &mut Console<'_>) -> Result<(), Stop> {
         let settings = RemoteSettings::of(&self.config).map_err(anyhow::Error::from)?;
         let settings = settings.with_context(|| {
-            format!("{} is not the file of a broker with ottla.remote.storage", self.file)
+            format!("{} is not the configuration file of a broker with ottla.remote.storage", self.file)
         })?;
         let filter = Filter::new(self.arguments.value(&TOPICS)?, None).map_err(Stop::Usage)?;
         let mirror = Mirror { admin: Box::pin(self.admin()).await?, name: MIRROR, filter };
@@ -190,15 +190,16 @@ fn write_plan(plan: &Plan, console: &mut Console<'_>) -> std::io::Result<()> {
     for (name, topic) in &plan.missing {
         writeln!(
             out,
-            "New topic: {name}, without retention. Partitions: {}; add more if it had more.",
+            "New topic: {name}, without retention. Partitions: {}; add partitions if the original topic had more.",
             topic.partitions
         )?;
     }
     if !plan.missing.is_empty() {
         writeln!(
             out,
-            "The store has no settings, ACLs or offsets of groups, and nothing of other partitions. Transactions that are open at its \
-             end are aborted.\nThis cluster takes over the objects: the former one must never run with this store again."
+            "Tiered storage contains no settings, ACLs or group offsets, and no data of other partitions. Transactions \
+             that are open at the end of the recovered data are aborted.\nThis cluster takes over the objects: the \
+             former cluster must never run with this store again."
         )?;
     }
     Ok(())

@@ -67,7 +67,7 @@ const SCRIPT_MODE: u32 = 0o755;
 
 fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let directory = Path::new(&arguments.words()[0]);
-    let binary = console.binary().context("cannot tell where this binary is")?.to_owned();
+    let binary = console.binary().context("cannot determine the path of this binary")?.to_owned();
     let binary = quote(binary.as_os_str())?;
     let (mut scripts, mut kept) = (0, Vec::new());
     let bin = directory.join("bin");
@@ -75,7 +75,8 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
         all_tools().filter_map(|tool| tool.script).map(|script| (script, bin.join(format!("{script}.sh"))));
     if let Some((_, foreign)) = paths.clone().find(|(_, path)| is_foreign(path)) {
         return Err(anyhow!(
-            "{} is not one of Ottla's scripts, and stays as it is; name a directory without another Kafka",
+            "{} is not one of Ottla's scripts, and stays as it is; choose a directory that contains no other Kafka \
+             installation",
             foreign.display()
         )
         .into());

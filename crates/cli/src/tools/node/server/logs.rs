@@ -42,9 +42,7 @@ impl LogOptions {
             "text" => Format::Text,
             "json" => Format::Json,
             other => {
-                return Err(
-                    anyhow!("--log-format: {other:?} is no format, text or json would be right").into()
-                );
+                return Err(anyhow!("--log-format: {other:?} is not a valid format; use text or json").into());
             }
         };
         let level = match (arguments.value(&LOG_LEVEL)?, console.variable(VARIABLE)) {
@@ -94,7 +92,7 @@ impl LogOptions {
                 targets = targets.with_target("object_store", LevelFilter::WARN);
             }
             if let Err(error) = changes.reload(targets) {
-                tracing::error!(%error, "levels of loggers stay as they were");
+                tracing::error!(%error, "the log levels were not changed");
             }
         };
         Ok(Arc::new(Loggers::new(levels, apply)))
@@ -142,8 +140,8 @@ const fn filter(level: LogLevel) -> LevelFilter {
 }
 
 fn parse(name: &str, levels: &str) -> anyhow::Result<Targets> {
-    let wanted = "a level such as info, or levels by module such as info,ottla_broker=debug, would be right";
-    let wrong = || anyhow!("{name}: {levels:?} is no level of the log, {wanted}");
+    let wanted = "use a level such as info, or levels per module such as info,ottla_broker=debug";
+    let wrong = || anyhow!("{name}: {levels:?} is not a valid log level; {wanted}");
     // A single word that is no level would be taken for a module.
     let words = levels.split(',').filter(|part| !part.contains('='));
     if words.into_iter().any(|word| word.parse::<LevelFilter>().is_err()) {
@@ -174,8 +172,8 @@ mod tests {
         assert!(parse("--log-level", "inof").is_err());
         assert_eq!(
             parse("OTTLA_LOG", "ottla_broker=loud").unwrap_err().to_string(),
-            "OTTLA_LOG: \"ottla_broker=loud\" is no level of the log, a level such as info, or levels by module such as \
-             info,ottla_broker=debug, would be right"
+            "OTTLA_LOG: \"ottla_broker=loud\" is not a valid log level; use a level such as info, or levels per module \
+             such as info,ottla_broker=debug"
         );
     }
 }

@@ -29,7 +29,7 @@ pub(crate) const TOOL: Tool = Tool {
 };
 
 pub(crate) const OVERRIDE: OptionSpec =
-    OptionSpec::value("override", "property=value", "Override a setting in the configuration file.");
+    OptionSpec::value("override", "property=value", "Override a configuration setting.");
 
 const CHECK: OptionSpec = OptionSpec::flag(
     "check",
@@ -74,8 +74,8 @@ fn problems(written: &Written, errors: &ConfigErrors) -> Vec<String> {
     problems.extend(written.misspelt_keys());
     if written.contains("zookeeper.connect") {
         problems.push(
-            "zookeeper.connect is of Apache Kafka before 4.0; now process.roles=broker,controller has the node keep its own \
-             metadata"
+            "zookeeper.connect applies only to Apache Kafka before 4.0; with process.roles=broker,controller the node \
+             stores its own metadata"
                 .to_owned(),
         );
     }

@@ -9,8 +9,7 @@ pub(crate) const PARENT: &str = "OTTLA_PARENT";
 
 pub(super) fn end_with_parent(console: &Console<'_>) -> anyhow::Result<()> {
     let Some(parent) = console.variable(PARENT) else { return Ok(()) };
-    set_parent_process_death_signal(Some(Signal::TERM))
-        .context("cannot follow the process that started the node")?;
+    set_parent_process_death_signal(Some(Signal::TERM)).context("cannot monitor the parent process")?;
     // The parent may have ended before the line above.
     let found = getppid().map(|parent| parent.as_raw_nonzero().to_string());
     ensure!(

@@ -78,7 +78,7 @@ pub(crate) fn run_until_stopped(
     // Listen before the start, which may take minutes: in a container, the first process ignores signals that it does
     // not listen to.
     let signals = runtime.block_on(async { StopSignals::listen_with_hangup() });
-    let mut signals = signals.context("cannot listen to signals")?;
+    let mut signals = signals.context("cannot install signal handlers")?;
     let node_id = config.node_id;
     let file = if has_file { None } else { Some(file_to_format_by(&written)) };
     let advice = Advice::new(&config, ports, file);
@@ -153,7 +153,7 @@ impl Advice {
                 self.format("for that, format the directory", cluster_id)
                     + &self.file_lines()
                     + self.become_voter()
-                    + "\n`ottla join HOST:PORT --config FILE`, with the address of a broker that runs, does all of this"
+                    + "\n`ottla join HOST:PORT --config FILE`, with the address of a running broker, does all of this"
             }
             StartError::Listener(BindError::InUse { .. }) => {
                 format!("\nstop that program, or choose another port with {}", self.ports)
@@ -165,8 +165,9 @@ impl Advice {
 
     /// An empty node cannot tell whether the other controllers are new, too.
     fn join_or_create(&self) -> String {
-        const JOIN: &str = "\nto join a cluster that exists, such as with a new disk, run: ottla join HOST:PORT --config FILE\n  \
-                            HOST:PORT is a broker that runs; the command formats this node, starts it, and gives a controller its vote";
+        const JOIN: &str = "\nto join an existing cluster, for example with a new disk, run: ottla join HOST:PORT --config FILE\
+             \n  HOST:PORT is a running broker; the command formats this node, starts it, and makes it a voter if it is \
+             a controller";
         let join = self.format("to do that by hand, format this node", "ID");
         let voters =
             if self.is_dynamic_voter { " --initial-controllers NODE@HOST:PORT:DIRECTORY,..." } else { "" };
@@ -205,8 +206,8 @@ impl Advice {
         if !self.is_dynamic_voter {
             return "";
         }
-        "\n  the node then has no vote: unless controller.quorum.auto.join.enable=true, run `ottla metadata-quorum` with \
-         remove-controller for a lost disk, and with add-controller"
+        "\n  the node is then not a voter: unless controller.quorum.auto.join.enable=true, run `ottla metadata-quorum` \
+         with remove-controller for a lost disk, and with add-controller"
     }
 
     fn file_lines(&self) -> String {
@@ -290,7 +291,7 @@ async fn wait_and_stop(
     loop {
         tokio::select! {
             result = &mut stopped => {
-                result.context("the node did not stop in order")?;
+                result.context("the node did not shut down cleanly")?;
                 tracing::info!("shut down");
                 return failure.map_or(Ok(()), |cause| Err(anyhow::anyhow!("the node had to stop: {cause}").into()));
             }

@@ -85,7 +85,7 @@ pub(super) const PORT: OptionSpec = OptionSpec::value(
 
 fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     if let Some(word) = arguments.words().first() {
-        return Err(Stop::Usage(format!("{word:?} is no option")));
+        return Err(Stop::Usage(format!("{word:?} is not an option")));
     }
     let nodes = nodes(arguments)?;
     let directory = arguments.value(&DIRECTORY)?.unwrap_or_default();
@@ -193,7 +193,7 @@ fn nodes(arguments: &Arguments) -> Result<u16, Stop> {
     match u16::try_from(nodes) {
         Ok(nodes @ 1..=cluster::NODES_MAX) => Ok(nodes),
         _ => Err(anyhow!(
-            "--nodes: a cluster on one machine cannot have {nodes} nodes, 1 to {} would be right",
+            "--nodes: a cluster on one machine cannot have {nodes} nodes; use a number from 1 to {}",
             cluster::NODES_MAX
         )
         .into()),
@@ -207,7 +207,10 @@ fn port(arguments: &Arguments, nodes: u16) -> Result<u16, Stop> {
     let what = if nodes == 1 { "a node".to_owned() } else { format!("the first of {nodes} nodes") };
     match u16::try_from(port) {
         Ok(port) if (1..=last).contains(&port) => Ok(port),
-        _ => Err(anyhow!("--port: {port} is no port for {what}, one from 1 to {last} would be right").into()),
+        _ => {
+            Err(anyhow!("--port: {port} is not a valid port for {what}; use a number from 1 to {last}")
+                .into())
+        }
     }
 }
 

@@ -60,7 +60,7 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>, home: 
         WorkerConfig::new(settings.into_entries(), plugins, instance).map_err(anyhow::Error::from)?;
     worker.java = Some(java_setup(arguments, console, home)?);
     worker.retained_logs = RETAINED_LOGS;
-    let mut signals = StopSignals::listen().context("cannot listen to signals")?;
+    let mut signals = StopSignals::listen().context("cannot install signal handlers")?;
     let server = listener.serve(worker).context("cannot start the worker")?;
     say_ready(console, &host, start.elapsed());
     signals.next().await;

@@ -187,7 +187,7 @@ fn home(arguments: &Arguments, console: &Console<'_>) -> anyhow::Result<Home> {
     }
     let (data, home) = (console.variable("XDG_DATA_HOME"), console.variable("HOME"));
     Home::of_user(data.as_deref(), home.as_deref())
-        .ok_or_else(|| anyhow!("the variable HOME is missing; name a folder for connectors with --dir"))
+        .ok_or_else(|| anyhow!("HOME is not set; specify a directory for connectors with --dir"))
 }
 
 fn source(arguments: &Arguments) -> Result<Source<'_>, Stop> {

@@ -112,7 +112,7 @@ fn stage_other(home: &Home, name: &str, source: Source<'_>) -> anyhow::Result<St
         return Ok(install::stage_folder(home, folder)?);
     }
     if folder.is_file() {
-        return Err(anyhow!("{name} is a file; unpack it and name the folder with its jars"));
+        return Err(anyhow!("{name} is a file; unpack it and specify the directory that contains its jars"));
     }
     Err(unknown(name))
 }
@@ -166,8 +166,8 @@ fn unknown(name: &str) -> anyhow::Error {
     let similar = most_similar(name, CONNECTORS.iter().map(|connector| connector.name));
     let hint = similar.map_or_else(|| ";".to_owned(), |similar| format!(", did you mean {similar}?"));
     anyhow!(
-        "there is no connector {name:?}{hint} ottla connect list names them, and GROUP:ARTIFACT:VERSION or a folder brings \
-         another"
+        "there is no connector {name:?}{hint} ottla connect list shows the known connectors; to install another, specify \
+         GROUP:ARTIFACT:VERSION or a directory"
     )
 }
 
@@ -179,10 +179,13 @@ fn is_built_in(connector: &Connector) -> bool {
 /// What the built-in connectors do that are neither in the catalogue nor for files, by the ends of their classes.
 const ABOUT: &[(&str, &str)] = &[
     (".JdbcSourceConnector", "new rows of PostgreSQL, MySQL or MariaDB to topics"),
-    (".SalesforceCdcSourceConnector", "change events of Salesforce to a topic; has not met the real service"),
+    (
+        ".SalesforceCdcSourceConnector",
+        "change events of Salesforce to a topic; not tested against the real service",
+    ),
     (
         ".SalesforcePlatformEventSourceConnector",
-        "platform events of Salesforce to a topic; has not met the real service",
+        "platform events of Salesforce to a topic; not tested against the real service",
     ),
 ];
 
@@ -247,7 +250,10 @@ pub(super) fn list(console: &mut Console<'_>, home: &Home) -> Result<(), Stop> {
 pub(super) fn remove(console: &mut Console<'_>, home: &Home, names: &[&str]) -> Result<(), Stop> {
     for name in names {
         if !install::uninstall(home, name).map_err(anyhow::Error::from)? {
-            return Err(anyhow!("{name} is not installed; ottla connect list names what is").into());
+            return Err(anyhow!(
+                "{name} is not installed; ottla connect list shows the installed connectors"
+            )
+            .into());
         }
         writeln!(console.out(), "Removed {name}")?;
     }
@@ -264,7 +270,7 @@ pub(super) fn download(console: &mut Console<'_>, folder: &str, names: &[&str]) 
     install::download(&path, &connectors).map_err(anyhow::Error::from)?;
     writeln!(
         console.out(),
-        "Copy {folder} to the other machine; there, ottla connect and ottla connect install take --from {folder}"
+        "Copy {folder} to the other machine. There, run ottla connect and ottla connect install with --from {folder}"
     )?;
     Ok(())
 }

@@ -61,8 +61,8 @@ pub(super) fn client_properties(arguments: &Arguments) -> Result<BTreeMap<String
 /// Warns of a REST API that gives the worker's rights to other machines.
 pub(super) fn warn_of_open_port() {
     tracing::warn!(
-        "other machines can call this worker without a login, and use its files and its rights in Kafka; \
-         listeners=http://127.0.0.1:8083 ends that"
+        "other machines can call this worker without a login, and use its files and its Kafka permissions; set \
+         listeners=http://127.0.0.1:8083 to prevent this"
     );
 }
 
@@ -171,7 +171,7 @@ fn readable(file: &str, copy: &Path) -> anyhow::Result<String> {
 }
 
 async fn supervise(console: &mut Console<'_>, supervisor: &Supervisor) -> Result<(), Stop> {
-    let mut signals = StopSignals::listen().context("cannot listen to signals")?;
+    let mut signals = StopSignals::listen().context("cannot install signal handlers")?;
     let host = supervisor.rest.as_ref().map(|rest| rest.host().to_owned()).unwrap_or_default();
     let mut ready = |elapsed: Duration| say_ready(console, &host, elapsed);
     let stop = async {
@@ -211,7 +211,7 @@ pub(super) fn java_setup(
     console: &Console<'_>,
     home: Home,
 ) -> Result<JavaSetup, Stop> {
-    let launcher = console.binary().context("cannot tell where this binary is")?.to_owned();
+    let launcher = console.binary().context("cannot determine the path of this binary")?.to_owned();
     let options = java_options(arguments, console)?;
     Ok(JavaSetup { home, java_home: console.variable("JAVA_HOME"), options, launcher })
 }
@@ -220,7 +220,7 @@ fn java_options(arguments: &Arguments, console: &Console<'_>) -> Result<JavaOpti
     let options = JavaOptions::of_environment(|name| console.variable(name));
     match arguments.integer(&HEAP)? {
         Some(mib) if mib > 0 => Ok(JavaOptions { heap: Some(format!("-Xmx{mib}m")), ..options }),
-        Some(mib) => Err(anyhow!("--heap: {mib} is no size in MiB, 256 would be right").into()),
+        Some(mib) => Err(anyhow!("--heap: {mib} is not a valid size in MiB; use a value such as 256").into()),
         None => Ok(options),
     }
 }
@@ -228,5 +228,5 @@ fn java_options(arguments: &Arguments, console: &Console<'_>) -> Result<JavaOpti
 pub(super) fn port(arguments: &Arguments) -> Result<u16, Stop> {
     let port = arguments.integer(&PORT)?.unwrap_or_default();
     let port = u16::try_from(port).ok().filter(|port| *port > 0);
-    port.ok_or_else(|| anyhow!("--port: one from 1 to 65535 would be right").into())
+    port.ok_or_else(|| anyhow!("--port must be a number from 1 to 65535").into())
 }

@@ -36,7 +36,7 @@ impl<'a> Address<'a> {
         let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (server, path) = rest.split_once('/').unwrap_or((rest, ""));
         if server.is_empty() {
-            return Err("it names no host".to_owned());
+            return Err("it has no host".to_owned());
         }
         Ok(Self { scheme, user: decode(user), password: decode(password), server, path: decode(path), query })
     }
@@ -50,7 +50,7 @@ impl<'a> Address<'a> {
     fn database(&self) -> Result<&str, String> {
         Some(&*self.path)
             .filter(|path| !path.is_empty())
-            .ok_or_else(|| "it names no database behind its host".to_owned())
+            .ok_or_else(|| "it has no database name after the host".to_owned())
     }
 
     fn options(&self) -> impl Iterator<Item = (&'a str, String)> {
@@ -130,7 +130,7 @@ pub(super) fn source(text: &str, tables: &str) -> Result<End, String> {
         "mysql" => ("debezium-mysql", "database.include.list", &*address.path),
         "mariadb" => ("debezium-mariadb", "database.include.list", &*address.path),
         "mongodb" | "mongodb+srv" => ("debezium-mongodb", "database.include.list", &*address.path),
-        other => return Err(format!("{other} is none of postgres, mysql, mariadb and mongodb")),
+        other => return Err(format!("{other} is not one of postgres, mysql, mariadb and mongodb")),
     };
     let database = address.database()?;
     let tables = table_list(tables, schema);
@@ -201,8 +201,8 @@ pub(super) fn sink(text: &str) -> Result<End, String> {
         "mysql" | "mariadb" => scheme,
         other => {
             return Err(format!(
-                "{other} is none of clickhouse, clickhouses, iceberg+http, iceberg+https, postgres, mysql, mariadb, snowflake, \
-                 bigquery, redshift, opensearch+http, opensearch+https, redis and rediss"
+                "{other} is not one of clickhouse, clickhouses, iceberg+http, iceberg+https, postgres, mysql, mariadb, \
+                 snowflake, bigquery, redshift, opensearch+http, opensearch+https, redis and rediss"
             ));
         }
     };
@@ -314,7 +314,7 @@ mod tests {
             "debezium-mongodb mongodb.connection.string=mongodb://a:1,b:2/?authSource=admin mongodb.user=me \
              mongodb.password=${env:PASS} mongodb.authsource=admin database.include.list=shop"
         );
-        assert_eq!(words(source("mysql://root@db", "")), "it names no database behind its host");
+        assert_eq!(words(source("mysql://root@db", "")), "it has no database name after the host");
     }
 
     #[test]

@@ -39,7 +39,7 @@ pub(super) fn misspelt(settings: &Map<String, Value>, found: &Value) -> Vec<Stri
             !settings.contains_key(*name) && !key.starts_with(name) && !name.starts_with(key.as_str())
         });
         let similar = most_similar(key, others)?;
-        Some(format!("{key} is no setting of this connector, and has no effect; did you mean {similar}?"))
+        Some(format!("{key} is not a setting of this connector, and has no effect; did you mean {similar}?"))
     };
     unknown.filter_map(advice).collect()
 }
@@ -171,7 +171,7 @@ mod tests {
         assert_eq!(
             advice(json!({"name": "x", "tabel.include.list": "a"})),
             [
-                "tabel.include.list is no setting of this connector, and has no effect; did you mean table.include.list?"
+                "tabel.include.list is not a setting of this connector, and has no effect; did you mean table.include.list?"
             ]
         );
         let fine = json!({"table.include.list": "a", "transforms.a.b": "c", "driver.socketTimeout": "1"});

@@ -167,7 +167,8 @@ pub(super) async fn validate(
 fn variable_mistakes(config: &ConnectorConfig, found: &Value) -> Option<String> {
     let mut lines: Vec<String> = config.check_variables().err().iter().map(ToString::to_string).collect();
     let missing = found["missing_variables"].as_array().into_iter().flatten().filter_map(Value::as_str);
-    lines.extend(missing.map(|cause| format!("{cause}. The node replaces variables, not your shell: start it with this one, or give the value itself")));
+    lines.extend(missing.map(|cause| format!("{cause}. Variables are resolved by the node, not by your shell: start the node with this variable, or specify \
+         the value directly")));
     if lines.is_empty() {
         return None;
     }
@@ -356,8 +357,8 @@ async fn servers(worker: &Worker, clients: Clients<'_>) -> Result<String, Stop> 
     let Some(cluster) = found else {
         let host = worker.rest.host();
         return Err(Stop::Message(format!(
-            "this connector keeps the history of tables in Kafka, and the worker at {host} does not tell where its nodes are; name \
-             them with --bootstrap-server HOST:PORT"
+            "this connector stores its schema history in Kafka, and the worker at {host} does not report its brokers; \
+             specify them with --bootstrap-server HOST:PORT"
         )));
     };
     let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.address.to_string()).collect();

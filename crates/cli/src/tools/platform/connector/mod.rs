@@ -95,7 +95,7 @@ impl Worker {
     pub(crate) fn of(arguments: &Arguments) -> Result<Self, Stop> {
         let rest = Rest::of(arguments.service(Service::CONNECT, &WORKER)?);
         let wait = arguments.value(&TIMEOUT)?.and_then(parse_duration);
-        let wrong = || Stop::Usage("--timeout is no length of time: 30s would be right.".to_owned());
+        let wrong = || Stop::Usage("--timeout is not a valid duration; use a value such as 30s.".to_owned());
         Ok(Self { rest, wait: wait.ok_or_else(wrong)? })
     }
 
@@ -207,11 +207,13 @@ fn request(verb: &str) -> Option<(&'static str, &'static str, &'static str)> {
         "resume" => ("PUT", "/resume", "resumed"),
         "stop" => ("PUT", "/stop", "stopped"),
         "delete" => ("DELETE", "", "deleted"),
-        "reset-offsets" => ("DELETE", "/offsets", "begins anew when it is resumed"),
+        "reset-offsets" => ("DELETE", "/offsets", "starts from the beginning when it is resumed"),
         "clear-warnings" => ("DELETE", "/warnings", "warnings of past events are cleared"),
-        "dismiss" => {
-            ("POST", "/dead-letters/dismiss", "its dead letters count as handled, and stay in their topic")
-        }
+        "dismiss" => (
+            "POST",
+            "/dead-letters/dismiss",
+            "its dead-letter records are marked as handled, and stay in their topic",
+        ),
         _ => return None,
     })
 }
@@ -219,7 +221,8 @@ fn request(verb: &str) -> Option<(&'static str, &'static str, &'static str)> {
 fn failed(worker: &Rest, error: &RestError) -> Stop {
     Stop::Message(access_problem(worker, error).unwrap_or_else(|| match error {
         RestError::Unreachable { .. } => format!(
-            "{error}\nRun ottla in another terminal to start one, or name another with --worker. --timeout 30s waits longer."
+            "{error}\nRun ottla in another terminal to start a worker, or specify another worker with --worker. To wait \
+             longer, use --timeout 30s."
         ),
         RestError::Refused { message, .. } => refusal(message),
     }))

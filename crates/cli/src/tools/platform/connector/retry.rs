@@ -24,7 +24,8 @@ pub(super) async fn retry(
     settings: &[&str],
 ) -> Result<(), Stop> {
     if worker.ask("GET", "/", None).await?["commit"] != "ottla" {
-        let text = "retry needs Ottla's own worker; create a second connector that reads the topic of the dead letters";
+        let text =
+            "retry needs Ottla's own worker; create a second connector that reads the dead-letter topic";
         return Err(Stop::Message(text.to_owned()));
     }
     let target = format!("/connectors/{}", escape(name));
@@ -42,7 +43,7 @@ pub(super) async fn retry(
     loop {
         let status = worker.ask("GET", &format!("{target}/status"), None).await?;
         let retry = &status["dead_letters"]["retry"];
-        let summary = retry_summary(&status).unwrap_or_else(|| "no dead letters to retry".to_owned());
+        let summary = retry_summary(&status).unwrap_or_else(|| "no dead-letter records to retry".to_owned());
         if retry["running"] != true {
             writeln!(console.out(), "{name}: {summary}")?;
             let is_clean = retry["failure"].is_null() && retry["failed"] == 0 && retry["unknown"] == 0;
@@ -50,7 +51,7 @@ pub(super) async fn retry(
                 Ok(())
             } else {
                 Err(Stop::Message(format!(
-                    "not all dead letters were written: see ottla connector status {name}"
+                    "not all dead-letter records were written: see ottla connector status {name}"
                 )))
             };
         }

@@ -95,7 +95,7 @@ pub(super) async fn status(
             if let Some(until) = found["waiting"]["until"].as_str() {
                 writeln!(
                     console.out(),
-                    "  records that wait: {}, until {until}",
+                    "  buffered records: {}, until {until}",
                     found["waiting"]["records"]
                 )?;
             }
@@ -118,10 +118,10 @@ pub(super) async fn status(
         writeln!(console.out(), "runs in: {runtime}")?;
     }
     if let Some((_, bytes)) = retained_logs(&worker.rest, Some(name)).await.pop() {
-        writeln!(console.out(), "log that the database keeps for it: {}", size(bytes))?;
+        writeln!(console.out(), "log retained by the database: {}", size(bytes))?;
     }
     if let Some(summary) = retry_summary(&status) {
-        writeln!(console.out(), "last retry of dead letters: {summary}")?;
+        writeln!(console.out(), "last retry of dead-letter records: {summary}")?;
     }
     // Asking Kafka may take a while.
     console.flush()?;
@@ -135,7 +135,8 @@ pub(super) async fn status(
         if runtime == "ottla" {
             writeln!(
                 console.out(),
-                "  once it is mended: ottla connector retry {name} [KEY=VALUE…]; to do without them: ottla connector dismiss {name}"
+                "  after fixing the cause: ottla connector retry {name} [KEY=VALUE…]; to skip them: ottla connector \
+                 dismiss {name}"
             )?;
         }
     }

@@ -44,7 +44,7 @@ pub(crate) async fn snapshot(
     {
         let host = worker.rest.host();
         return Err(Stop::Message(format!(
-            "the worker at {host} belongs to another Kafka cluster; name its nodes with --bootstrap-server HOST:PORT"
+            "the worker at {host} belongs to another Kafka cluster; specify its brokers with --bootstrap-server HOST:PORT"
         )));
     }
     // Connectors read the first partition only.
@@ -71,8 +71,9 @@ pub(crate) async fn snapshot(
 
     if !(is_built_in && copy_settings(&connector["config"]).is_on()) {
         tracing::warn!(
-            "{name}: its rows get no header __ottla.repeat, so streams of SQL count those twice that their topic has had. The header \
-             needs the built-in connector with ottla.snapshot.anew=ask or auto, and no transform that routes or filters"
+            "{name}: its rows get no header __ottla.repeat, so SQL streams count rows twice if the topic already had \
+             them. The header needs the built-in connector with ottla.snapshot.anew=ask or auto, and no transform that \
+             routes or filters"
         );
     }
 
@@ -85,7 +86,7 @@ pub(crate) async fn snapshot(
     let Some(problems) = problems else {
         writeln!(
             console.out(),
-            "{name}: reads {} again as soon as it can take the order. Check it with: ottla connector status {name}",
+            "{name}: reads {} again as soon as it can process the request. Check it with: ottla connector status {name}",
             tables.join(", ")
         )?;
         return Ok(());
@@ -95,7 +96,8 @@ pub(crate) async fn snapshot(
     if !read.is_empty() {
         writeln!(
             console.out(),
-            "{name}: reads {} again, while changes go on. What is left shows: ottla connector offsets {name}\nIf a table cannot be read, the connector's status or the worker's log says why.",
+            "{name}: reads {} again, while it continues to stream changes. To see the progress: ottla connector offsets \
+             {name}\nIf a table cannot be read, the connector's status or the worker's log reports the cause.",
             read.join(", ")
         )?;
         console.flush()?;
@@ -136,21 +138,19 @@ fn signal(tables: &[&str]) -> String {
 fn address(name: &str, config: &Value, is_built_in: bool) -> Result<(String, String), String> {
     let value = |key: &str| config[key].as_str().unwrap_or_default().trim();
     if !value("connector.class").starts_with("io.debezium.connector.") || value("topic.prefix").is_empty() {
-        return Err(format!(
-            "{name} reads no tables that could be read again: only Debezium's sources can do that"
-        ));
+        return Err(format!("{name} has no tables to re-snapshot: only Debezium sources support snapshots"));
     }
     let topic = signal_topic(|key| config[key].as_str())
         .filter(|_| is_built_in || !value("signal.enabled.channels").is_empty());
     let topic = topic.ok_or_else(|| {
-        format!("{name} takes no signals from Kafka: set signal.enabled.channels=source,kafka in its configuration")
+        format!("{name} does not accept signals from Kafka: set signal.enabled.channels=source,kafka in its configuration")
     })?;
     let copies = copy_settings(config);
     if is_built_in && value("connector.class").contains(".mongodb.") && !copies.is_on() {
         let remedy = copies
             .obstacle
             .map_or_else(|| "set ottla.snapshot.anew=ask".to_owned(), |key| format!("remove {key}"));
-        return Err(format!("{name} takes no signals: {remedy} in its configuration"));
+        return Err(format!("{name} does not accept signals: {remedy} in its configuration"));
     }
     if topic.contains("${") || value("topic.prefix").contains("${") {
         return Err(format!(
@@ -207,8 +207,7 @@ mod tests {
         let to = |topic: &str| Ok((topic.to_owned(), "shop".to_owned()));
         assert_eq!(address(json!({}), true), to("shop-signal"));
         assert_eq!(address(json!({ "signal.kafka.topic": "signals" }), true), to("signals"));
-        let off =
-            "a takes no signals from Kafka: set signal.enabled.channels=source,kafka in its configuration";
+        let off = "a does not accept signals from Kafka: set signal.enabled.channels=source,kafka in its configuration";
         assert_eq!(address(json!({ "signal.enabled.channels": "source" }), true).unwrap_err(), off);
         assert_eq!(address(json!({}), false).unwrap_err(), off);
         assert_eq!(address(json!({ "signal.enabled.channels": "kafka" }), false), to("shop-signal"));

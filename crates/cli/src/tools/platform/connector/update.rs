@@ -41,7 +41,7 @@ fn changed(mut settings: Map<String, Value>, words: &[&str]) -> Result<Map<Strin
     for word in words {
         match word
             .split_once('=')
-            .ok_or_else(|| Stop::Usage("each setting has the form KEY=VALUE.".to_owned()))?
+            .ok_or_else(|| Stop::Usage("each setting must have the form KEY=VALUE.".to_owned()))?
         {
             (key, "") => settings.shift_remove(key),
             (key, value) => settings.insert(key.to_owned(), value.into()),

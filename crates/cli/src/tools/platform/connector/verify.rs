@@ -45,7 +45,7 @@ pub(super) async fn verify(
         }
         let Some(topic) = report["running"]["topic"].as_str() else { break };
         if told.elapsed() >= PROGRESS_INTERVAL {
-            writeln!(console.out(), "{topic}: {} rows of this pass are read", report["running"]["rows"])?;
+            writeln!(console.out(), "{topic}: {} rows read in this pass", report["running"]["rows"])?;
             told = Instant::now();
         }
         console.flush()?;
@@ -64,7 +64,7 @@ pub(super) async fn verify(
         }
     } else if let count @ 1.. = with("differs").count() {
         return Err(Stop::Message(format!(
-            "{count} of {} tables differ: --mend copies them anew",
+            "{count} of {} tables differ: use --repair to re-snapshot them",
             found.len()
         )));
     }

@@ -139,7 +139,7 @@ pub(super) async fn end_retention(
             ..ProducerRecord::default()
         };
         let written = async { producer.send(&record).await?.done().await };
-        written.await.context("cannot end the retention of an MQTT message, so nothing is erased")?;
+        written.await.context("cannot clear a retained MQTT message, so nothing is erased")?;
     }
     ended.retain(|key, _| filter.search().is_mentioned(key));
     if !ended.is_empty() {

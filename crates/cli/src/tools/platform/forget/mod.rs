@@ -123,8 +123,9 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
                 &[&TOPICS, &KEY, &WHERE, &TEXT, &IGNORE_CASE, &DRY_RUN, &YES, &search::REGISTRY],
                 "not for status",
             )?;
-            let parse =
-                |id: &String| id.parse().map_err(|_| Stop::Usage(format!("{id} is not the id of an order.")));
+            let parse = |id: &String| {
+                id.parse().map_err(|_| Stop::Usage(format!("{id} is not a valid erasure order id.")))
+            };
             Box::pin(status::show(arguments, id.first().map(parse).transpose()?, console)).await
         }
     }
@@ -135,7 +136,9 @@ async fn forget(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), 
         (Some(key), None, None) => Ok(RecordFilter::of_key(key)),
         (None, Some(condition), None) => RecordFilter::of_condition(condition),
         (None, None, Some(text)) => RecordFilter::of_text(text),
-        _ => Err("Exactly one of --key, --where and --text must say which records are erased.".to_owned()),
+        _ => {
+            Err("Specify exactly one of --key, --where and --text to select the records to erase.".to_owned())
+        }
     };
     let mut filter = filter.map_err(Stop::Usage)?;
     if arguments.has(&IGNORE_CASE) {
@@ -167,7 +170,9 @@ async fn forget(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), 
     if !compacted.is_empty() && (services.has_other_sql || lineage.is_err() && services.sql.may_exist) {
         writeln!(
             console.err()?,
-            "WARNING: these compacted topics lose whole rows: {compacted}. If one is the table of a query whose SQL server was not asked, the sums of other people go, too; leave it out of --topics, or see --sql-server."
+            "WARNING: these compacted topics lose whole rows: {compacted}. If one of them is the table of a query whose \
+             SQL server was not contacted, aggregates over other people are erased too; exclude it from --topics, or \
+             see --sql-server."
         )?;
     }
     let mut order = Order {
@@ -213,7 +218,7 @@ async fn forget(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), 
         return Ok(writeln!(console.out(), "Nothing has changed, because of --dry-run.")?);
     }
     let what = match order.count() + derived {
-        0 => "what the files still have of deleted records".to_owned(),
+        0 => "the remains of deleted records in the log files".to_owned(),
         all => count(all, "record"),
     };
     confirm(arguments, console, &format!("Erase {what}? This cannot be undone."))?;
@@ -223,7 +228,8 @@ async fn forget(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), 
     }
     let id = order.id;
     let stored = store_order(&admin, &order, &notes).await;
-    stored.map_err(|error| anyhow!("{error}; ottla forget status {id} says whether the order was stored"))?;
+    stored
+        .map_err(|error| anyhow!("{error}; ottla forget status {id} shows whether the order was stored"))?;
     writeln!(
         console.out(),
         "The order {id} is stored, and the replicas erase {}.",
@@ -278,7 +284,10 @@ async fn search_all(
 /// Why a topic that no SQL server has claimed is left out. Its exact name erases in it, since its query may be gone.
 fn note_of_unclaimed(name: &str, pattern: &str) -> Option<String> {
     (name.starts_with("_confluent-ksql-") && name != pattern).then(|| {
-        format!("the topic {name} (without its SQL server, the sums of other people would go, too; see --sql-server, or name only this topic)")
+        format!(
+            "the topic {name} (without its SQL server, aggregates over other people would be erased too; see \
+             --sql-server, or select only this topic)"
+        )
     })
 }
 
@@ -320,7 +329,7 @@ async fn erase_derived(
     {
         writeln!(
             console.err()?,
-            "WARNING: the queries may still have the person, so run the command again: {cause}"
+            "WARNING: the queries may still contain the person's data, so run the command again: {cause}"
         )?;
         console.note_failure();
     }

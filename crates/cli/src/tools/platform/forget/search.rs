@@ -347,7 +347,7 @@ impl Searcher<'_> {
         if all.len() <= PARTITIONS_MAX || all.len() == found.len() {
             return all;
         }
-        self.notes.push("the files below the start offsets (an order has too few partitions; name fewer topics at a time)".to_owned());
+        self.notes.push("the files below the start offsets (there are too many partitions for one order; select fewer topics at a time)".to_owned());
         found
     }
 
@@ -412,7 +412,7 @@ impl Searcher<'_> {
         if let Some(notice) =
             self.decoder.take_notice().filter(|_| self.topics.iter().any(|topic| topic.undecoded > 0))
         {
-            writeln!(console.err()?, "WARNING: {notice}; --registry names the schema registry.")?;
+            writeln!(console.err()?, "WARNING: {notice}; use --registry to specify the schema registry.")?;
         }
         Ok(())
     }

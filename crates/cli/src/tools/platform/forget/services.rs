@@ -29,7 +29,7 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(40);
 
 /// For the receipt of a user who is no administrator.
 const HIDDEN: &str =
-    "connectors, dead letters and retained messages that you may not see (an administrator sees all)";
+    "connectors, dead-letter records and retained messages that you may not see (an administrator sees all)";
 
 /// A service, or why it cannot be asked.
 #[derive(Debug)]

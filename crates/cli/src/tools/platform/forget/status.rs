@@ -181,12 +181,12 @@ impl Receipt {
         match derived["error"].as_str() {
             Some(cause) => writeln!(out, "NOT DONE: the queries {queries}: {cause}; run ottla forget again")?,
             None if self.is_running() => {
-                writeln!(out, "NOT DONE: the SQL server is at work on the queries {queries}")?
+                writeln!(out, "NOT DONE: the SQL server is still erasing from the queries {queries}")?
             }
             None if queries.is_empty() => {}
             None => writeln!(
                 out,
-                "Queries:  {queries} have built their state anew. A server that was down does so when it starts."
+                "Queries:  {queries} have rebuilt their state. A server that was down does so when it starts."
             )?,
         }
         Ok(())

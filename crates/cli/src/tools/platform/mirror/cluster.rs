@@ -52,7 +52,8 @@ impl<'a> Mirror<'a> {
         let response = self.admin.client().call(target, options, |_| carrier.clone(), code).await?;
         let Some(response) = MirrorResponse::within(&response) else {
             bail!(
-                "a node of this cluster does not know mirrors: --bootstrap-server must name the new cluster, whose nodes all run Ottla"
+                "a node of this cluster does not support mirrors: --bootstrap-server must point to the new cluster, \
+                 whose nodes all run Ottla"
             )
         };
         // The first attempt may have removed the mirror, if its response was lost.

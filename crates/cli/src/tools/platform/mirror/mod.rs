@@ -147,7 +147,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         ("accept-cut", topic) => cut::accept(arguments, name, topic, console).await,
         ("recopy" | "copy-anew", Some(topic)) => copy_anew(arguments, name, topic, console).await,
         ("recopy" | "copy-anew", None) => Err(Stop::Usage(format!("{command} needs a topic."))),
-        _ => Err(Stop::Usage(format!("{command} takes only the name of the mirror."))),
+        _ => Err(Stop::Usage(format!("{command} accepts only the name of the mirror."))),
     }
 }
 
@@ -160,7 +160,7 @@ async fn pause(arguments: &Arguments, name: &str, console: &mut Console<'_>) -> 
 async fn resume(arguments: &Arguments, name: &str, console: &mut Console<'_>) -> Result<(), Stop> {
     let mirror = Mirror::open(arguments, name).await?;
     mirror.command(Action::Resume, mirror.overview().await?.topics_in(Phase::Stopped)).await?;
-    Ok(writeln!(console.out(), "The mirror {name} copies again.")?)
+    Ok(writeln!(console.out(), "The mirror {name} has resumed.")?)
 }
 
 async fn throttle(
@@ -190,7 +190,10 @@ async fn copy_anew(
     mirror
         .command(Action::CopyAnew, vec![SourceTopic { name: topic.into(), ..SourceTopic::default() }])
         .await?;
-    Ok(writeln!(console.out(), "{topic} is copied anew, if the source has it and the mirror selects it.")?)
+    Ok(writeln!(
+        console.out(),
+        "{topic} will be copied again, if the source has it and the mirror selects it."
+    )?)
 }
 
 #[cfg(test)]

@@ -72,8 +72,10 @@ impl Lowered {
             (!groups.is_empty()).then(|| format!("{what}: {}", ottla_mirror::listed(groups)))
         };
         [
-            note(&self.groups, "these groups had read records that are not here, and continue where those began"),
-            note(&self.with_members, "these groups have read records that are not here and have members; stop them and reset their offsets"),
+            note(&self.groups, "these groups had read records that were not mirrored, and continue from the offset where those records \
+                 began"),
+            note(&self.with_members, "these groups have active members and have read records that were not mirrored; stop them and reset \
+                 their offsets"),
         ]
         .into_iter()
         .flatten()

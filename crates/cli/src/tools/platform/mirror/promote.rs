@@ -60,7 +60,7 @@ pub(super) async fn promote(
     let out = console.out();
     writeln!(
         out,
-        "{} will no longer follow {} and take writes here.",
+        "{} will stop following {} and become writable here.",
         count(overview.topics.len(), "topic"),
         overview.source
     )?;
@@ -68,9 +68,14 @@ pub(super) async fn promote(
     overview.problems.iter().try_for_each(|problem| writeln!(out, "Problem: {problem}"))?;
     writeln!(
         out,
-        "Afterwards the source can follow this cluster if its nodes run Ottla. Otherwise only MirrorMaker 2 leads back, with other offsets."
+        "Afterwards, the source can mirror this cluster if its nodes run Ottla. Otherwise, failing back requires \
+         MirrorMaker 2, which does not preserve offsets."
     )?;
-    confirm(arguments, console, if is_now { "Promote without what is not copied yet?" } else { "Promote?" })?;
+    confirm(
+        arguments,
+        console,
+        if is_now { "Promote without the records that are not copied yet?" } else { "Promote?" },
+    )?;
     let deadline = Instant::now() + wait.min(Duration::from_secs(365 * 86_400));
     let mut promotion = Promotion { mirror, console, is_now, deadline, shown_notes: overview.acl_notes };
     // A topic that the source has got meanwhile takes another round.
@@ -85,7 +90,7 @@ pub(super) async fn promote(
 fn check_can_follow(overview: &Overview) -> Result<(), Stop> {
     let paused = overview
         .is_paused
-        .then(|| format!("the mirror is paused; ottla mirror resume {} continues", overview.name));
+        .then(|| format!("the mirror is paused; resume it with ottla mirror resume {}", overview.name));
     match paused.into_iter().chain(overview.decisions()).next() {
         None => Ok(()),
         Some(reason) => {
@@ -139,7 +144,8 @@ impl Promotion<'_, '_> {
         let mut notes = status::notes(&before);
         notes.extend(lowered.notes());
         if lacks_orders {
-            notes.push("the source's last changes of rules, and its last orders of ottla forget, may be missing; ottla forget status lists those that are here".to_owned());
+            notes.push("the source's latest rule changes and ottla forget orders may be missing; ottla forget status lists the \
+                 orders that were mirrored".to_owned());
         }
         if !open.is_empty() {
             let (committed, aborted) = (request.transactions.len(), open.len() - request.transactions.len());
@@ -241,7 +247,8 @@ impl Promotion<'_, '_> {
             write_columns(out, columns, &rows.collect::<Vec<_>>())?;
             writeln!(
                 out,
-                "The source's records from END-OFFSET on are not here. MISSING counts those that it had when it last answered."
+                "The source's records from END-OFFSET on were not mirrored. MISSING is the number of such records when \
+                 the source last responded."
             )?;
         }
         notes.iter().try_for_each(|note| writeln!(out, "Note: {note}"))?;

@@ -150,7 +150,9 @@ fn settings(arguments: &Arguments) -> Result<Settings, Stop> {
         client.insert(Settings::SERVERS.to_owned(), servers.to_owned());
     }
     if !client.contains_key(Settings::SERVERS) {
-        return Err(Stop::Usage("--from is missing: which cluster is the source?".to_owned()));
+        return Err(Stop::Usage(
+            "--from is missing: specify the bootstrap servers of the source cluster.".to_owned(),
+        ));
     }
     let pattern = |option| Ok::<_, Stop>(arguments.value(option)?.map(str::to_owned));
     let settings = Settings {
@@ -181,8 +183,7 @@ fn resolved(file: &ClientProperties) -> anyhow::Result<BTreeMap<String, String>>
 }
 
 fn parts(text: &str) -> Result<BTreeSet<Part>, Stop> {
-    let wrong =
-        |name: &str| Stop::Usage(format!("--without {name}: acls, offsets or configs would be right."));
+    let wrong = |name: &str| Stop::Usage(format!("--without {name}: expected acls, offsets or configs."));
     let names = text.split(',').map(str::trim).filter(|name| !name.is_empty());
     names.map(|name| Part::from_name(name).ok_or_else(|| wrong(name))).collect()
 }

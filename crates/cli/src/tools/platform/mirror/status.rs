@@ -60,9 +60,10 @@ fn lag_ms(topic: &TopicOverview) -> i64 {
 fn write_overview(out: &mut dyn Write, overview: &Overview) -> io::Result<()> {
     let Overview { name, source, .. } = overview;
     match (overview.is_paused, overview.bytes_per_second) {
-        (true, _) => {
-            writeln!(out, "The mirror {name} of {source} is paused; ottla mirror resume {name} continues.")?
-        }
+        (true, _) => writeln!(
+            out,
+            "The mirror {name} of {source} is paused; resume it with ottla mirror resume {name}."
+        )?,
         (false, 0) => writeln!(out, "The mirror {name} follows {source}.")?,
         (false, limit) => writeln!(out, "The mirror {name} follows {source}, with {}.", speed(limit))?,
     }
@@ -136,7 +137,7 @@ fn problems(overview: &Overview) -> Vec<String> {
         && overview.topics.iter().all(|topic| topic.phase != Phase::Following)
     {
         problems.push(
-            "a restore has not ended; if it no longer runs, ottla top names the command that continues it"
+            "a restore has not ended; if it is no longer running, ottla top shows the command that resumes it"
                 .to_owned(),
         );
     } else if overview.topics.iter().any(|topic| topic.phase != Phase::Following) {

@@ -31,9 +31,10 @@ pub(super) fn read(path: &Path) -> anyhow::Result<Vec<UserScramCredentialRecord>
     for file in if path.is_dir() { files_in(path)? } else { vec![path.to_owned()] } {
         let bytes = fs::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
         replay(&bytes, &mut users)
-            .with_context(|| format!("{} is no snapshot or segment of a metadata log", file.display()))?;
+            .with_context(|| format!("{} is not a snapshot or segment of a metadata log", file.display()))?;
     }
-    let remedy = "name the whole folder __cluster_metadata-0, since a snapshot lacks the newest changes";
+    let remedy =
+        "specify the whole directory __cluster_metadata-0, because a snapshot lacks the newest changes";
     ensure!(!users.is_empty(), "{} has no SCRAM users; {remedy}", path.display());
     Ok(users.into_values().collect())
 }

@@ -32,12 +32,12 @@ const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let text = match (arguments.words().first(), arguments.value(&FILE)?) {
         (Some(_), Some(_)) => {
-            return Err(Stop::Usage("A query and --file exclude each other.".to_owned()));
+            return Err(Stop::Usage("A query and --file cannot be used together.".to_owned()));
         }
         (Some(text), None) => text.clone(),
         (None, Some(file)) => read_text(file).map_err(anyhow::Error::msg)?,
         (None, None) if console.terminals().input => {
-            return Err(Stop::Usage("Name a query, such as 'select * from orders limit 10'. For a shell, use psql -h localhost -p 5433.".to_owned()));
+            return Err(Stop::Usage("Specify a query, such as 'select * from orders limit 10'. For a shell, use psql -h localhost -p 5433.".to_owned()));
         }
         (None, None) => read_input(console)?,
     };
@@ -46,13 +46,15 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
     if let Some(output) = &output {
         let with_rows: Vec<_> = questions.iter().filter(|question| question.tag().is_none()).collect();
         if with_rows.len() > 1 {
-            return Err(Stop::Usage("--output and --format take one query with rows.".to_owned()));
+            return Err(Stop::Usage(
+                "--output and --format require exactly one query that returns rows.".to_owned(),
+            ));
         }
         if with_rows.iter().any(|question| question.is_endless())
             && (output.path().is_some() || output.format() == ottla_table_files::Format::Parquet)
         {
             return Err(Stop::Usage(
-                "SUBSCRIBE has no end, so it writes no file. Use --format jsonl or csv, and >.".to_owned(),
+                "SUBSCRIBE never finishes, so it cannot write a file. Use --format jsonl or csv and redirect the output.".to_owned(),
             ));
         }
     }
@@ -100,7 +102,7 @@ pub(crate) async fn session(arguments: &Arguments) -> Result<Session, Stop> {
         .and_then(|bytes| bytes.parse().ok());
     let memory = memory.filter(|bytes| *bytes >= MEMORY_MIN);
     let memory_bytes = memory
-        .ok_or_else(|| Stop::Usage("--memory takes 16MiB or more, such as 512MiB or 4GiB.".to_owned()))?;
+        .ok_or_else(|| Stop::Usage("--memory must be at least 16MiB, such as 512MiB or 4GiB.".to_owned()))?;
     let mut properties = arguments.client_properties()?;
     let config = ClientConfig::admin(&properties).context("--command-config")?;
     let node = arguments.find_node(&config).await?;

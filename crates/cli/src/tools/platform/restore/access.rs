@@ -103,8 +103,8 @@ pub(super) async fn restore_acls(admin: &Admin, manifest: &Manifest) -> anyhow::
     }
     if !has_bindings {
         notes.push(
-            "this cluster has not stored which accounts and groups of the directory the ACLs mean, so those that were renamed \
-             have lost their denials; add these with ottla acls"
+            "this cluster has not stored which LDAP accounts and groups the ACLs refer to, so deny ACLs no longer apply \
+             to any that were renamed; add those ACLs again with ottla acls"
                 .to_owned(),
         );
     }
@@ -124,7 +124,7 @@ pub(super) async fn missing_users(admin: &Admin, manifest: &Manifest) -> Option<
         admin.describe_user_scram_credentials(&[]).await.unwrap_or_default().into_keys().collect();
     let missing: Vec<&str> =
         manifest.users.iter().filter(|user| !here.contains(*user)).map(|user| user.as_str()).collect();
-    let note = "no backup has passwords, so give these users theirs with ottla configs";
+    let note = "backups contain no passwords, so set the passwords of these users with ottla configs";
     (!missing.is_empty()).then(|| format!("{note}: {}", missing.join(", ")))
 }
 

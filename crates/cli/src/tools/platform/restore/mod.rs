@@ -190,7 +190,8 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     let notes = match Box::pin(restore(&mut target, &plan, &parts, &changes, &mut sender, console)).await {
         Err(Stop::Failed(error)) => {
             target.end_if_empty().await;
-            let state = "The restore has not ended. The topics that it has created take no writes. To continue, run the same command again, or";
+            let state = "The restore has not ended. The topics that it has created reject writes. To continue, run the same \
+                 command again, or";
             return Err(anyhow!("{error:#}\n{state}: ottla restore {source}").into());
         }
         other => other?,
@@ -263,7 +264,8 @@ async fn unfinished_or(
         // A full run is the remedy for damage, which may have stopped that restore.
         let is_superseded = asked.base.full_runs.last().is_some_and(|full| full.run > begun.run);
         if Name::new(arguments, &begun)? == name && !is_superseded {
-            begun.warnings.push(format!("the restore keeps the moment with which it has begun; {} begins anew with what the command would mean now", command::exact_moment(&asked)));
+            begun.warnings.push(format!("the restore continues with its original point in time; use {} to start again with the point in time \
+                 that the command would select now", command::exact_moment(&asked)));
             return Ok((name, begun));
         }
     }
@@ -274,7 +276,7 @@ async fn unfinished_or(
 fn describe_ends(plan: &Plan, moment: Moment, console: &mut Console<'_>) -> Result<(), Stop> {
     let mut topics = plan.topics.iter().filter(|topic| topic.name == topic.new_name).peekable();
     if topics.peek().is_some() {
-        let unless = if moment == Moment::Latest { "" } else { " unless a later moment has them" };
+        let unless = if moment == Moment::Latest { "" } else { " unless you restore a later point in time" };
         writeln!(console.out(), "Later records, if there were any, are lost{unless}:")?;
     }
     for PlannedTopic { name, partitions, .. } in topics {
@@ -330,7 +332,7 @@ async fn restore(
     if !sender.moved_ids.is_empty() {
         let producers = count(sender.moved_ids.len(), "producer");
         notes.push(format!(
-            "the batches of {producers} have another producer id now, since this cluster uses theirs itself"
+            "the batches of {producers} have another producer id now, because this cluster already uses the original ids"
         ));
     }
     Ok(notes)
@@ -347,9 +349,11 @@ fn moment(arguments: &Arguments) -> Result<Moment, Stop> {
         (None, Some(run)) => Ok(Moment::Run(run)),
         (Some(text), None) => match parse_time(text, &Zoned::now()) {
             Some(time) => Ok(Moment::Until(time.as_millisecond())),
-            None => Err(Stop::Usage(format!("--until {text}: a time such as {EXAMPLES} would be right."))),
+            None => Err(Stop::Usage(format!(
+                "--until {text} is not a valid time; use a value such as {EXAMPLES}."
+            ))),
         },
-        (Some(_), Some(_)) => Err(Stop::Usage("Give either --until or --run.".to_owned())),
+        (Some(_), Some(_)) => Err(Stop::Usage("Specify either --until or --run, not both.".to_owned())),
     }
 }
 
@@ -365,7 +369,7 @@ fn parts(arguments: &Arguments) -> Result<Parts, Stop> {
             "" => {}
             _ => {
                 return Err(Stop::Usage(format!(
-                    "--without {name}: offsets, acls, quotas or rules would be right."
+                    "--without {name}: expected offsets, acls, quotas or rules."
                 )));
             }
         }
@@ -376,8 +380,7 @@ fn parts(arguments: &Arguments) -> Result<Parts, Stop> {
 fn rename(plan: &mut Plan, pairs: &[&str]) -> Result<(), Stop> {
     for pair in pairs {
         let names = pair.split_once('=').filter(|(_, new)| !new.is_empty());
-        let (old, new) =
-            names.ok_or_else(|| Stop::Usage(format!("--rename {pair}: OLD=NEW would be right.")))?;
+        let (old, new) = names.ok_or_else(|| Stop::Usage(format!("--rename {pair}: expected OLD=NEW.")))?;
         let topic = plan.topics.iter_mut().find(|topic| topic.name == old);
         topic.ok_or_else(|| anyhow!("--rename {pair}: {old} is not among the topics to restore"))?.new_name =
             new.into();

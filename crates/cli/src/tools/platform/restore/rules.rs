@@ -73,7 +73,7 @@ pub(super) async fn survey(target: &Target<'_>, plan: &mut Plan, parts: &Parts) 
     let (mut here, error) = rules_of(&target.mirror.admin).await;
     if let Some(error) = error.filter(|_| !wanted.0.is_empty()) {
         bail!(
-            "nothing is restored: cannot read the keys of groups and of the cluster: {error}; --without rules leaves them out"
+            "nothing is restored: cannot read the group and cluster settings: {error}; --without rules leaves them out"
         );
     }
     wanted.0.retain(|rule, _| !here.0.contains_key(rule));
@@ -117,7 +117,8 @@ pub(super) async fn survey(target: &Target<'_>, plan: &mut Plan, parts: &Parts) 
             keys.filter(|key| is_unknown_key(&error) && text.contains(key)).max_by_key(String::len)
         else {
             bail!(
-                "nothing is restored, since this cluster refuses {}: {text}\n--without rules leaves out the keys of groups and {PREFIXES}.",
+                "nothing is restored, since this cluster refuses {}: {text}\n--without rules leaves out the group \
+                 settings and {PREFIXES}.",
                 described(&resource)
             );
         };
@@ -156,7 +157,7 @@ fn check_regions(
 
 pub(super) fn described(resource: &ConfigResource) -> String {
     match resource.resource_type {
-        ConfigResourceType::Group => format!("the keys of group {}", resource.name),
+        ConfigResourceType::Group => format!("the settings of group {}", resource.name),
         _ => format!("the rules of prefixes ({PREFIXES}, ottla.limit.*)"),
     }
 }

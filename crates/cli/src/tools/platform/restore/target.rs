@@ -61,7 +61,8 @@ pub(super) struct Target<'a> {
 pub(super) fn remedy(error: &BackupError) -> &'static str {
     match error {
         BackupError::Damaged(_) => {
-            "\nottla backup verify names all damage and the newest run that is whole, for --run. --exclude leaves out a damaged topic."
+            "\nottla backup verify reports all damage and the newest intact run, which you can pass to --run. --exclude \
+             leaves out a damaged topic."
         }
         _ => "",
     }
@@ -155,7 +156,7 @@ impl<'a> Target<'a> {
         }));
         if !short.is_empty() {
             plan.warnings.push(format!(
-                "topics that still have records have lost others, which only --rename restores: {short}"
+                "these topics still have records but have lost others, which you can restore only with --rename: {short}"
             ));
         }
         let held: BTreeSet<_> = self.unfinished.values().flatten().collect();

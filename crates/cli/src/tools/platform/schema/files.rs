@@ -20,7 +20,7 @@ pub(super) fn read(file: &str, kind: Option<&str>, references: &[&str]) -> anyho
         (None, "proto") => "PROTOBUF".to_owned(),
         (None, _) => {
             return Err(anyhow!(
-                "the ending of {file} is none of .avsc, .json, .proto; name the language with --type"
+                "the extension of {file} is not .avsc, .json or .proto; specify the schema type with --type"
             ));
         }
     };
@@ -37,7 +37,7 @@ fn parse_reference(text: &str) -> anyhow::Result<SchemaReference> {
             version: version.parse().ok()?,
         })
     });
-    parts.with_context(|| format!("--reference: '{text}' is wrong; NAME=SUBJECT:VERSION would be right"))
+    parts.with_context(|| format!("--reference: '{text}' is invalid; expected NAME=SUBJECT:VERSION"))
 }
 
 /// Prints whether the schema could be registered, and if not, why.
@@ -105,9 +105,6 @@ mod tests {
             ("a.B", ":.team:b-value", 3)
         );
         let problem = parse_reference("a.B=b").map_err(|error| error.to_string());
-        assert_eq!(
-            problem,
-            Err("--reference: 'a.B=b' is wrong; NAME=SUBJECT:VERSION would be right".to_owned())
-        );
+        assert_eq!(problem, Err("--reference: 'a.B=b' is invalid; expected NAME=SUBJECT:VERSION".to_owned()));
     }
 }

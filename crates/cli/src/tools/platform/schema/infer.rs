@@ -36,14 +36,14 @@ pub(super) async fn run(topic: &str, arguments: &Arguments, console: &mut Consol
         sample(&admin, consumer, &partitions).await.with_context(|| format!("cannot read {topic}"))?;
     if inference.samples() == 0 {
         return Err(anyhow!(
-            "{topic} has no recent values in plain JSON; those with a schema's id have a schema already"
+            "{topic} has no recent values in plain JSON; values with a schema id already have a schema"
         )
         .into());
     }
     let others = if arguments.has(&CLOSED) { OtherFields::Refused } else { OtherFields::Allowed };
     writeln!(console.out(), "{:#}", inference.schema(others))?;
     let left_out = if skipped > 0 {
-        format!(" {skipped} more are no JSON, and would be refused.")
+        format!(" {skipped} more are not JSON, and would be refused.")
     } else {
         String::new()
     };
@@ -81,7 +81,7 @@ async fn sample(
     }
     let (mut inference, mut skipped, began) = (Inference::default(), 0, Instant::now());
     while !ends.is_empty() {
-        ensure!(began.elapsed() < TIMEOUT, "its records have not come within {} s", TIMEOUT.as_secs());
+        ensure!(began.elapsed() < TIMEOUT, "its records did not arrive within {} s", TIMEOUT.as_secs());
         for record in consumer.poll(POLL).await?.iter() {
             skipped += u64::from(record.value().is_some_and(|value| inference.add(value).is_err()));
         }

@@ -157,7 +157,8 @@ async fn show(
     let shown = if found.schema.schema_type == "PROTOBUF" {
         text.clone()
     } else {
-        let json: Value = serde_json::from_str(text).with_context(|| anyhow!("the schema is no JSON"))?;
+        let json: Value =
+            serde_json::from_str(text).with_context(|| anyhow!("the schema is not valid JSON"))?;
         serde_json::to_string_pretty(&json).with_context(|| anyhow!("the schema cannot be shown"))?
     };
     writeln!(console.out(), "{}", shown.trim_end())?;

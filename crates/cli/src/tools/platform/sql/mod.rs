@@ -83,11 +83,11 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         (arguments.words().first(), arguments.value(&EXECUTE)?, arguments.value(&FILE)?);
     if operand.is_some() && executed.or(file).is_some() {
         return Err(Stop::Usage(
-            "give the statements once: in one pair of quotes, or with -e or -f".to_owned(),
+            "specify the statements only once: as one quoted argument, or with -e or -f".to_owned(),
         ));
     }
     let text = match (operand.map(String::as_str).or(executed), file) {
-        (Some(_), Some(_)) => return Err(Stop::Usage("-e and -f exclude each other".to_owned())),
+        (Some(_), Some(_)) => return Err(Stop::Usage("-e and -f cannot be used together".to_owned())),
         (Some(text), None) => text.to_owned(),
         (None, Some(file)) => read_text(file).map_err(anyhow::Error::msg)?,
         (None, None) if output.is_some() && console.terminals().input => {
@@ -107,7 +107,8 @@ pub(super) fn failed(server: &ServiceClient, error: ShellError) -> Stop {
     Stop::Message(match error {
         ShellError::Output(error) => return Stop::Output(error),
         ShellError::Unreachable { ref source, .. } => Service::SQL.mismatch(server, source).unwrap_or_else(|| {
-            format!("{error}\nA node started with ottla alone has one; name another with --server, or run ottla sql-server FILE.")
+            format!("{error}\nA node started with ottla start includes a SQL server; specify another with --server, or run \
+                 ottla sql-server FILE.")
         }),
         ShellError::Denied { status, message } => Service::SQL.denial(server, status, &message).unwrap_or(message),
         ShellError::Refused(message) => message,

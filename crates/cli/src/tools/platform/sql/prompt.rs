@@ -39,7 +39,7 @@ impl Prompt {
         let config = Config::builder()
             .max_history_size(STATEMENTS_MAX)
             .map(|config| config.completion_type(CompletionType::List).auto_add_history(true).build());
-        let mut editor = Editor::with_config(config?).context("the terminal takes no input")?;
+        let mut editor = Editor::with_config(config?).context("the terminal does not accept input")?;
         editor.set_helper(Some(Words::default()));
         if let Some(history) = history.as_ref().filter(|history| history.exists()) {
             editor.load_history(history).with_context(|| format!("cannot read {}", history.display()))?;

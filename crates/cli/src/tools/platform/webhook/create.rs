@@ -33,7 +33,8 @@ pub(super) async fn create(arguments: &Arguments, name: &str, console: &mut Cons
     let before = topic.read().await?;
     if before.webhooks.contains_key(name) && !arguments.has(&REPLACE) {
         return Err(Stop::Message(format!(
-            "There is a webhook {name} already. --replace changes its settings, ottla webhook secret {name} its secret."
+            "There is a webhook {name} already. Use --replace to change its settings, or ottla webhook secret {name} to \
+             change its secret."
         )));
     }
     let sending = match Worker::find(arguments, &topic.admin).await? {
@@ -42,7 +43,7 @@ pub(super) async fn create(arguments: &Arguments, name: &str, console: &mut Cons
     };
     if sending.iter().any(|webhook| webhook.name == name) {
         return Err(Stop::Message(format!(
-            "The webhook {name} sends records already: choose another name, and the sender with --preset."
+            "The webhook {name} sends records already: choose another name, and specify the sender with --preset."
         )));
     }
     settings.secrets = secret(arguments, &settings, console)?.map(Secret::new).into_iter().collect();
@@ -122,14 +123,14 @@ fn write_next_steps(settings: &Settings, state: &TopicState, console: &mut Conso
     match (&settings.public_url, url_of(settings, state)) {
         (_, None) => writeln!(
             console.out(),
-            "No node listens for webhooks yet: set ottla.webhook.listener=127.0.0.1:8084 in the configuration of one."
+            "No node listens for webhooks yet: set ottla.webhook.listener=127.0.0.1:8084 in a node's configuration."
         )?,
         (Some(url), Some(_)) => writeln!(console.out(), "URL for {sender}: {url}")?,
         (None, Some(url)) => {
             writeln!(console.out(), "URL on this machine: {url}")?;
             writeln!(
                 console.out(),
-                "URL for {sender}: that of a proxy with a certificate which passes requests on to it, such as \
+                "URL for {sender}: the address of an HTTPS proxy that forwards requests to the node, such as \
                  https://hooks.example.com/{name}"
             )?;
         }
@@ -141,7 +142,7 @@ fn write_next_steps(settings: &Settings, state: &TopicState, console: &mut Conso
         let megabytes = settings.max_bytes.div_ceil(1 << 20);
         writeln!(
             console.out(),
-            "Note: a proxy must pass long events on; nginx does with client_max_body_size {megabytes}m."
+            "Note: a proxy must accept large events; in nginx, set client_max_body_size {megabytes}m."
         )?;
     }
     settings.loss_warnings().iter().try_for_each(|warning| writeln!(console.out(), "Note: {warning}"))?;

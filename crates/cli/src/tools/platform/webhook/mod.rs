@@ -98,7 +98,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     let words: Vec<&str> = arguments.words().iter().map(String::as_str).collect();
     match words[..] {
         ["list"] => list(arguments, console).await,
-        ["list", _] => Err(Stop::Usage("list takes no name; show does.".to_owned())),
+        ["list", _] => Err(Stop::Usage("list does not accept a name; use show for one webhook.".to_owned())),
         [command, name] => {
             check_name(name).map_err(|error| Stop::Usage(error.to_string()))?;
             match command {
@@ -119,7 +119,7 @@ async fn list(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), St
     if state.is_none() {
         writeln!(
             console.err()?,
-            "Webhooks that receive are left out: they need the right READ on the topic {TOPIC}."
+            "Incoming webhooks are not listed: that requires the READ permission on the topic {TOPIC}."
         )?;
     }
     let worker = Worker::find(arguments, &topics.admin).await?;
@@ -140,7 +140,7 @@ async fn list(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), St
     }
 
     if state.webhooks.is_empty() && sending.is_empty() {
-        let hint = "There are no webhooks. ottla webhook create stripe --topic payments makes one.";
+        let hint = "There are no webhooks. To create one: ottla webhook create stripe --topic payments";
         return Ok(writeln!(console.err()?, "{hint}")?);
     }
     if !state.webhooks.is_empty() {
@@ -177,7 +177,7 @@ async fn of_existing(
     }
     if state.is_none() {
         return Err(Stop::Message(format!(
-            "You have no webhook {name} that sends, and those that receive need the right READ on the topic {TOPIC}."
+            "You have no outgoing webhook {name}, and incoming webhooks require the READ permission on the topic {TOPIC}."
         )));
     }
     match command {

@@ -109,10 +109,12 @@ const PROOFS: [&OptionSpec; 4] = [&SIGNATURE, &BEARER, &BASIC, &UNSIGNED];
 /// The settings that the command line describes, without the secret.
 pub(crate) fn settings(arguments: &Arguments, name: &str) -> Result<Settings, Stop> {
     let topic = arguments.value(&TOPIC)?;
-    let topic = topic.ok_or_else(|| Stop::Usage("--topic is missing: where do the events go?".to_owned()))?;
+    let topic = topic.ok_or_else(|| {
+        Stop::Usage("--topic is missing: specify the topic that receives the events.".to_owned())
+    })?;
     let proofs = PROOFS.into_iter().filter(|option| arguments.has(option)).count();
     if proofs + usize::from(arguments.has(&PRESET)) > 1 {
-        let problem = "Only one of --preset, --signature, --bearer, --basic and --unsigned can say how the sender proves itself.";
+        let problem = "Only one of --preset, --signature, --bearer, --basic and --unsigned can be used to authenticate the sender.";
         return Err(Stop::Usage(problem.to_owned()));
     }
     let mut settings = if proofs == 1 {
@@ -153,7 +155,7 @@ fn chosen_preset(arguments: &Arguments, name: &str) -> Result<&'static Preset, S
         let known: Vec<&str> = PRESETS.iter().map(|preset| preset.name).collect();
         let known = known.join(", ");
         Stop::Usage(format!(
-            "{wanted} is no sender that Ottla knows. --preset takes one of {known}; --signature describes any other."
+            "{wanted} is not a known sender. --preset accepts one of {known}; for any other sender, use --signature."
         ))
     })
 }
@@ -162,7 +164,7 @@ fn check_public_url(settings: &Settings) -> Result<(), Stop> {
     let signs_url = matches!(&settings.proof, Proof::Signature(scheme) if scheme.signed.has_url());
     match &settings.public_url {
         None if signs_url => {
-            let problem = "The sender signs the URL, which a proxy changes: --public-url must have it as the sender calls it.";
+            let problem = "The sender signs the URL, which a proxy changes: set --public-url to the URL that the sender calls.";
             Err(Stop::Usage(problem.to_owned()))
         }
         Some(url) if !url.starts_with("https://") && !url.starts_with("http://") => {
@@ -194,7 +196,7 @@ fn proof(arguments: &Arguments) -> Result<Proof, Stop> {
         key: KeyForm::Text,
         time: if arguments.has(&TIME) { Some(parsed(arguments, &TIME)?) } else { None },
         tolerance: tolerance.ok_or_else(|| {
-            Stop::Usage("--tolerance is no length of time: 300s would be right.".to_owned())
+            Stop::Usage("--tolerance is not a valid duration; use a value such as 300s.".to_owned())
         })?,
     };
     Ok(Proof::Signature(Box::new(scheme)))
@@ -256,9 +258,9 @@ mod tests {
     fn wrong_lines_say_what_would_be_right() {
         for (line, problem) in [
             ("create stripe", "--topic is missing"),
-            ("create shop -t a", "--preset takes one of stripe, github,"),
+            ("create shop -t a", "--preset accepts one of stripe, github,"),
             ("create a -t a --bearer --basic", "Only one of --preset"),
-            ("create twilio -t a", "--public-url must have it"),
+            ("create twilio -t a", "set --public-url to the URL"),
             ("create twilio -t a --public-url a.example", "must begin with https://"),
             ("create stripe -t a --verify-token x", "only for the preset meta"),
             ("create stripe -t a --max-bytes 0", "--max-bytes must be from 1 to 26214400."),

@@ -101,7 +101,7 @@ pub(super) async fn show(
     }
     if webhook.state == "halted" {
         let name = &webhook.name;
-        writeln!(console.out(), "Once this is mended, go on with: ottla connector restart {name}")?;
+        writeln!(console.out(), "After fixing the cause, resume with: ottla connector restart {name}")?;
     }
     Ok(())
 }
@@ -109,7 +109,7 @@ pub(super) async fn show(
 /// How many records are in the topic for dead letters.
 async fn refused(topics: &SettingsTopic, letters: &str) -> Result<String, Stop> {
     if !letters.is_empty() && !topics.may_read(letters).await? {
-        return Ok(format!("unknown without the right READ on the topic {letters}"));
+        return Ok(format!("unknown without the READ permission on the topic {letters}"));
     }
     let Some(ends) = topics.ends(letters).await? else { return Ok("none".to_owned()) };
     let wanted = ends.keys().map(|partition| (partition.clone(), OffsetSpec::Earliest)).collect();

@@ -22,7 +22,7 @@ pub(super) fn secret(
     }
     match (arguments.value(&SECRET_FILE)?, arguments.value(&SECRET_ENV)?) {
         (Some(_), Some(_)) => {
-            Err(Stop::Usage("The secret is either in --secret-file or in --secret-env.".to_owned()))
+            Err(Stop::Usage("--secret-file and --secret-env cannot be used together.".to_owned()))
         }
         (Some(path), None) if !path.starts_with('/') => {
             Err(Stop::Usage("--secret-file is read by the nodes, so its path must begin with /.".to_owned()))
@@ -38,7 +38,7 @@ fn ask(settings: &Settings, console: &mut Console<'_>) -> Result<String, Stop> {
     let is_terminal = console.terminals().input;
     if is_terminal {
         let what = settings.preset.map_or("the secret that the sender uses", |preset| preset.secret);
-        let or_new = if is_chosen { "; Enter alone makes a new one" } else { "" };
+        let or_new = if is_chosen { "; leave empty to generate one" } else { "" };
         write!(console.err()?, "Secret ({what}{or_new}): ")?;
         console.err()?.flush()?;
     }
@@ -50,7 +50,7 @@ fn ask(settings: &Settings, console: &mut Console<'_>) -> Result<String, Stop> {
         && scheme.key.key(&secret).is_none()
     {
         return Err(Stop::Message(
-            "This is no such secret: it must be base64, with or without whsec_ before it.".to_owned(),
+            "The secret is invalid: it must be base64, with or without the prefix whsec_.".to_owned(),
         ));
     }
     if settings.proof == Proof::Basic && !secret.is_empty() && !secret.contains(':') {

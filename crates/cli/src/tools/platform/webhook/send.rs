@@ -54,13 +54,14 @@ pub(super) async fn send(arguments: &Arguments, name: &str, console: &mut Consol
     let worker = Worker::open(arguments, &topics.admin).await?;
     if topics.read_if_allowed().await?.unwrap_or_default().webhooks.contains_key(name) {
         return Err(Stop::Message(format!(
-            "The webhook {name} receives events already: choose another name for the one that sends."
+            "The webhook {name} receives events already: choose another name for the outgoing webhook."
         )));
     }
     let before = worker.webhooks().await?.into_iter().find(|webhook| webhook.name == name);
     if before.is_some() && !arguments.has(&REPLACE) {
         return Err(Stop::Message(format!(
-            "There is a webhook {name} already. --replace changes its settings, ottla webhook secret {name} its secret."
+            "There is a webhook {name} already. Use --replace to change its settings, or ottla webhook secret {name} to \
+             change its secret."
         )));
     }
     existing_ends(&topics, &topic).await?;
@@ -133,13 +134,17 @@ fn write_secret(secret: &str, console: &mut Console<'_>) -> Result<(), Stop> {
 pub(crate) fn settings(arguments: &Arguments) -> Result<Map<String, Value>, Stop> {
     let usage = |problem: &str| Stop::Usage(problem.to_owned());
     let topic = arguments.value(&TOPIC)?;
-    let topic = topic.ok_or_else(|| usage("--topic is missing: whose records are sent?"))?;
-    let url = arguments.value(&TO)?.ok_or_else(|| usage("--to is missing: where do the records go?"))?;
+    let topic =
+        topic.ok_or_else(|| usage("--topic is missing: specify the topic whose records are sent."))?;
+    let url = arguments
+        .value(&TO)?
+        .ok_or_else(|| usage("--to is missing: specify the URL that receives the records."))?;
     if !matches!(url.parse(), Ok(ResourceUrl::Http { .. })) {
-        return Err(Stop::Usage(format!("--to {url} is no URL: https://HOST/PATH would be right.")));
+        return Err(Stop::Usage(format!("--to {url} is not a valid URL; expected https://HOST/PATH.")));
     }
     let give_up = arguments.value(&GIVE_UP)?.and_then(parse_duration);
-    let give_up = give_up.ok_or_else(|| usage("--give-up is no length of time: 24h would be right."))?;
+    let give_up =
+        give_up.ok_or_else(|| usage("--give-up is not a valid duration; use a value such as 24h."))?;
     let mut settings = Map::new();
     let mut set = |key: &str, value: &str| _ = settings.insert(key.to_owned(), value.into());
     set("connector.class", CLASS_NAME);
@@ -159,8 +164,7 @@ pub(crate) fn settings(arguments: &Arguments) -> Result<Map<String, Value>, Stop
         Some("protobuf") => "io.confluent.connect.protobuf.ProtobufConverter",
         Some("json-schema") => "io.confluent.connect.json.JsonSchemaConverter",
         Some(other) => {
-            let problem =
-                format!("--format {other} is unknown: avro, protobuf or json-schema would be right.");
+            let problem = format!("--format {other} is unknown; expected avro, protobuf or json-schema.");
             return Err(Stop::Usage(problem));
         }
     };
@@ -174,7 +178,7 @@ pub(crate) fn settings(arguments: &Arguments) -> Result<Map<String, Value>, Stop
 /// Adds the place of the secret, or a new secret, which is returned.
 fn add_secret(arguments: &Arguments, settings: &mut Map<String, Value>) -> Result<Option<String>, Stop> {
     if arguments.has(&SECRET_FILE) {
-        let problem = "Webhooks that send have their secret in Kafka, or with --secret-env in the worker's environment.";
+        let problem = "Outgoing webhooks store their secret in Kafka, or read it from the worker's environment with --secret-env.";
         return Err(Stop::Usage(problem.to_owned()));
     }
     if let Some(name) = arguments.value(&SECRET_ENV)? {
@@ -271,8 +275,8 @@ mod tests {
         for (line, problem) in [
             ("send shop --to https://a", "--topic is missing"),
             ("send shop --topic a", "--to is missing"),
-            ("send shop --topic a --to shop.example", "is no URL"),
-            ("send shop --topic a --to https://a --give-up soon", "24h would be right"),
+            ("send shop --topic a --to shop.example", "is not a valid URL"),
+            ("send shop --topic a --to https://a --give-up soon", "use a value such as 24h"),
             ("send shop --topic a --to https://a --format xml", "avro, protobuf or json-schema"),
         ] {
             let said = settings(line).unwrap_err();

@@ -142,7 +142,7 @@ pub(super) fn existing(state: &TopicState, name: &str) -> Result<Settings, Stop>
             let similar = most_similar(name, state.webhooks.keys().map(String::as_str));
             let similar = similar.map(|name| format!(" Did you mean {name}?")).unwrap_or_default();
             Err(Stop::Message(format!(
-                "There is no webhook {name}.{similar} ottla webhook create {name} --topic TOPIC makes one."
+                "There is no webhook {name}.{similar} To create it: ottla webhook create {name} --topic TOPIC"
             )))
         }
     }

@@ -35,7 +35,7 @@ pub(super) async fn test(arguments: &Arguments, name: &str, console: &mut Consol
         Some(url) => url.to_owned(),
         None => url_of(&settings, &state).ok_or_else(|| {
             Stop::Message(
-                "No node listens for webhooks: set ottla.webhook.listener in the configuration of one."
+                "No node listens for webhooks: set ottla.webhook.listener in a node's configuration."
                     .to_owned(),
             )
         })?,
@@ -58,7 +58,7 @@ pub(super) async fn test(arguments: &Arguments, name: &str, console: &mut Consol
         return show_record(&topic, &settings, &sample.body, &ends, console).await;
     }
     let cause = cause(&topic, name, begun.1).await?;
-    let cause = cause.unwrap_or_else(|| "the log of the node says why".to_owned());
+    let cause = cause.unwrap_or_else(|| "see the node's log for the cause".to_owned());
     Err(Stop::Message(format!("{url} has answered {status}: {cause}")))
 }
 
@@ -74,7 +74,7 @@ pub(super) async fn post(
     headers: &[(&str, &str)],
     body: &[u8],
 ) -> Result<u16, Stop> {
-    let wrong = || Stop::Usage(format!("{url} is no URL: http://HOST:PORT/NAME would be right."));
+    let wrong = || Stop::Usage(format!("{url} is not a valid URL; expected http://HOST:PORT/NAME."));
     let Ok(ResourceUrl::Http { is_encrypted, host, target }) = url.parse() else { return Err(wrong()) };
     let tls = match tls {
         None if is_encrypted => Some(tls_of(&ClientProperties::new())?),

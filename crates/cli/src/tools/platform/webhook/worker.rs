@@ -52,13 +52,13 @@ impl Worker {
     /// It does not answer, or belongs to another cluster than `admin`.
     pub(in super::super) async fn open(arguments: &Arguments, admin: &Admin) -> Result<Self, Stop> {
         let wait = arguments.value(&TIMEOUT)?.and_then(parse_duration);
-        let wrong = || Stop::Usage("--timeout is no length of time: 30s would be right.".to_owned());
+        let wrong = || Stop::Usage("--timeout is not a valid duration; use a value such as 30s.".to_owned());
         let wait = wait.ok_or_else(wrong)?;
         let worker = Self { rest: Rest::of(arguments.service(Service::CONNECT, &WORKER)?), wait };
         if !is_of_cluster(&worker.ask("GET", "/", None).await?, admin).await? {
             let host = worker.rest.host();
             return Err(Stop::Message(format!(
-                "The Connect worker at {host} belongs to another cluster: --worker names the right one."
+                "The Connect worker at {host} belongs to another cluster: specify the correct worker with --worker."
             )));
         }
         Ok(worker)
@@ -74,7 +74,7 @@ impl Worker {
             Ok(root) => Ok(is_of_cluster(&root, admin).await?.then_some(Self { rest, wait: Duration::ZERO })),
             Err(error) => {
                 if let Some(problem) = access_problem(&rest, &error) {
-                    tracing::warn!("webhooks that send are left out: {problem}");
+                    tracing::warn!("outgoing webhooks are not listed: {problem}");
                 }
                 Ok(None)
             }
@@ -101,9 +101,9 @@ impl Worker {
             Ok((root, view)) if view["records"].is_array() && is_of_cluster(&root, admin).await? => {
                 Ok(Some((worker, view["isAdministrator"] == true)))
             }
-            Err(error) if has_team => {
-                Err(Stop::Message(format!("--team asks the Connect port of a node, which fails: {error}")))
-            }
+            Err(error) if has_team => Err(Stop::Message(format!(
+                "--team requires the Connect port of a node, but the request failed: {error}"
+            ))),
             _ => Ok(None),
         }
     }
@@ -117,7 +117,8 @@ impl Worker {
         self.rest.request(method, target, body, self.wait).await.map_err(|error| {
             Stop::Message(access_problem(&self.rest, &error).unwrap_or_else(|| match &error {
                 RestError::Unreachable { .. } => format!(
-                    "{error}\nWebhooks are sent by a node with ottla.connect.listener, or by ottla connect. --worker names its address."
+                    "{error}\nWebhooks are sent by a node with ottla.connect.listener, or by ottla connect. Use --worker \
+                     to specify its address."
                 ),
                 RestError::Refused { message, .. } => refusal(message),
             }))

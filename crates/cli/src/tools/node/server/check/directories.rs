@@ -165,7 +165,8 @@ fn check_owners(dir: &Path, user: NodeUser, findings: &mut Findings) {
     let path = path.display();
     let others = if count == 0 { String::new() } else { format!(" and {count} more files") };
     findings.stop(format!(
-        "{path}{others}: user {name} cannot use what belongs to {owner}, as after a start with sudo; run `chown -R {id} {dir}`"
+        "{path}{others}: user {name} cannot use files that belong to {owner}, which can happen after a start with sudo; \
+         run `chown -R {id} {dir}`"
     ));
 }
 

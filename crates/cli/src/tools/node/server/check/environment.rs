@@ -28,7 +28,8 @@ const IGNORED: &[(&str, &str)] = &[
     ("KAFKA_GC_LOG_OPTS", NO_JVM),
     (
         "KAFKA_LOG4J_OPTS",
-        "the node's log goes to standard output, where systemd's journal takes it; set levels with --log-level or OTTLA_LOG",
+        "the node's log goes to standard output, where the systemd journal collects it; set levels with --log-level or \
+         OTTLA_LOG",
     ),
     ("CLASSPATH", "plug-ins in Java are not loaded; leave it for Apache Kafka"),
 ];

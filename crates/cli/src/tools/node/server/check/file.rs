@@ -21,7 +21,7 @@ const CONSEQUENCES: &[(&str, &str)] = &[
     ),
     (
         "principal.builder.class",
-        "the node names clients as DefaultKafkaPrincipalBuilder does; add ACLs for these names",
+        "the node derives principal names as DefaultKafkaPrincipalBuilder does; add ACLs for these names",
     ),
 ];
 
@@ -37,7 +37,7 @@ pub(super) fn resolve(written: &Written, findings: &mut Findings) -> Option<Serv
     };
     problems(written, &errors).into_iter().for_each(|problem| findings.stop(problem));
     findings.note(
-        "The rest was not checked, since it depends on valid values. Run this again once they are."
+        "The remaining checks were skipped, because they need valid values. Fix the values and run this check again."
             .to_owned(),
     );
     None

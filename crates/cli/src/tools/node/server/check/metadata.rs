@@ -16,7 +16,7 @@ pub(super) fn check(check: &StartCheck, written: &Written, config: &ServerConfig
     findings.note(summary(&stored, config));
     for (dir, error) in &stored.offline {
         findings.differ(format!(
-            "{dir} will be offline: {error}; mend the file, or take the directory out of log.dirs"
+            "{dir} will be offline: {error}; repair the file, or remove the directory from log.dirs"
         ));
     }
     check.unsupported(&stored).iter().for_each(|error| findings.stop(error.to_string()));

@@ -30,8 +30,8 @@ pub(super) fn check(written: &Written, config: &ServerConfig, has_proxy: bool, f
         (
             has(&["connect"]),
             Legacy::ConnectorCreate,
-            "`ottla connector create` refuses a connector that cannot run; new ones with short names follow truncates and have one \
-             topic for a partitioned table, and snowflake and iceberg copy tables",
+            "`ottla connector create` refuses a connector that cannot run; new connectors created from presets follow \
+             truncates and have one topic for a partitioned table, and snowflake and iceberg copy tables",
         ),
         (
             !is_sql_local && !sql_is_on(&["", "0.0.0.0", "[::]"]),
@@ -75,8 +75,9 @@ pub(super) fn check(written: &Written, config: &ServerConfig, has_proxy: bool, f
         (
             has(&["sql"]),
             Legacy::StreamTypes,
-            "new streams and tables infer DECIMAL for whole numbers, so that age / 10 keeps its fraction; they read the times of registered \
-             schemas as times, order guessed texts by value, and skip a record with a fraction in an INT or BIGINT column",
+            "new streams and tables infer DECIMAL for whole numbers, so that age / 10 keeps its fraction; they read the \
+             times of registered schemas as times, order inferred text columns by value, and skip a record with a \
+             fraction in an INT or BIGINT column",
         ),
         (
             has(&["query"]),
@@ -128,16 +129,17 @@ pub(super) fn check(written: &Written, config: &ServerConfig, has_proxy: bool, f
         ),
         (
             has_tls(&["rest", "mqtt"]),
-            "the REST proxy and MQTT enforce ssl.client.auth=required, and a client certificate names its user: give it the ACLs of \
-             User:ANONYMOUS",
+            "the REST proxy and MQTT enforce ssl.client.auth=required, and a client certificate determines the user: \
+             give that user the ACLs of User:ANONYMOUS",
         ),
         (
             has_sasl && has(&["rest", "mqtt"]),
-            "the REST proxy and MQTT take no PLAIN users that are meant for other brokers: give their clients users of their own",
+            "the REST proxy and MQTT do not accept PLAIN users that are meant for other brokers: create separate users \
+             for their clients",
         ),
         (
             has_acls && has(&["rest"]),
-            "ACLs for hosts count for each call of a consumer instance: allow all addresses of its client",
+            "host ACLs apply to each request of a consumer instance: allow all addresses of its client",
         ),
         (
             has_tls(&["connect"]) || has(&["connect"]) && keys.http_login == "required",
@@ -169,9 +171,10 @@ pub(super) fn check(written: &Written, config: &ServerConfig, has_proxy: bool, f
 
     if config.keys.company.separates_logins() {
         findings.differ(
-            "unlike in release 8fb4b272, mailing lists give no permissions, tokens and Kerberos cannot log in as a user with a password in \
-             the cluster, and tokens cannot log in as a super user; ottla.identity.shared.users names the exceptions. If client certificates \
-             have short names, list them in ottla.identity.local.users, or they count as the directory's accounts of these names".to_owned(),
+            "unlike in release 8fb4b272, mailing lists give no permissions, tokens and Kerberos cannot log in as a user \
+             with a password in the cluster, and tokens cannot log in as a super user; ottla.identity.shared.users \
+             lists the exceptions. If client certificates map to plain user names, list them in \
+             ottla.identity.local.users; otherwise they are treated as the LDAP accounts with these names".to_owned(),
         );
     }
 }

@@ -50,6 +50,6 @@ impl fmt::Display for RunningNode {
         if let Some(process) = self.process {
             write!(f, ", as process {process}")?;
         }
-        f.write_str(". This check does not mind. Stop it before you start another node there.")
+        f.write_str(". This does not affect the check. Stop that node before you start another one there.")
     }
 }

@@ -76,8 +76,8 @@ impl Admission {
             && (self == Self::FirstListener || has_certificates)
         {
             tracing::warn!(
-                "other machines can call ottla.{name}.listener without a login, with the rights of User:ANONYMOUS; \
-                 ottla.http.login=required ends that"
+                "other machines can call ottla.{name}.listener without a login, with the permissions of User:ANONYMOUS; \
+                 set ottla.http.login=required to prevent this"
             );
         }
         Ok(rules)

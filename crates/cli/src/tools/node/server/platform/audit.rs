@@ -190,7 +190,7 @@ impl AuditWriter {
             let changes = [(resource, configs.map(set).into())].into();
             let changed = writer.incremental_alter_configs(&changes, AlterConfigsOptions::default()).await;
             if let Some(error) = changed.into_values().find_map(Result::err) {
-                tracing::error!(%error, "{AUDIT_TOPIC} keeps other settings than its own; controllers need ottla.audit.enable, too");
+                tracing::error!(%error, "the required settings could not be applied to {AUDIT_TOPIC}; controllers need ottla.audit.enable, too");
             }
         }
         Ok(())

@@ -212,7 +212,7 @@ impl Site<'_> {
             service.admission.inherits_client_auth(self.config),
         )?;
         let mut listener = Listener::bind(port.host).map_err(|error| {
-            format!("it cannot be listened on: {error}; choose another one with --override ottla.{name}.listener=HOST:PORT")
+            format!("cannot listen on this address: {error}; choose another one with --override ottla.{name}.listener=HOST:PORT")
         })?;
         listener.allow_hosts(&self.config.http_hosts());
         let address = listener.address();

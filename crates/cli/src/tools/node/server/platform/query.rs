@@ -128,7 +128,8 @@ async fn answer(
     let question = Question::new(sql)?;
     if question.is_endless() {
         let message =
-            "SUBSCRIBE has no end; pin a SELECT of the view to a board, which follows its changes".to_owned();
+            "SUBSCRIBE never finishes; to follow a view's changes, pin a SELECT of the view to a board"
+                .to_owned();
         return Err(QueryError { code: "0A000", message });
     }
     let mut answer = session.ask(&question).await?;

@@ -90,7 +90,7 @@ fn state_dir(config: &ServerConfig) -> Option<PathBuf> {
     match fs::create_dir_all(&directory) {
         Ok(()) => Some(directory.into()),
         Err(error) => {
-            let hint = "until ottla.sql.state.dir names a directory, queries read all they remember again after a restart";
+            let hint = "until ottla.sql.state.dir is set to a usable directory, queries rebuild all of their state after a restart";
             tracing::warn!(%error, "{directory} cannot be created: {hint}");
             None
         }

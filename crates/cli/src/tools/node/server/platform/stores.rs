@@ -56,9 +56,7 @@ impl<'a> Stores<'a> {
                 Some("requested") => ClientAuth::Requested,
                 Some("required") => ClientAuth::Required,
                 Some(other) => {
-                    return Err(format!(
-                        "{prefix}{CLIENT_AUTH} is {other}; required, requested or none would be right"
-                    ));
+                    return Err(format!("{prefix}{CLIENT_AUTH} is {other}; use required, requested or none"));
                 }
             };
         let needs_certificate = client_auth == ClientAuth::Required;
@@ -111,7 +109,7 @@ mod tests {
                 .unwrap_or_default()
         };
         assert!(refusal("required").ends_with("needs an address that begins with https://"));
-        assert!(refusal("true").ends_with("required, requested or none would be right"));
+        assert!(refusal("true").ends_with("use required, requested or none"));
         assert_eq!(refusal("none"), "");
     }
 }

@@ -99,7 +99,7 @@ impl Configuration {
     /// The properties of the administrator's clients and tools, in a secured cluster.
     pub(super) fn of_admin(&self) -> Option<String> {
         let mut writer = Writer::new();
-        writer.comment(" Written anew by every start of ottla --secure.");
+        writer.comment(" Regenerated on every start of ottla --secure.");
         let servers: Vec<String> = (1..=self.count).map(|id| self.address(id)).collect();
         writer.entry("bootstrap.servers", &servers.join(","));
         self.secure.as_ref()?.of_admin().iter().for_each(|(key, value)| writer.entry(key, value));

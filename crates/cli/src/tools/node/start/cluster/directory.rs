@@ -35,7 +35,7 @@ impl Directory {
 
     pub(super) fn write_configuration(&self, id: u16, written: &Written) -> anyhow::Result<()> {
         let mut writer = Writer::new();
-        writer.comment(" Written anew by every start of ottla --nodes; --override changes a value.");
+        writer.comment(" Regenerated on every start of ottla --nodes; use --override to change a value.");
         written.iter().for_each(|(key, value)| writer.entry(key, &value.text));
         self.write(&format!("node-{id}.properties"), &writer.into_text())
     }

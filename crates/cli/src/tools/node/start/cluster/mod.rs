@@ -75,7 +75,7 @@ pub(super) fn run(
     }
     prepare(&configuration, &directory, &clock)?;
 
-    let binary = console.binary().ok_or_else(|| anyhow!("cannot tell where the ottla binary is"))?;
+    let binary = console.binary().ok_or_else(|| anyhow!("cannot determine the path of the ottla binary"))?;
     let options: Vec<String> = arguments
         .in_order(&[&LOG_FORMAT, &LOG_LEVEL])
         .into_iter()

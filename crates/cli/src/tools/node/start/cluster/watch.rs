@@ -47,7 +47,7 @@ impl Watch {
         let signals = runtime.block_on(async {
             Ok::<_, io::Error>((StopSignals::listen_with_hangup()?, signal(SignalKind::child())?))
         });
-        let (stops, ends) = signals.context("cannot listen to signals")?;
+        let (stops, ends) = signals.context("cannot install signal handlers")?;
         let nodes = start.collect::<anyhow::Result<_>>()?;
         Ok(Self { runtime, nodes: Nodes { nodes, stops, ends, clock, page } })
     }

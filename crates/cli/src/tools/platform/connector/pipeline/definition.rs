@@ -62,7 +62,7 @@ pub(crate) fn split_settings<'a>(settings: &[&'a str]) -> Result<[Vec<&'a str>; 
             Some(("sink", setting)) => sink.push(setting),
             _ => {
                 return Err(Stop::Usage(
-                    "each setting begins with source. or sink., as in source.slot.name=copy.".to_owned(),
+                    "each setting must begin with source. or sink., as in source.slot.name=copy.".to_owned(),
                 ));
             }
         }
@@ -76,7 +76,8 @@ impl Definition {
         if name.is_empty() || !name.bytes().all(|sign| sign.is_ascii_alphanumeric() || b"_-".contains(&sign))
         {
             return Err(usage(
-                "the name of a pipeline has only letters, digits, _ and -, since its topics begin with it.",
+                "a pipeline name may contain only letters, digits, _ and -, because it is the prefix of the pipeline's \
+                 topics.",
             ));
         }
         let (Some(from), Some(to)) = (arguments.value(&FROM)?, arguments.value(&TO)?) else {
@@ -85,7 +86,7 @@ impl Definition {
         let is_json = match arguments.value(&FORMAT)? {
             None | Some("json") => true,
             Some("avro") => false,
-            Some(_) => return Err(usage("--format is json or avro.")),
+            Some(_) => return Err(usage("--format must be json or avro.")),
         };
 
         let tables = arguments.value(&TABLES)?.unwrap_or_default();
@@ -94,7 +95,8 @@ impl Definition {
             !tables.is_empty() || of_source.iter().any(|setting| setting.contains("clude.list="));
         if !is_limited && address::is_same_database(from, to) {
             return Err(usage(
-                "--from and --to are one database, so the copies would be copied, too: choose another target, or name the tables with --tables.",
+                "--from and --to are the same database, so the target tables would be replicated too: choose another \
+                 target, or select the tables with --tables.",
             ));
         }
 

@@ -318,7 +318,7 @@ async fn status(
         if parts.iter().all(|part| part.state()["state"] != "PAUSED" && part.state()["state"] != "FAILED") {
             "follows changes"
         } else {
-            "stands still"
+            "not running"
         };
     let usual = if tables.contains_key(MORE_TABLES) { "follows changes, or waits" } else { usual };
     let selection = parts[0].tables.as_deref().and_then(tables::selection);

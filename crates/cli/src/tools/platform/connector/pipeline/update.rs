@@ -71,7 +71,8 @@ pub(super) async fn update(
             source.clone_from(&new);
         } else if copies_itself(&source, &new) {
             return Err(refused(
-                "source and target would be one database, so the copies would be copied, too".to_owned(),
+                "source and target would be the same database, so the target tables would be replicated too"
+                    .to_owned(),
             ));
         }
         if new == old {
@@ -104,7 +105,8 @@ pub(super) async fn update(
     if needs_snapshot {
         writeln!(
             console.out(),
-            "The copies need all rows again, while the topics keep their earlier records: ottla connector snapshot {} '.*' runs now.",
+            "The target tables need all rows again, so ottla connector snapshot {} '.*' runs now. The topics keep their \
+             earlier records.",
             parts[0].name
         )?;
         snapshot::snapshot(worker, arguments.into(), console, &parts[0].name, &[".*"]).await?;
@@ -166,7 +168,7 @@ fn updated(
         if ConnectorConfig::of_kind("", end.kind).class() != text("connector.class")
             || url.is_some_and(is_postgres) != text("connection.url").is_some_and(is_postgres)
         {
-            return Err("the address is of another kind of system: create another pipeline".to_owned());
+            return Err("the address is for a different kind of system: create another pipeline".to_owned());
         }
         new.retain(|key, _| {
             !["database.port", "aws.redshift.port", "redis.username"].contains(&key.as_str())
@@ -187,7 +189,7 @@ fn updated(
     }
 
     for word in words.iter().map(String::as_str).chain(chosen.iter().copied()) {
-        match word.split_once('=').ok_or("each setting has the form KEY=VALUE")? {
+        match word.split_once('=').ok_or("each setting must have the form KEY=VALUE")? {
             (key, "") => new.remove(key),
             (key, value) => new.insert(key.to_owned(), value.into()),
         };
@@ -196,7 +198,7 @@ fn updated(
         .iter()
         .any(|key| new.get(*key) != old.get(*key) && !chosen.iter().any(|word| word.starts_with(key)))
     {
-        return Err("the address names another database: create another pipeline".to_owned());
+        return Err("the address refers to another database: create another pipeline".to_owned());
     }
     Ok(new)
 }

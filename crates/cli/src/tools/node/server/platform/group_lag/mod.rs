@@ -67,7 +67,7 @@ pub(super) async fn keep_measuring(
         let measured = measuring.await;
         let error = measured.as_ref().err().cloned();
         if error.is_some() && error != last_error {
-            tracing::warn!(error, "the metrics lack the lag of groups");
+            tracing::warn!(error, "consumer group lag is missing from the metrics");
         }
         last_error = error;
         result.send_replace(measured.unwrap_or_default());
