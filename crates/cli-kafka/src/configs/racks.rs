@@ -52,7 +52,7 @@ fn unmatched(patterns: &BTreeSet<&str>, racks: &BTreeSet<&str>) -> Vec<String> {
     let warning = |pattern| {
         format!(
             "the pattern {pattern} matches no broker, so no replica can move there. {known}. Correct the pattern, or start brokers \
-             with such a rack; `ottla residency` names the breaches."
+             with such a rack; `ottla residency` lists the breaches."
         )
     };
     patterns.iter().filter(|pattern| !has_broker(pattern)).map(warning).collect()

@@ -416,7 +416,7 @@ pub(super) mod tests {
             with_secrets(derived(&cluster, Wishes::default(), 4), &cluster.model, Some(&secrets), overrides)
         };
         let error = complete("super.users=User:a", &[]).unwrap_err().to_string();
-        assert!(error.contains("keys:\n  ssl.key.password\ngive"), "{error}");
+        assert!(error.contains("settings:\n  ssl.key.password\nsupply"), "{error}");
         let written = complete("super.users=User:a\nnode.id=1", &["ssl.key.password="]).unwrap();
         let values = ["super.users", "node.id", "ssl.key.password"].map(|key| written.text(key));
         assert_eq!(values, [Some("User:a"), Some("4"), None]);

@@ -94,7 +94,7 @@ impl Recovery<'_> {
         if !others.is_subset(&lost) {
             writeln!(
                 out,
-                "Brokers that are expected back: {}. If that is wrong, name all lost nodes with --lost.",
+                "Brokers that are expected back: {}. If that is wrong, list all lost nodes with --lost.",
                 id_list(&others - &lost)
             )?;
         }
