@@ -60,15 +60,17 @@ impl ParseError {
     pub(super) fn in_plain_words(&self) -> String {
         match self {
             Self::Unrecognized(word) if word.starts_with('-') => format!("there is no option {word}"),
-            Self::Unrecognized(word) => format!("\"{word}\" is one word too many"),
+            Self::Unrecognized(word) => format!("unexpected argument \"{word}\""),
             Self::OperandMissing(name) => format!("{name} is missing"),
             Self::ValueMissing(option) | Self::ValuesMissing(option) => format!("{option} needs a value"),
-            Self::ValueOfFlag(option, value) => format!("{option} takes no value, not even \"{value}\""),
+            Self::ValueOfFlag(option, value) => {
+                format!("{option} does not accept a value, but got \"{value}\"")
+            }
             Self::Malformed { option, value, .. } => {
-                format!("{option} is a number, which \"{value}\" is not")
+                format!("{option} must be a number, not \"{value}\"")
             }
             Self::Choice { option, value, choices } => {
-                format!("{option} is one of {}, not \"{value}\"", choices.join(", "))
+                format!("{option} must be one of {}, not \"{value}\"", choices.join(", "))
             }
             other => other.to_string(),
         }
@@ -237,7 +239,7 @@ fn find_long(level: Level, argument: &str, given: &str) -> Result<OptionSpec, Pa
     }
 
     let known = || level.options.iter().copied().chain([HELP]);
-    if let Some(spec) = known().find(|spec| spec.name == name) {
+    if let Some(spec) = known().find(|spec| spec.is_called(name)) {
         return Ok(spec);
     }
     let similar: Vec<OptionSpec> = known().filter(|spec| spec.name.starts_with(name)).collect();
@@ -431,6 +433,14 @@ mod tests {
         assert_eq!(arguments.values(&PROPERTY), ["a=1", "b=2"]);
         assert_eq!(arguments.long(&COUNT), Ok(Some(-3)));
         assert_eq!(arguments.integer(&ACKS), Ok(Some(-1)));
+    }
+
+    #[test]
+    fn alias_sets_the_option() {
+        const RENAMED: &[OptionSpec] = &[FORCE.with_alias("insist")];
+        for line in ["--force", "--insist"] {
+            assert!(parse_operands(&[], RENAMED, &words(line)).expect(line).has(&FORCE), "{line}");
+        }
     }
 
     #[test]

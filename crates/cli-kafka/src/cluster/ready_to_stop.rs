@@ -15,26 +15,30 @@ use ottla_wire::KafkaString;
 
 pub(super) const COMMAND: Command = Command {
     name: "ready-to-stop",
-    summary: "Tell whether clients continue if a node stops now; the status is 1 if not.",
+    summary: "Check whether a node can stop without interrupting clients. Exits with status 1 if it cannot.",
     options: &[NODE, WAIT, IGNORE_TOO_FEW, BOOTSTRAP_SERVER, COMMAND_CONFIG.short('c'), TIMEOUT],
     exclusive: &[],
 };
 
-const NODE: OptionSpec =
-    OptionSpec::value("id", "NODE", "The id of the node. It may also stand by itself: ready-to-stop 2.")
-        .short('i')
-        .integer()
-        .required()
-        .or_operand();
+const NODE: OptionSpec = OptionSpec::value(
+    "id",
+    "NODE",
+    "The node ID. It can also be given without the option name, as in ready-to-stop 2.",
+)
+.short('i')
+.integer()
+.required()
+.or_operand();
 const WAIT: OptionSpec = OptionSpec::value(
     "wait",
     "DURATION",
-    "How long to wait until the node is ready to stop, such as 30s or 10m.",
+    "How long to wait for the node to become safe to stop, such as 30s or 10m.",
 )
 .with_default("0s");
 const IGNORE_TOO_FEW: OptionSpec = OptionSpec::flag(
     "ignore-too-few-replicas",
-    "Accept the outage of partitions, and of a quorum, that have too few replicas to ever spare one.",
+    "Ignore partitions, and a controller quorum, that have too few replicas to ever tolerate a stopped node. They will \
+     be unavailable while the node is down.",
 );
 
 const MIN_IN_SYNC: &str = "min.insync.replicas";
@@ -64,7 +68,8 @@ struct View {
 pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     let node = arguments.integer(&NODE)?.unwrap_or_default();
     let text = arguments.value(&WAIT)?.unwrap_or_default();
-    let wrong = || Stop::Usage(format!("--wait {text} is no length of time: 30s or 10m would be right."));
+    let wrong =
+        || Stop::Usage(format!("--wait {text} is not a valid duration; use a value such as 30s or 10m."));
     let (wait, started) = (parse_duration(text).ok_or_else(wrong)?, Instant::now());
     let (admin, limit) = arguments.reporting_admin().await?;
     let mut has_waited = false;
@@ -92,7 +97,7 @@ pub(super) async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Res
                     "Add replicas with `ottla balance --replication-factor 3`, or accept the outage with --ignore-too-few-replicas."
                 }
                 false => {
-                    "`ottla top` names nodes that are down. --wait 10m waits for replicas that catch up."
+                    "`ottla top` lists the nodes that are down. Use --wait 10m to wait for replicas to catch up."
                 }
             };
             writeln!(console.out(), "{remedy}")?;

@@ -26,7 +26,9 @@ pub(super) async fn warn(
             unmatched(&patterns, &cluster.nodes.iter().filter_map(|node| node.rack.as_deref()).collect())
         }
         Err(error) => {
-            vec![format!("cannot tell whether the region has brokers: {error}. `ottla residency` tells.")]
+            vec![format!(
+                "cannot tell whether the region has brokers: {error}. Check with `ottla residency`."
+            )]
         }
     };
     warnings.iter().try_for_each(|warning| writeln!(console.err()?, "Warning: {warning}"))
@@ -50,7 +52,7 @@ fn unmatched(patterns: &BTreeSet<&str>, racks: &BTreeSet<&str>) -> Vec<String> {
     let warning = |pattern| {
         format!(
             "the pattern {pattern} matches no broker, so no replica can move there. {known}. Correct the pattern, or start brokers \
-             with such a rack; `ottla residency` names the breaches."
+             with such a rack; `ottla residency` lists the breaches."
         )
     };
     patterns.iter().filter(|pattern| !has_broker(pattern)).map(warning).collect()

@@ -10,13 +10,14 @@ use ottla_table_files::{Cell, Column, Format, TableWriter};
 pub(crate) const OUTPUT: OptionSpec = OptionSpec::value(
     "output",
     "FILE",
-    "Write a table to this file, in the format of its extension: .csv, .jsonl or .parquet. The file appears, or is replaced, once it is whole.",
+    "Write the output as a table to this file. The extension selects the format: .csv, .jsonl or .parquet. The file is \
+     created or replaced only when the output is complete.",
 )
 .short('o');
 pub(crate) const FORMAT: OptionSpec = OptionSpec::value(
     "format",
     "FORMAT",
-    "Write a table in this format, to standard output unless --output names a file.",
+    "Write the output as a table in this format, to standard output or to the --output file.",
 )
 .one_of(&["csv", "jsonl", "parquet"]);
 
@@ -36,7 +37,9 @@ impl TableOutput {
         let format = match (arguments.value(&FORMAT)?.and_then(Format::of_name), path) {
             (None, None) => return Ok(None),
             (Some(Format::Parquet), None) if console.terminals().out => {
-                return Err(Stop::Usage("Parquet is not for a terminal; add --output FILE.".to_owned()));
+                return Err(Stop::Usage(
+                    "Parquet cannot be written to a terminal; add --output FILE.".to_owned(),
+                ));
             }
             (Some(format), _) => format,
             (None, Some(path)) => Format::of_path(Path::new(path)).ok_or_else(|| {

@@ -24,22 +24,36 @@ use super::access::{group_line, items, text};
 const PREFIX: OptionSpec = OptionSpec::value(
     "prefix",
     "PREFIX",
-    "The team may do everything to topics, groups, transactional ids and subjects that begin with it.",
+    "Grant the team all permissions on the topics, groups, transactional IDs and schema subjects whose names start with \
+     this prefix.",
 );
-const USER: OptionSpec = OptionSpec::value("user", "NAME", "A member.").repeated();
+const USER: OptionSpec = OptionSpec::value("user", "NAME", "A user who is a member of the team.").repeated();
 const GROUP: OptionSpec = OptionSpec::value(
     "group",
     "NAME",
-    "A group of the directory, by its name, DN or SID, or one of tokens. Its users are members.",
+    "A group whose users are members of the team: an LDAP group (by name, DN or SID), or a group from SSO tokens.",
 )
 .repeated();
-const PRODUCE_RATE: OptionSpec =
-    OptionSpec::value("produce-rate", "SIZE", "Bytes that all members may write to each broker in a second.");
-const CONSUME_RATE: OptionSpec =
-    OptionSpec::value("consume-rate", "SIZE", "Bytes that they may read from it.");
-const PARTITIONS: OptionSpec =
-    OptionSpec::value("partitions", "NUMBER", "The most partitions of the prefix.");
-const BYTES: OptionSpec = OptionSpec::value("bytes", "SIZE", "The most bytes of the prefix on each broker.");
+const PRODUCE_RATE: OptionSpec = OptionSpec::value(
+    "produce-rate",
+    "SIZE",
+    "The produce quota that all members share, in bytes per second per broker.",
+);
+const CONSUME_RATE: OptionSpec = OptionSpec::value(
+    "consume-rate",
+    "SIZE",
+    "The consume quota that all members share, in bytes per second per broker.",
+);
+const PARTITIONS: OptionSpec = OptionSpec::value(
+    "partitions",
+    "NUMBER",
+    "The maximum number of partitions in the topics under the prefix.",
+);
+const BYTES: OptionSpec = OptionSpec::value(
+    "bytes",
+    "SIZE",
+    "The maximum number of bytes that the topics under the prefix may store on each broker.",
+);
 
 const RATES: [(&OptionSpec, QuotaKind); 2] =
     [(&PRODUCE_RATE, QuotaKind::Produce), (&CONSUME_RATE, QuotaKind::Fetch)];
@@ -51,8 +65,14 @@ const OF_SERVICES: [&str; 5] = ["_", "connect-", "default_", "ottla-connect", "s
 pub(crate) const TOOL: Tool = Tool {
     name: "team",
     script: None,
-    summary: "Give a team its topics, members, quotas and limits.",
-    description: "A team is the principal Group:NAME with ACLs for a prefix. Its members are the users and groups that you name. A team that is created without --group also has the users of the group with its own name, in the directory or in tokens; remove NAME --group NAME ends that. Without --prefix it is only a group, for your own ACLs. change adds members and sets limits, and none ends a limit. Partitions and bytes count for one prefix. remove takes members or a prefix out. delete leaves the team's topics. Sizes can be written as 10M or 50G.",
+    summary: "Manage teams and their permissions, quotas and limits (RBAC).",
+    description: "Manages teams. A team is the principal Group:NAME, with ACLs on all resources whose names start with \
+        the team's prefix. A team without --prefix is only a group that you can use in your own ACLs.\
+        \n\nThe members are the users and groups that you add. A team created without --group also includes the LDAP or \
+        token group that has the same name as the team. To exclude that group, run ottla team remove NAME --group NAME.\
+        \n\nCOMMAND is create, change, remove, list or delete. The change command adds members and sets limits. The \
+        remove command removes members or a prefix. The delete command deletes the team but keeps its topics. Partition \
+        and byte limits apply per prefix. Sizes accept suffixes, as in 10M or 50G, and the value none removes a limit.",
     syntax: Syntax::Operands {
         operands: &[
             Operand {
@@ -77,10 +97,16 @@ pub(crate) const TOOL: Tool = Tool {
         examples: &[
             (
                 "ottla team create payments --prefix payments. --user ann",
-                "ann owns all names that begin with payments.",
+                "Create a team whose member ann owns all resources that start with \"payments.\".",
             ),
-            ("ottla team change payments --partitions 100 --bytes 50G", "Limits for these topics."),
-            ("ottla team remove payments --user ann", "ann loses the team's rights at once."),
+            (
+                "ottla team change payments --partitions 100 --bytes 50G",
+                "Limit the team's topics to 100 partitions, and to 50G per broker.",
+            ),
+            (
+                "ottla team remove payments --user ann",
+                "Remove ann from the team. The user loses the team's permissions immediately.",
+            ),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
@@ -101,12 +127,12 @@ pub(super) fn check_prefix(prefix: &str, name: &str, teams: &BTreeMap<String, Te
     if prefix.is_empty() || !prefix.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
     {
         return Err(format!(
-            "--prefix {prefix}: the beginning of a topic's name would be right, such as {name}. with its dot."
+            "--prefix {prefix} is invalid; use the beginning of a topic name, such as {name}. with its dot."
         ));
     }
     if let Some(taken) = OF_SERVICES.into_iter().find(|taken| overlaps(taken)) {
         return Err(format!(
-            "--prefix {prefix} would open the services' own topics, which begin with {taken}."
+            "--prefix {prefix} would grant access to the services' own topics, which begin with {taken}."
         ));
     }
     match teams
@@ -114,7 +140,7 @@ pub(super) fn check_prefix(prefix: &str, name: &str, teams: &BTreeMap<String, Te
         .find(|(other, team)| *other != name && team.prefixes.iter().any(|other| overlaps(other)))
     {
         Some((other, _)) => Err(format!(
-            "--prefix {prefix} shares names with the team {other}. To share topics, use ottla acls."
+            "--prefix {prefix} overlaps with a prefix of the team {other}. To share topics, use ottla acls."
         )),
         None => Ok(()),
     }
@@ -128,7 +154,8 @@ pub(super) fn check_no_denial(rules: &BTreeSet<AccessRule>, team: &Principal) ->
             && !rule.is_namesake_exclusion()
     }) {
         Some(AccessRule { operation, resource_name, .. }) => Err(format!(
-            "An ACL denies {team} {operation} on {resource_name}, and would end with the team. Remove it first with ottla acls."
+            "An ACL denies {team} {operation} on {resource_name}, and would stop applying if the team were deleted. \
+             Remove it first with ottla acls."
         )),
         None => Ok(()),
     }
@@ -149,7 +176,7 @@ pub(super) fn size(text: &str) -> Option<u64> {
 fn limit(option: &OptionSpec, text: &str) -> Result<Option<u64>, Stop> {
     match size(text) {
         None if !text.trim().eq_ignore_ascii_case("none") => Err(Stop::Usage(format!(
-            "--{} {text}: a number such as 100 or 50G, or none, would be right.",
+            "--{} {text}: expected a number such as 100 or 50G, or none.",
             option.name
         ))),
         number => Ok(number),
@@ -171,9 +198,9 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
         (Team::all(&rules), arguments.words().iter().map(String::as_str).collect::<Vec<_>>());
     match words[..] {
         ["list"] => list(&admin, &teams, arguments.has(&JSON), console).await,
-        ["list", _] | [_] | [] => {
-            Err(Stop::Usage("list takes no name, and the other commands need that of a team.".to_owned()))
-        }
+        ["list", _] | [_] | [] => Err(Stop::Usage(
+            "list does not accept a name, and the other commands require a team name.".to_owned(),
+        )),
         ["create", name] if teams.contains_key(name) => {
             Err(Stop::Message(format!("There is a team {name} already; ottla team change changes it.")))
         }
@@ -190,14 +217,14 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
             delete(&admin, rules.iter().filter(is_own)).await?;
             Ok(writeln!(
                 console.out(),
-                "The team {name} is deleted. Its topics stay, and its jobs stop for lack of rights."
+                "The team {name} is deleted. Its topics stay, and its jobs stop because they lose their permissions."
             )?)
         }
         ["remove", name] => {
             let mut members = members(arguments, name)?;
             let prefix = arguments.value(&PREFIX)?;
             if let Some(prefix) = prefix.filter(|prefix| !teams[name].prefixes.contains(*prefix)) {
-                return Err(Stop::Message(format!("{prefix} is no prefix of {name}.")));
+                return Err(Stop::Message(format!("{prefix} is not a prefix of {name}.")));
             }
             members.extend(prefix.into_iter().flat_map(|prefix| Team::prefix_rules(name, prefix)));
 
@@ -205,7 +232,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
             let namesake = AccessRule::membership(&team, &team);
             match members.iter().find(|member| !rules.contains(member) && **member != namesake) {
                 Some(stranger) => Err(Stop::Message(format!(
-                    "{} is no member that the cluster keeps for {name}.",
+                    "{} is not a member that was added to {name}.",
                     stranger.principal
                 ))),
                 None if members.is_empty() => {
@@ -261,7 +288,7 @@ fn members(arguments: &Arguments, team: &str) -> Result<BTreeSet<AccessRule>, St
         .into_iter()
         .map(|name| Principal::group(Principal::group_name(name).unwrap_or(name)));
     let member = |member: Principal| match member.name() {
-        "" | "*" => Err(Stop::Usage(format!("{member} cannot be a member: name each user or group."))),
+        "" | "*" => Err(Stop::Usage(format!("{member} cannot be a member: specify each user or group."))),
         _ => Ok(AccessRule::membership(&member, &Principal::group(team))),
     };
     users.chain(groups).map(member).collect()
@@ -281,9 +308,9 @@ fn group_warning(name: &str, found: &Value) -> Option<String> {
     match (found["group"]["dn"].as_str()?, found["group"]["problem"].as_str()?) {
         ("", "") => Some(format!("the directory has no group {name}, so {effect}; check its spelling")),
         (_, "") => None,
-        (_, problem) => {
-            Some(format!("the group {name} needs attention: {problem}. A DN or SID names exactly one group"))
-        }
+        (_, problem) => Some(format!(
+            "the group {name} needs attention: {problem}. A DN or SID identifies exactly one group"
+        )),
     }
 }
 

@@ -24,8 +24,10 @@ use super::topic_names::{create_if_absent, ensure_exists};
 pub(crate) const TOOL: Tool = Tool {
     name: "produce",
     script: None,
-    summary: "Send each line of the input, or each row of a file, to a topic.",
-    description: "Sends each line of the input as a record to a topic, until the input ends; with --file, each row of a table as JSON. It prints only errors and what it assumes about a file, and at a terminal the number of records.",
+    summary: "Produce lines of input, or the rows of a file, to a topic.",
+    description: "Reads standard input and produces each line as a record to a topic. With --file, produces each row of \
+        the file as a JSON record. The command prints only errors, the assumptions it makes about a file's format and, \
+        in a terminal, the number of records produced.",
     syntax: Syntax::Operands {
         operands: &[Operand::required("TOPIC")],
         options: &[
@@ -53,40 +55,46 @@ pub(crate) const TOOL: Tool = Tool {
             COMMAND_CONFIG,
         ],
         examples: &[
-            ("ottla produce orders", "Each line that you type, until Ctrl-D."),
-            ("echo hello | ottla produce orders", "One record."),
+            ("ottla produce orders", "Produce each line that you type, until you press Ctrl-D."),
+            ("echo hello | ottla produce orders", "Produce one record."),
             (
                 "ottla produce orders --key-separator : < orders.txt",
-                "Lines with keys, such as customer-7:two apples.",
+                "Produce records with keys from lines such as customer-7:two apples.",
             ),
             (
                 "ottla consume orders --json | ottla produce copy --json",
-                "Copies a topic with its keys, headers and timestamps.",
+                "Copy a topic with its keys, headers and timestamps.",
             ),
-            ("ottla produce orders --file orders.xlsx --key id", "A JSON record for each row of a table."),
+            (
+                "ottla produce orders --file orders.xlsx --key id",
+                "Produce a JSON record for each row of a spreadsheet, with the column id as the key.",
+            ),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
 };
 
 const CREATE: OptionSpec =
-    OptionSpec::flag("create", "Create the topic with the cluster's defaults, unless it exists.");
-const KEY: OptionSpec =
-    OptionSpec::value("key", "KEY", "The key of all records. With --file: the column with the keys.")
-        .short('k');
+    OptionSpec::flag("create", "Create the topic with the cluster defaults if it does not exist.");
+const KEY: OptionSpec = OptionSpec::value(
+    "key",
+    "KEY",
+    "The key for all records. With --file: the column that contains the keys.",
+)
+.short('k');
 const KEY_SEPARATOR: OptionSpec = OptionSpec::value(
     "key-separator",
     "TEXT",
-    "The separator between key and value in each line. Without it, the whole line is the value.",
+    "The separator between the key and the value in each line. By default, the whole line is the value.",
 )
 .short('K');
 const HEADER: OptionSpec =
-    OptionSpec::value("header", "NAME=VALUE", "A header for all records. Can be repeated.")
+    OptionSpec::value("header", "NAME=VALUE", "A header to add to all records. Can be repeated.")
         .short('H')
         .repeated();
 const JSON: OptionSpec = OptionSpec::flag(
     "json",
-    "Each line is a record in the format of ottla consume --json. Only the field value is required.",
+    "Read each line as a JSON record in the format that ottla consume --json prints. Only the \"value\" field is required.",
 )
 .short('j');
 
@@ -141,7 +149,7 @@ async fn send_lines(
 ) -> Result<u64, Stop> {
     let terminals = console.terminals();
     if terminals.input && terminals.err {
-        writeln!(console.err()?, "Each line is a record for {topic}. Ctrl-D ends.")?;
+        writeln!(console.err()?, "Each line is produced as a record to {topic}. Press Ctrl-D to finish.")?;
     }
     let session = Session {
         producer,
@@ -173,12 +181,12 @@ impl Lines {
     fn of(arguments: &Arguments) -> Result<Self, Stop> {
         let wrong = |message: &str| Err(Stop::Usage(message.to_owned()));
         if [&KEY, &KEY_SEPARATOR, &JSON].into_iter().filter(|option| arguments.has(option)).count() > 1 {
-            return wrong("Only one of --key, --key-separator and --json can say what the keys are.");
+            return wrong("Only one of --key, --key-separator and --json can be used.");
         }
         let mut properties = ClientProperties::new();
         if let Some(separator) = arguments.value(&KEY_SEPARATOR)? {
             if separator.is_empty() {
-                return wrong("--key-separator is empty, and would stand everywhere.");
+                return wrong("--key-separator must not be empty.");
             }
             properties.insert("parse.key".to_owned(), "true".to_owned());
             properties.insert("key.separator".to_owned(), separator.to_owned());
@@ -186,7 +194,7 @@ impl Lines {
         let mut headers = Vec::new();
         for header in arguments.values(&HEADER) {
             let Some((name, value)) = header.split_once('=') else {
-                return wrong(&format!("--header \"{header}\" has no =, as name=value has."));
+                return wrong(&format!("--header \"{header}\" must have the form name=value."));
             };
             headers.push((name.as_bytes().to_vec(), value.as_bytes().to_vec()));
         }
@@ -242,10 +250,11 @@ impl RecordReader for Lines {
                  Send a table with --file, convert it to lines, or send bytes with --json as {{\"value_base64\": \"...\"}}."
             )),
             Some(reader) => reader.read(line),
-            None => record_json::read(line).map_err(|why| format!("Line {number} is no record: {why}")),
+            None => {
+                record_json::read(line).map_err(|why| format!("Line {number} is not a valid record: {why}"))
+            }
         };
-        let mut record =
-            record.map_err(|why| format!("{why}\nWhat stood before it was sent, and nothing else."))?;
+        let mut record = record.map_err(|why| format!("{why}\nOnly the preceding lines were sent."))?;
         record.key = record.key.or_else(|| self.key.clone().map(Cow::Owned));
         let headers = self.headers.iter().cloned();
         record.headers.extend(headers.map(|(name, value)| (Cow::Owned(name), Some(Cow::Owned(value)))));
@@ -314,7 +323,7 @@ mod tests {
             (true, Some("No key separator found on line number 2: 'x'"))
         );
         let (is_skipped, error) = skips(&["--json"], "");
-        assert!(is_skipped && error.unwrap().starts_with("Line 2 is no record: "));
+        assert!(is_skipped && error.unwrap().starts_with("Line 2 is not a valid record: "));
     }
 
     #[test]
@@ -331,10 +340,10 @@ mod tests {
     fn errors_name_the_line() {
         assert_eq!(
             record(&["--key-separator", ":"], "ab").unwrap_err(),
-            "No key separator found on line number 1: 'ab'\nWhat stood before it was sent, and nothing else."
+            "No key separator found on line number 1: 'ab'\nOnly the preceding lines were sent."
         );
-        assert!(record(&["--json"], "hello").unwrap_err().starts_with("Line 1 is no record: "));
+        assert!(record(&["--json"], "hello").unwrap_err().starts_with("Line 1 is not a valid record: "));
         assert!(record(&["--json", "--key", "k"], "").unwrap_err().contains("Only one of --key"));
-        assert!(record(&["--header", "x"], "").unwrap_err().contains("has no ="));
+        assert!(record(&["--header", "x"], "").unwrap_err().contains("must have the form name=value"));
     }
 }

@@ -11,11 +11,14 @@ use super::survey::Survey;
 pub(super) const FACTOR: OptionSpec = OptionSpec::value(
     "replication-factor",
     "N",
-    "Only add replicas, until each partition has at least this many.",
+    "Instead of balancing, add replicas until each partition has at least this many.",
 );
-pub(super) const TOPIC: OptionSpec =
-    OptionSpec::value("topic", "TOPIC", "With --replication-factor: only this topic. May be repeated.")
-        .repeated();
+pub(super) const TOPIC: OptionSpec = OptionSpec::value(
+    "topic",
+    "TOPIC",
+    "With --replication-factor: add replicas only to this topic. Can be repeated.",
+)
+.repeated();
 
 /// The replication factor that the user asks for, if any.
 pub(super) fn factor(arguments: &Arguments) -> Result<Option<usize>, Stop> {
@@ -61,7 +64,8 @@ fn shortfall(plan: &Plan, factor: usize) -> String {
     let partitions = report::count(plan.obstacles.len(), "partition");
     match plan.obstacles.iter().all(|(_, obstacle)| *obstacle == Obstacle::TooFewBrokers) {
         true => format!(
-            "{partitions} cannot get {factor} replicas, since too few brokers take any. Add one with `ottla join`"
+            "{partitions} cannot get {factor} replicas, because too few brokers accept replicas. Add a broker with \
+             `ottla join`"
         ),
         false => format!("{partitions} cannot get {factor} replicas:\n{}", report::obstacles(plan)),
     }

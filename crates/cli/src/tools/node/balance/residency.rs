@@ -35,18 +35,23 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 const SQL_SERVER: OptionSpec = OptionSpec::value(
     "sql-server",
     "URL",
-    "The server that knows the results of queries; by default ottla.sql.url of --command-config, or that of the cluster.",
+    "The URL of the SQL server whose queries are checked. Defaults to ottla.sql.url in the --command-config file, then \
+     to the cluster's own SQL server.",
 );
 
 pub(crate) const RESIDENCY: Tool = Tool {
     name: "residency",
     script: None,
-    summary: "Show where topics must stay, where they are, and each breach.",
-    description: "Lists the rules of ottla.placement and ottla.placement.prefixes, the racks that hold the bytes of each such topic, and each breach: replicas, tiered segments, retained MQTT messages, and topics or state of SQL queries outside the region. The exit status is 1 if there is a breach. It changes nothing; ottla balance moves replicas into their region.",
+    summary: "Check data residency rules and report violations.",
+    description: "Checks data residency. Lists the rules in ottla.placement and ottla.placement.prefixes, the racks that \
+        store each affected topic, and every violation (breach). A violation is a replica, a tiered segment, a retained \
+        MQTT message, or a topic or the state of a SQL query that is stored outside the required region.\
+        \n\nThe exit status is 1 if there is a violation. The command changes nothing; use ottla balance to move \
+        replicas into their region.",
     syntax: Syntax::Operands {
         operands: &[],
         options: &[BOOTSTRAP_SERVER, TIMEOUT, COMMAND_CONFIG, SQL_SERVER],
-        examples: &[("ottla residency", "The rules, and what breaks them.")],
+        examples: &[("ottla residency", "List the residency rules and any violations.")],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
 };
@@ -185,10 +190,12 @@ impl Findings {
             return;
         };
         self.warnings.extend(controllers.iter().map(|id| {
-            format!("controller {id} runs {other}. While it is active, it places replicas anywhere, and it may drop the key.")
+            format!("controller {id} runs {other}. While it is active, it places replicas anywhere, and it may drop the \
+                 setting.")
         }));
         self.warnings.extend(brokers.iter().map(|id| {
-            format!("broker {id} runs {other}. It hides the key from the SQL queries, connectors, backups and tools that ask it.")
+            format!("broker {id} runs {other}. It hides the setting from the SQL queries, connectors, backups and tools that \
+                 ask it.")
         }));
     }
 
@@ -228,9 +235,10 @@ impl Findings {
             let needed = region_of(survey, source);
             if !found.is_within(&needed) {
                 self.breaches.push(format!(
-                    "{source} must stay in {needed}, but {RETAINED_TOPIC} has its retained MQTT messages, and may lie in {found}. A \
-                     node with MQTT mends that within seconds if a rack is in both, and enough brokers have one. Otherwise start such \
-                     brokers, or end the retention with empty retained messages."
+                    "{source} must stay in {needed}, but {RETAINED_TOPIC} has its retained MQTT messages, and may be \
+                     stored in {found}. A node with MQTT fixes this within seconds if the two regions share a rack with \
+                     enough brokers. Otherwise start brokers in such a rack, or clear the retained messages by \
+                     publishing empty ones."
                 ));
             }
         }
@@ -250,7 +258,7 @@ impl Findings {
             }
             if region.is_nowhere() {
                 self.breaches.push(format!(
-                    "The query {query} reads topics whose regions share no rack: {}. End it.",
+                    "The query {query} reads topics whose regions share no rack: {}. Terminate the query.",
                     listed(read)
                 ));
                 continue;
@@ -267,15 +275,16 @@ impl Findings {
             }
             if result.is_none() && !query.starts_with("CST_") {
                 self.warnings.push(format!(
-                    "the result of the query {query} must stay in {region}, and no SQL server has named its topic; see --sql-server. If the \
-                     query is older than that rule, set {PLACEMENT} on the topic that SHOW QUERIES names."
+                    "the result of the query {query} must stay in {region}, but no SQL server has reported its topic; \
+                     see --sql-server. If the query is older than that rule, set {PLACEMENT} on the topic that SHOW \
+                     QUERIES lists."
                 ));
             }
             let has_state = internal.iter().any(|topic| topic.ends_with("-changelog"));
             for &node in nodes.iter().filter(|node| has_state && !region.allows(rack_of(survey, **node))) {
                 self.breaches.push(format!(
-                    "The state of the query {query} must stay in {region}, but node {node} with {} runs SQL. Remove its \
-                     ottla.sql.listener and its directory of SQL's state, or end the query.",
+                    "The state of the query {query} must stay in {region}, but node {node} with {} runs SQL. Remove the \
+                     node's ottla.sql.listener and its SQL state directory, or terminate the query.",
                     rack_text(rack_of(survey, node))
                 ));
             }
@@ -283,8 +292,8 @@ impl Findings {
         let of_calls = region_of(MODEL_CALLS);
         if !covers_all(survey, MODEL_CALLS) {
             self.warnings.push(format!(
-                "{MODEL_CALLS} may lie in {of_calls}, and has what SELECT statements and queries that are older than a rule ask of \
-                 models. Set its {PLACEMENT}, or use ottla.sql.model.audit=hashes."
+                "{MODEL_CALLS} may be stored in {of_calls}, and contains the model requests of SELECT statements and of \
+                 queries that are older than a placement rule. Set its {PLACEMENT}, or use ottla.sql.model.audit=hashes."
             ));
         }
     }

@@ -35,8 +35,10 @@ use super::server::{self, LOG_FORMAT, LOG_LEVEL, Launch, LogOptions};
 pub(crate) const TOOL: Tool = Tool {
     name: "join",
     script: None,
-    summary: "Make this machine a node of a cluster that runs.",
-    description: "Makes a new or wiped machine a node of the cluster of the broker at ADDRESS. Takes the settings from that cluster, writes a configuration file unless it exists, formats the data directories and runs the node. Can be run again after any failure.",
+    summary: "Add this machine to a running cluster as a node.",
+    description: "Adds a new or wiped machine to a running cluster. ADDRESS is the address of any broker in that \
+        cluster. The command copies the settings from the cluster, writes a configuration file if none exists, formats \
+        the data directories and starts the node. It is safe to run the command again after any failure.",
     syntax: Syntax::Operands {
         operands: &[Operand::required("ADDRESS")],
         options: &[
@@ -56,15 +58,15 @@ pub(crate) const TOOL: Tool = Tool {
             LOG_LEVEL,
         ],
         examples: &[
-            ("ottla join one.example:9092", "A new broker."),
-            ("ottla join one.example:9092 --id 2", "In the place of node 2, whose machine is lost."),
+            ("ottla join one.example:9092", "Add a new broker."),
+            ("ottla join one.example:9092 --id 2", "Replace node 2 after its machine was lost."),
             (
                 "ottla join one.example:9092 --config server.properties",
-                "The node of this file, with a new disk.",
+                "Rejoin with an existing configuration file after replacing the disk.",
             ),
             (
                 "ottla join one.example:9092 --secrets one.properties",
-                "With the passwords in another node's file.",
+                "Join with the passwords from another node's configuration file.",
             ),
         ],
     },
@@ -76,53 +78,61 @@ const DEFAULT_FILE: &str = "server.properties";
 const ID: OptionSpec = OptionSpec::value(
     "id",
     "ID",
-    "The id of the node; by default one that is free. A node that is down passes on its address, rack and roles.",
+    "The node ID. Defaults to an unused ID. With the ID of a node that is down, the new node inherits that node's \
+     address, rack and roles.",
 )
 .integer();
 const CONTROLLER: OptionSpec = OptionSpec::flag(
     "controller",
-    "Also be a controller. Only in a cluster with controller.quorum.bootstrap.servers.",
+    "Also give the node the controller role. Requires a cluster that uses controller.quorum.bootstrap.servers.",
 );
 const CONFIG: OptionSpec = OptionSpec::value(
     "config",
     "FILE",
-    "The node's configuration file: used if it exists, and written otherwise.",
+    "The node's configuration file. An existing file is used; otherwise the file is created.",
 )
 .with_default(DEFAULT_FILE);
 const DIR: OptionSpec =
-    OptionSpec::value("dir", "DIR", "The data directories, separated by commas; by default ottla-data.");
+    OptionSpec::value("dir", "DIR", "The data directories, separated by commas. Defaults to ottla-data.");
 const HOST: OptionSpec = OptionSpec::value(
     "host",
     "HOST",
-    "The name by which clients and nodes reach this machine; by default its own name, or its address towards the cluster.",
+    "The host name that clients and other nodes use to reach this machine. Defaults to the machine's host name, or to \
+     the IP address from which it reaches the cluster.",
 );
 const PORT: OptionSpec = OptionSpec::value(
     "port",
     "PORT",
-    "The port for clients; by default that of the other broker. The ports of further listeners move with it.",
+    "The client port. Defaults to the port of the existing broker. The ports of other listeners shift by the same amount.",
 )
 .integer();
-const RACK: OptionSpec = OptionSpec::value("rack", "RACK", "The rack or zone of this machine.");
+const RACK: OptionSpec = OptionSpec::value("rack", "RACK", "The rack or availability zone of this machine.");
 const SECRETS: OptionSpec = OptionSpec::value(
     "secrets",
     "FILE",
-    "A copy of another node's configuration file, for what the cluster does not tell: passwords and super.users.",
+    "A copy of another node's configuration file. It supplies the settings that the cluster does not disclose: passwords \
+     and super.users.",
 );
 const OVERRIDE: OptionSpec = OptionSpec::value(
     "override",
     "KEY=VALUE",
-    "A setting that differs from the cluster's. It becomes part of a new file, and overrides one that exists for this run.",
+    "Override a setting copied from the cluster. The value is saved in a new configuration file. If the file already \
+     exists, the value applies to this run only.",
 )
 .repeated();
-const NO_START: OptionSpec =
-    OptionSpec::flag("no-start", "Only write the file and format, for a node that a service manager starts.");
+const NO_START: OptionSpec = OptionSpec::flag(
+    "no-start",
+    "Write the configuration file and format the directories, but do not start the node. Use this if a service \
+         manager starts the node.",
+);
 const COMMAND_CONFIG: OptionSpec = OptionSpec::value(
     "command-config",
     "FILE",
-    "A properties file with client settings. By default the command logs in as the node does to other brokers.",
+    "A properties file with client settings. By default, the command authenticates with the node's inter-broker \
+     credentials.",
 );
 const TIMEOUT: OptionSpec =
-    OptionSpec::value("timeout", "DURATION", "How long to wait for each answer of the cluster.")
+    OptionSpec::value("timeout", "DURATION", "How long to wait for each response from the cluster.")
         .with_default("10s");
 
 /// The configuration file among the words after `ottla join`.
@@ -179,7 +189,8 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     };
     if arguments.value(&SECRETS)?.is_some_and(|secrets| file::is_same(secrets, file)) {
         return Err(Stop::Usage(format!(
-            "--secrets names {file}, which is this node's own file, so it would take the other node's id: rename the copy."
+            "--secrets {file} is this node's own configuration file, so the node would get the other node's id: rename \
+             the copy."
         )));
     }
     let given = Path::new(file).exists().then(|| Resolved::new(read(file)?)).transpose()?;
@@ -187,10 +198,8 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
     // A file with nothing but secrets describes no node, and has no login of one.
     let other_node = secrets.clone().and_then(|written| Resolved::new(written).ok());
 
-    let runtime = Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .context("cannot start the runtime for the network")?;
+    let runtime =
+        Builder::new_current_thread().enable_all().build().context("cannot start the network runtime")?;
     let (admin, cluster) =
         runtime.block_on(Box::pin(connect(arguments, given.as_ref().or(other_node.as_ref()))))?;
     let join = Join { arguments, file, wishes, admin, cluster };
@@ -237,7 +246,7 @@ fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Stop> {
             writeln!(console.err()?, "ottla join: {error:#}")?;
         }
         join.write_welcome(&config, console)?;
-        writeln!(console.out(), "From now on, this starts it: ottla server {file}")
+        writeln!(console.out(), "From now on, start the node with: ottla server {file}")
     })
 }
 
@@ -245,7 +254,9 @@ fn wishes(arguments: &Arguments) -> Result<Wishes, Stop> {
     let text = |spec: &OptionSpec| arguments.value(spec).map(|value| value.map(str::to_owned));
     let port = |port: i32| {
         let valid = u16::try_from(port).ok().filter(|port| *port > 0);
-        valid.ok_or_else(|| Stop::Usage(format!("--port {port} is no port: 1 to 65535 would be right.")))
+        valid.ok_or_else(|| {
+            Stop::Usage(format!("--port {port} is not a valid port; use a number from 1 to 65535."))
+        })
     };
     let id = arguments.integer(&ID)?;
     if let Some(id) = id.filter(|id| *id < 0) {
@@ -264,7 +275,8 @@ fn wishes(arguments: &Arguments) -> Result<Wishes, Stop> {
 /// `node` has the login for the cluster, unless the command line names another.
 async fn connect(arguments: &Arguments, node: Option<&Resolved>) -> Result<(Admin, Cluster), Stop> {
     let text = arguments.value(&TIMEOUT)?.unwrap_or_default();
-    let wrong = || Stop::Usage(format!("--timeout {text} is no length of time: 30s or 2m would be right."));
+    let wrong =
+        || Stop::Usage(format!("--timeout {text} is not a valid duration; use a value such as 30s or 2m."));
     let limit = parse_duration(text).ok_or_else(wrong)?;
     let settings = arguments.value(&COMMAND_CONFIG)?;
     let mut config = admin_client(settings, Some(&arguments.words()[0]))?.client().config().clone();
@@ -274,9 +286,10 @@ async fn connect(arguments: &Arguments, node: Option<&Resolved>) -> Result<(Admi
     }
     let address = find_node(&config, limit).await.map_err(|none| {
         anyhow!(
-            "{none}\nADDRESS is a broker that runs. If it requires TLS or a login, name its inter-broker listener and give a copy \
-             of its file with --secrets, or give client settings with --command-config.\nA node that has joined before needs no \
-             other to start: ottla server FILE"
+            "{none}\
+             \nADDRESS must be a running broker. If it requires TLS or a login, use its inter-broker listener and pass \
+             a copy of its configuration file with --secrets, or pass client settings with --command-config.\
+             \nA node that has already joined can start on its own: ottla server FILE"
         )
     })?;
     let admin = Admin::new(config).with_timeout(limit);
@@ -305,7 +318,7 @@ impl Join<'_> {
         let written = configuration::with_secrets(learnt, &self.cluster.model, secrets, &overrides)?;
         let node = Resolved::new(written.clone())?;
         if node.config.node_id != id {
-            return Err(Stop::Usage("--override cannot set node.id; --id does.".to_owned()));
+            return Err(Stop::Usage("--override cannot set node.id; use --id.".to_owned()));
         }
         self.check(&node).await?;
         file::write(self.file, &written, self.wishes.id.is_none())?;
@@ -411,8 +424,11 @@ impl Join<'_> {
         let Some(directory) = self.missing_vote(config) else { return Ok(()) };
         let id = config.node_id;
         let taken = runtime.block_on(Box::pin(vote::take(&self.admin, config, directory)));
-        taken
-            .with_context(|| format!("node {id} runs, but has no vote; run this command again beside it"))?;
+        taken.with_context(|| {
+            format!(
+                "node {id} is running, but is not a voter; run this command again while the node is running"
+            )
+        })?;
         Ok(writeln!(console.out(), "Node {id} is a voter of the metadata quorum.")?)
     }
 
@@ -425,7 +441,7 @@ impl Join<'_> {
     fn write_next_steps(&self, config: &ServerConfig, console: &mut Console<'_>) -> io::Result<()> {
         writeln!(console.out(), "Start the node with: ottla server {}", self.file)?;
         if self.missing_vote(config).is_some() && !config.keys.quorum.controller_quorum_auto_join_enable {
-            writeln!(console.out(), "Then run this command again, which gives the controller its vote.")?;
+            writeln!(console.out(), "Then run this command again to make the controller a voter.")?;
         }
         self.write_source_of_partitions(config, console)
     }
@@ -439,10 +455,10 @@ impl Join<'_> {
             0 if self.cluster.model.balances_itself => {
                 writeln!(
                     console.out(),
-                    "The cluster gives it partitions by itself, since it has ottla.balance=auto."
+                    "The cluster assigns partitions to it automatically, because ottla.balance=auto is set."
                 )
             }
-            0 => writeln!(console.out(), "It has no partitions yet: `ottla balance` gives it its share."),
+            0 => writeln!(console.out(), "It has no partitions yet: run `ottla balance` to move some to it."),
             count if single > 0 => writeln!(
                 console.out(),
                 "{single} of its {count} partitions have no other replica; `ottla balance --replication-factor N` adds some. \

@@ -13,11 +13,12 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt, reload};
 
 pub(crate) const LOG_FORMAT: OptionSpec =
-    OptionSpec::value("log-format", "text|json", "The format of the log.").with_default("text");
+    OptionSpec::value("log-format", "text|json", "The log format.").with_default("text");
 pub(crate) const LOG_LEVEL: OptionSpec = OptionSpec::value(
     "log-level",
     "level",
-    "The level of the log: error, warn, info, debug, trace or off, also by module as in info,ottla_broker::net=debug. Overrides the variable OTTLA_LOG.",
+    "The log level: error, warn, info, debug, trace or off. Levels can be set per module, as in \
+     info,ottla_broker::net=debug. Overrides the environment variable OTTLA_LOG.",
 );
 
 const VARIABLE: &str = "OTTLA_LOG";
@@ -41,9 +42,7 @@ impl LogOptions {
             "text" => Format::Text,
             "json" => Format::Json,
             other => {
-                return Err(
-                    anyhow!("--log-format: {other:?} is no format, text or json would be right").into()
-                );
+                return Err(anyhow!("--log-format: {other:?} is not a valid format; use text or json").into());
             }
         };
         let level = match (arguments.value(&LOG_LEVEL)?, console.variable(VARIABLE)) {
@@ -93,7 +92,7 @@ impl LogOptions {
                 targets = targets.with_target("object_store", LevelFilter::WARN);
             }
             if let Err(error) = changes.reload(targets) {
-                tracing::error!(%error, "levels of loggers stay as they were");
+                tracing::error!(%error, "the log levels were not changed");
             }
         };
         Ok(Arc::new(Loggers::new(levels, apply)))
@@ -141,8 +140,8 @@ const fn filter(level: LogLevel) -> LevelFilter {
 }
 
 fn parse(name: &str, levels: &str) -> anyhow::Result<Targets> {
-    let wanted = "a level such as info, or levels by module such as info,ottla_broker=debug, would be right";
-    let wrong = || anyhow!("{name}: {levels:?} is no level of the log, {wanted}");
+    let wanted = "use a level such as info, or levels per module such as info,ottla_broker=debug";
+    let wrong = || anyhow!("{name}: {levels:?} is not a valid log level; {wanted}");
     // A single word that is no level would be taken for a module.
     let words = levels.split(',').filter(|part| !part.contains('='));
     if words.into_iter().any(|word| word.parse::<LevelFilter>().is_err()) {
@@ -173,8 +172,8 @@ mod tests {
         assert!(parse("--log-level", "inof").is_err());
         assert_eq!(
             parse("OTTLA_LOG", "ottla_broker=loud").unwrap_err().to_string(),
-            "OTTLA_LOG: \"ottla_broker=loud\" is no level of the log, a level such as info, or levels by module such as \
-             info,ottla_broker=debug, would be right"
+            "OTTLA_LOG: \"ottla_broker=loud\" is not a valid log level; use a level such as info, or levels per module \
+             such as info,ottla_broker=debug"
         );
     }
 }

@@ -30,8 +30,11 @@ use self::copies::{Origins, Scope};
 use self::search::Searcher;
 use self::services::{Services, allows, items, text, texts};
 
-const TOPICS: OptionSpec =
-    OptionSpec::value("topics", "REGEX", "Search the topics whose whole name matches.");
+const TOPICS: OptionSpec = OptionSpec::value(
+    "topics",
+    "REGEX",
+    "Search the topics whose full name matches this regular expression.",
+);
 const KEY: OptionSpec = OptionSpec::value("key", "KEY", "Find the records with this key.");
 const WHERE: OptionSpec = OptionSpec::value(
     "where",
@@ -41,13 +44,15 @@ const WHERE: OptionSpec = OptionSpec::value(
 const TEXT: OptionSpec = OptionSpec::value(
     "text",
     "TEXT",
-    "Find the records that have this text in their key, value or headers, in any letter case, also behind the escapes of JSON, URLs and HTML, or in Base64.",
+    "Find the records that contain this text in their key, value or headers. The search ignores case, and also finds \
+     text that is escaped for JSON, URLs or HTML, or encoded in Base64.",
 );
 const IGNORE_CASE: OptionSpec = OptionSpec::flag(
     "ignore-case",
-    "Let --key and --where find an id in any letter case. They always do so for mail addresses and UUIDs.",
+    "Make --key and --where case-insensitive. Email addresses and UUIDs are always compared without regard to case.",
 );
-const DRY_RUN: OptionSpec = OptionSpec::flag("dry-run", "Show what would be erased, and change nothing.");
+const DRY_RUN: OptionSpec =
+    OptionSpec::flag("dry-run", "Show what would be erased without changing anything.");
 
 /// How long the SQL server may search.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
@@ -55,8 +60,17 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 pub(crate) const TOOL: Tool = Tool {
     name: "forget",
     script: None,
-    summary: "Erase the records of a person from all replicas.",
-    description: "Searches topics, shows what it has found, and asks. Then all replicas rewrite their logs without these records, also those that return later. All other records keep their offsets. In a compacted topic all records of a found key go. It also erases in the topics' dead letters and retained MQTT messages, and in the results, state and model calls of the queries that read them, which stand still meanwhile; sums of other people stay. The exit status is 1 if some records could not be decoded, and so may still match. status says which replicas are done, and ends with a receipt; its exit status is 1 until all are.",
+    summary: "Erase a person's records from all replicas (GDPR).",
+    description: "Erases a person's records, for example to fulfill a GDPR request. The command searches the topics, \
+        shows the matches and asks for confirmation. Every replica then rewrites its log without these records; an \
+        offline replica does so when it returns. All other records keep their offsets. In a compacted topic, all \
+        records with the key of a matching record are erased.\
+        \n\nThe erasure also covers the topics' dead-letter records and retained MQTT messages, and the results, state \
+        and logged model calls of the SQL queries that read the topics. These queries are paused during the erasure. \
+        Aggregates over other people's data are kept. The exit status is 1 if some records could not be decoded and \
+        therefore may still match.\
+        \n\nottla forget status shows which replicas have finished, and prints a receipt. Its exit status is 1 until \
+        all replicas have finished.",
     syntax: Syntax::Operands {
         operands: &[
             Operand { choices: &["status"], ..Operand::optional("COMMAND") },
@@ -81,13 +95,13 @@ pub(crate) const TOOL: Tool = Tool {
         examples: &[
             (
                 "ottla forget --topics 'orders|payments' --where customer.id=42",
-                "Shows the records of a customer, and asks.",
+                "Show one customer's records and erase them after confirmation.",
             ),
             (
                 "ottla forget --topics '.*' --text ann@example.com --dry-run",
-                "Only shows where an address occurs.",
+                "Show where an email address occurs, without erasing anything.",
             ),
-            ("ottla forget status --wait", "Waits until all replicas are done, and prints the receipts."),
+            ("ottla forget status --wait", "Wait until all replicas have finished, and print the receipts."),
         ],
     },
     run: Run::Async(|arguments, console| Box::pin(run(arguments, console))),
@@ -109,8 +123,9 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
                 &[&TOPICS, &KEY, &WHERE, &TEXT, &IGNORE_CASE, &DRY_RUN, &YES, &search::REGISTRY],
                 "not for status",
             )?;
-            let parse =
-                |id: &String| id.parse().map_err(|_| Stop::Usage(format!("{id} is not the id of an order.")));
+            let parse = |id: &String| {
+                id.parse().map_err(|_| Stop::Usage(format!("{id} is not a valid erasure order id.")))
+            };
             Box::pin(status::show(arguments, id.first().map(parse).transpose()?, console)).await
         }
     }
@@ -121,7 +136,9 @@ async fn forget(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), 
         (Some(key), None, None) => Ok(RecordFilter::of_key(key)),
         (None, Some(condition), None) => RecordFilter::of_condition(condition),
         (None, None, Some(text)) => RecordFilter::of_text(text),
-        _ => Err("Exactly one of --key, --where and --text must say which records are erased.".to_owned()),
+        _ => {
+            Err("Specify exactly one of --key, --where and --text to select the records to erase.".to_owned())
+        }
     };
     let mut filter = filter.map_err(Stop::Usage)?;
     if arguments.has(&IGNORE_CASE) {
@@ -153,7 +170,9 @@ async fn forget(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), 
     if !compacted.is_empty() && (services.has_other_sql || lineage.is_err() && services.sql.may_exist) {
         writeln!(
             console.err()?,
-            "WARNING: these compacted topics lose whole rows: {compacted}. If one is the table of a query whose SQL server was not asked, the sums of other people go, too; leave it out of --topics, or see --sql-server."
+            "WARNING: these compacted topics lose whole rows: {compacted}. If one of them is the table of a query whose \
+             SQL server was not contacted, aggregates over other people are erased too; exclude it from --topics, or \
+             see --sql-server."
         )?;
     }
     let mut order = Order {
@@ -199,7 +218,7 @@ async fn forget(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), 
         return Ok(writeln!(console.out(), "Nothing has changed, because of --dry-run.")?);
     }
     let what = match order.count() + derived {
-        0 => "what the files still have of deleted records".to_owned(),
+        0 => "the remains of deleted records in the log files".to_owned(),
         all => count(all, "record"),
     };
     confirm(arguments, console, &format!("Erase {what}? This cannot be undone."))?;
@@ -209,7 +228,8 @@ async fn forget(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), 
     }
     let id = order.id;
     let stored = store_order(&admin, &order, &notes).await;
-    stored.map_err(|error| anyhow!("{error}; ottla forget status {id} says whether the order was stored"))?;
+    stored
+        .map_err(|error| anyhow!("{error}; ottla forget status {id} shows whether the order was stored"))?;
     writeln!(
         console.out(),
         "The order {id} is stored, and the replicas erase {}.",
@@ -264,7 +284,10 @@ async fn search_all(
 /// Why a topic that no SQL server has claimed is left out. Its exact name erases in it, since its query may be gone.
 fn note_of_unclaimed(name: &str, pattern: &str) -> Option<String> {
     (name.starts_with("_confluent-ksql-") && name != pattern).then(|| {
-        format!("the topic {name} (without its SQL server, the sums of other people would go, too; see --sql-server, or name only this topic)")
+        format!(
+            "the topic {name} (without its SQL server, aggregates over other people would be erased too; see \
+             --sql-server, or select only this topic)"
+        )
     })
 }
 
@@ -306,7 +329,7 @@ async fn erase_derived(
     {
         writeln!(
             console.err()?,
-            "WARNING: the queries may still have the person, so run the command again: {cause}"
+            "WARNING: the queries may still contain the person's data, so run the command again: {cause}"
         )?;
         console.note_failure();
     }

@@ -15,8 +15,10 @@ use tokio::time::{Instant, sleep};
 use super::readers::Readers;
 use super::services::{Services, TIMEOUT, items, text, texts};
 
-pub(super) const WAIT: OptionSpec =
-    OptionSpec::flag("wait", "With status: wait until all replicas are done, or one needs an operator.");
+pub(super) const WAIT: OptionSpec = OptionSpec::flag(
+    "wait",
+    "With status: wait until all replicas have finished or a replica needs operator attention.",
+);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How often a wait says what it waits for.
@@ -179,12 +181,12 @@ impl Receipt {
         match derived["error"].as_str() {
             Some(cause) => writeln!(out, "NOT DONE: the queries {queries}: {cause}; run ottla forget again")?,
             None if self.is_running() => {
-                writeln!(out, "NOT DONE: the SQL server is at work on the queries {queries}")?
+                writeln!(out, "NOT DONE: the SQL server is still erasing from the queries {queries}")?
             }
             None if queries.is_empty() => {}
             None => writeln!(
                 out,
-                "Queries:  {queries} have built their state anew. A server that was down does so when it starts."
+                "Queries:  {queries} have rebuilt their state. A server that was down does so when it starts."
             )?,
         }
         Ok(())

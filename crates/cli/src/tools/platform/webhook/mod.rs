@@ -22,8 +22,14 @@ use worker::Worker;
 pub(crate) const TOOL: Tool = Tool {
     name: "webhook",
     script: None,
-    summary: "Let other services write their events to topics, and send them records.",
-    description: "Creates and shows webhooks. Stripe, GitHub and others send their events to a URL, and a node with a listener for webhooks (ottla.webhook.listener) checks their signatures and writes them to a topic. create asks for the secret, or reads it from standard input. secret changes it, and accepts the old one for another day. test sends a signed event. send lets a Connect worker, such as that of a node with ottla.connect.listener, send the records of a topic to a URL, signed as Standard Webhooks.",
+    summary: "Receive webhook events into topics, or send records as webhooks.",
+    description: "Manages incoming and outgoing webhooks. COMMAND is create, send, list, show, test, secret or delete.\
+        \n\nThe create command adds an incoming webhook. A service such as Stripe or GitHub posts events to its URL, \
+        and a node with ottla.webhook.listener verifies their signatures and writes them to a topic. The command \
+        prompts for the signing secret or reads it from standard input. The secret command rotates the secret; the old \
+        secret remains valid for 24 hours. The test command sends a signed test event.\
+        \n\nThe send command adds an outgoing webhook, which posts the records of a topic to a URL with Standard \
+        Webhooks signatures. It runs on a Connect worker, such as a node with ottla.connect.listener.",
     syntax: Syntax::Operands {
         operands: &[
             Operand {
@@ -68,17 +74,20 @@ pub(crate) const TOOL: Tool = Tool {
             COMMAND_CONFIG,
         ],
         examples: &[
-            ("ottla webhook create stripe --topic payments", "Stripe's events go to the topic payments."),
-            ("ottla webhook create shop --preset shopify --topic orders", "Another name than the sender's."),
-            ("ottla webhook test stripe", "Sends a signed event and shows its record."),
-            ("ottla webhook show stripe", "The last events, and why others were refused."),
+            ("ottla webhook create stripe --topic payments", "Write Stripe's events to the topic payments."),
+            (
+                "ottla webhook create shop --preset shopify --topic orders",
+                "Receive Shopify's events through a webhook named shop.",
+            ),
+            ("ottla webhook test stripe", "Send a signed test event and show the resulting record."),
+            ("ottla webhook show stripe", "Show the latest events and the reasons for rejected requests."),
             (
                 "ottla webhook send shop --topic orders --to https://shop.example/hook",
-                "New records of orders go to the shop, which may be slow or away for a day.",
+                "Post new records from the topic orders to a URL. Failed deliveries are retried for a day.",
             ),
             (
                 "ottla webhook create billing --topic bills --signature header:X-Sign --signed '{header:X-Time}.{body}' --time header:X-Time",
-                "A sender without a preset.",
+                "Receive signed events from a sender that has no preset.",
             ),
         ],
     },
@@ -89,7 +98,7 @@ async fn run(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), Sto
     let words: Vec<&str> = arguments.words().iter().map(String::as_str).collect();
     match words[..] {
         ["list"] => list(arguments, console).await,
-        ["list", _] => Err(Stop::Usage("list takes no name; show does.".to_owned())),
+        ["list", _] => Err(Stop::Usage("list does not accept a name; use show for one webhook.".to_owned())),
         [command, name] => {
             check_name(name).map_err(|error| Stop::Usage(error.to_string()))?;
             match command {
@@ -110,7 +119,7 @@ async fn list(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), St
     if state.is_none() {
         writeln!(
             console.err()?,
-            "Webhooks that receive are left out: they need the right READ on the topic {TOPIC}."
+            "Incoming webhooks are not listed: that requires the READ permission on the topic {TOPIC}."
         )?;
     }
     let worker = Worker::find(arguments, &topics.admin).await?;
@@ -131,7 +140,7 @@ async fn list(arguments: &Arguments, console: &mut Console<'_>) -> Result<(), St
     }
 
     if state.webhooks.is_empty() && sending.is_empty() {
-        let hint = "There are no webhooks. ottla webhook create stripe --topic payments makes one.";
+        let hint = "There are no webhooks. To create one: ottla webhook create stripe --topic payments";
         return Ok(writeln!(console.err()?, "{hint}")?);
     }
     if !state.webhooks.is_empty() {
@@ -168,7 +177,7 @@ async fn of_existing(
     }
     if state.is_none() {
         return Err(Stop::Message(format!(
-            "You have no webhook {name} that sends, and those that receive need the right READ on the topic {TOPIC}."
+            "You have no outgoing webhook {name}, and incoming webhooks require the READ permission on the topic {TOPIC}."
         )));
     }
     match command {
