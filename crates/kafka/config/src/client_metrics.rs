@@ -6,13 +6,15 @@ use crate::section::section;
 section! {
     /// A subscription to metrics of clients (KIP-714).
     pub struct ClientMetricsConfig {
-        /// Prefixes of the metrics that clients push, separated by commas; `*` for all. Empty: none.
+        /// Comma-separated name prefixes of the metrics that clients push. `*` selects all metrics, and an
+        /// empty list selects none.
         metrics: Vec<String> = Key::list("metrics", "").distinct(),
 
-        /// Milliseconds between two pushes, from 100 to 3600000.
+        /// Interval in milliseconds at which clients push their metrics, from 100 to 3600000.
         interval_ms: i32 = Key::int("interval.ms", 300_000),
 
-        /// Selected clients, as `ATTRIBUTE=PATTERN` separated by commas, all of which must match. Empty: all clients.
+        /// The clients to which the subscription applies, as a comma-separated list of `ATTRIBUTE=PATTERN`
+        /// conditions that must all match. An empty list selects all clients.
         matches: Vec<String> = Key::list("match", "").distinct(),
     }
 }

@@ -16,55 +16,57 @@ struct Chapter {
 
 const CHAPTERS: &[Chapter] = &[
     Chapter {
-        title: "Nodes",
-        about: "In the file of a broker or controller, `server.properties`. Keys that are not read-only can also be \
-                changed while a broker runs: *per-broker* for single brokers, *cluster-wide* for single brokers or for all. \
-                There are exceptions: changes of `listeners` and `listener.security.protocol.map` are refused, and changed \
-                numbers of threads have no effect except for cleaning and recovery. The operating system chooses the buffer \
-                sizes of sockets unless the file sets them.",
+        title: "Broker and controller settings",
+        about: "Set these in the configuration file of a broker or controller, `server.properties`. The update mode shows \
+                whether you can also change a setting while the broker is running: *per-broker* settings for individual \
+                brokers, *cluster-wide* settings for individual brokers or for all brokers, and *read-only* settings not at \
+                all.\n\nThere are two exceptions. Dynamic changes to `listeners` and `listener.security.protocol.map` are \
+                rejected, and dynamic changes to thread counts take effect only for log cleaning and log recovery.\n\nThe \
+                operating system chooses the sizes of socket buffers unless the configuration file sets them.",
         definition: Definition::BROKER,
         of_a_node: true,
     },
     Chapter {
-        title: "Nodes, while they run",
-        about: "Only as dynamic configuration of brokers, never in the file.",
+        title: "Dynamic-only broker settings",
+        about: "These settings can only be set as dynamic broker configuration, not in the configuration file.",
         definition: Definition::BROKER_DYNAMIC_ONLY,
         of_a_node: true,
     },
     Chapter {
-        title: "Topics",
-        about: "When a topic is created, and at any time later.",
+        title: "Topic settings",
+        about: "You can specify these settings when you create a topic, and change them at any time.",
         definition: Definition::TOPIC,
         of_a_node: false,
     },
     Chapter {
-        title: "Groups",
-        about: "At any time, whether the group exists or not.",
+        title: "Group settings",
+        about: "You can change the settings of a group at any time, even before the group exists.",
         definition: Definition::GROUP,
         of_a_node: false,
     },
     Chapter {
         title: "Client metrics",
-        about: "Subscriptions to metrics that clients push.",
+        about: "These settings define a subscription, which tells clients which of their metrics to push to the brokers.",
         definition: Definition::CLIENT_METRICS,
         of_a_node: false,
     },
     Chapter {
-        title: "Quotas of users and client ids",
-        about: "Quotas of an entity, and SCRAM credentials of a user.",
+        title: "User and client quotas",
+        about: "These settings define the quotas of a user or client ID, and the SCRAM credentials of a user.",
         definition: Definition::USER,
         of_a_node: false,
     },
     Chapter {
-        title: "Quotas of addresses",
-        about: "Quotas of an IP address.",
+        title: "IP address quotas",
+        about: "This setting defines the quota of a client IP address.",
         definition: Definition::IP_QUOTA,
         of_a_node: false,
     },
     Chapter {
         title: "Remote log metadata",
-        about: "In the file of a node, with the prefix `rlmm.config.` or the one that \
-                `remote.log.metadata.manager.impl.prefix` sets.",
+        about: "These settings configure the topic that tracks the segments in tiered storage. Set them in the node's \
+                configuration file with the prefix `rlmm.config.`, or with the prefix in \
+                `remote.log.metadata.manager.impl.prefix`.",
         definition: Definition::REMOTE_LOG_METADATA,
         of_a_node: false,
     },
@@ -73,9 +75,10 @@ const CHAPTERS: &[Chapter] = &[
 /// The page, as Markdown. Kafka's internal keys are left out.
 pub fn reference_page() -> String {
     let mut page = String::from(
-        "# Configuration\n\nEvery key of Kafka 4.4, with the same name, type, default and meaning, and [Ottla's own](#ottlas-own-keys). Keys with \
-         **No effect yet** are checked and described, but a node does not use them. \
-         `cargo xtask docs` writes this page from the code.\n",
+        "# Configuration\n\nThis page lists every setting of Kafka 4.4, which has the same name, type, default and \
+         meaning in Ottla, followed by the [Ottla-specific settings](#ottla-specific-settings). A node validates and \
+         describes the settings marked **No effect yet**, but does not use them. `cargo xtask docs` generates this \
+         page from the source code.\n",
     );
     for chapter in CHAPTERS {
         write_chapter(&mut page, chapter);
@@ -87,18 +90,19 @@ pub fn reference_page() -> String {
 /// They are internal, so that DescribeConfigs lists what Kafka lists.
 fn write_own_keys(page: &mut String) {
     page.push_str(
-        "\n## Ottla's own keys\n\nIn the file of a node. Apache Kafka ignores them. [connect-settings.md](connect-settings.md) has those of connectors.\n\n\
-         | key | type | default | valid | what it does |\n| --- | --- | --- | --- | --- |\n",
+        "\n## Ottla-specific settings\n\nThe first table lists node settings, which belong in the configuration file, unless the description says otherwise. \
+         Apache Kafka ignores them. For the settings of connectors, see [Connector settings](connect-settings.md).\n\n\
+         | Setting | Type | Default | Valid values | Description |\n| --- | --- | --- | --- | --- |\n",
     );
     write_own_rows(page, Definition::BROKER);
     page.push_str(
-        "\nOf a share group, as [queues.md](../build/queues.md) explains them:\n\n\
-         | key | type | default | valid | what it does |\n| --- | --- | --- | --- | --- |\n",
+        "\nThe following group settings control the retry delays of [share groups](../build/queues.md):\n\n\
+         | Setting | Type | Default | Valid values | Description |\n| --- | --- | --- | --- | --- |\n",
     );
     write_own_rows(page, Definition::GROUP);
     page.push_str(
-        "\nOf a topic, as [governance.md](../operating/governance.md) explains them:\n\n\
-         | key | type | default | valid | what it does |\n| --- | --- | --- | --- | --- |\n",
+        "\nThe following settings apply to topics. See also [data governance](../operating/governance.md).\n\n\
+         | Setting | Type | Default | Valid values | Description |\n| --- | --- | --- | --- | --- |\n",
     );
     write_own_rows(page, Definition::TOPIC);
 }
@@ -117,10 +121,13 @@ fn write_own_rows(page: &mut String, definition: Definition) {
 }
 
 fn write_chapter(page: &mut String, chapter: &Chapter) {
-    let mode = if chapter.of_a_node { " change |" } else { "" };
+    let mode = if chapter.of_a_node { " Update mode |" } else { "" };
     let line = if chapter.of_a_node { " --- |" } else { "" };
     push(page, format_args!("\n## {}\n\n{}\n\n", chapter.title, chapter.about));
-    push(page, format_args!("| key | type | default | valid | importance |{mode} what it does |\n"));
+    push(
+        page,
+        format_args!("| Setting | Type | Default | Valid values | Importance |{mode} Description |\n"),
+    );
     push(page, format_args!("| --- | --- | --- | --- | --- |{line} --- |\n"));
     let mut keys: Vec<&Key> = chapter.definition.keys().filter(|key| !key.internal).collect();
     keys.sort_by_key(|key| key.name);
@@ -162,12 +169,12 @@ fn what_it_does(key: &Key) -> String {
         Effect::Full => String::new(),
         Effect::None => "**No effect yet.** ".to_owned(),
         Effect::Warned(reason) => format!("**No effect yet:** {reason}. "),
-        Effect::Refused => "**Not supported yet:** a node does not start with it. ".to_owned(),
+        Effect::Refused => "**Not supported yet:** a node does not start if this is set. ".to_owned(),
     };
     let synonyms: Vec<String> = key.synonyms.iter().map(|name| format!("`{name}`")).collect();
     let inherited = match synonyms[..] {
         [] => String::new(),
-        _ => format!(" Inherited from {}.", synonyms.join(", else ")),
+        _ => format!(" Defaults to the broker setting {}.", synonyms.join(", or else ")),
     };
     format!("{effect}{}{inherited}", key.documentation_text())
 }

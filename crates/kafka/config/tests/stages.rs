@@ -106,7 +106,7 @@ fn unknown_keys_are_kept_with_a_warning() {
         server.properties:9: unknown key listener.name.plaintext.num.netwrok.threads, did you mean num.network.threads?
         server.properties:6: unknown key log.retention.huors, did you mean log.retention.hours?
         server.properties:7: unknown key zookeeper.connect
-        server.properties:10: metric.reporters has no effect here: numbers are at ottla.metrics.listener"#]]
+        server.properties:10: metric.reporters has no effect here: metrics are served at ottla.metrics.listener"#]]
     .assert_eq(&config.warnings.join("\n"));
 }
 

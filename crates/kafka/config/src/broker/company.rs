@@ -8,72 +8,78 @@ use crate::section::section;
 section! {
     /// Company logins, groups, the audit log, limits of teams and keys for secrets.
     pub struct CompanyConfig {
-        /// Servers of an LDAP directory, as `ldaps://HOST` or `ldap://HOST`, separated by commas. Empty: there is none.
+        /// Comma-separated list of LDAP servers, each as `ldaps://HOST` or `ldap://HOST`. If it is empty, LDAP is disabled.
         ldap_urls: Vec<String> = Key::list("ottla.ldap.urls", "").internal(),
-        /// Whether a connection to `ldap://` must switch to TLS. Without that, passwords go over the network as they are.
+        /// Whether connections to `ldap://` servers must be upgraded with StartTLS. If `false`, passwords are sent unencrypted.
         ldap_starttls: bool = Key::boolean("ottla.ldap.starttls", true).internal(),
-        /// A PEM file with the authorities of the directory's servers. Not set: those of the machine.
+        /// A PEM file with the CA certificates that verify the LDAP servers. If it is not set, the system's CA certificates are used.
         ldap_ca_file: Option<String> = Key::optional(Type::String, "ottla.ldap.ca.file").internal(),
-        /// The name as which nodes search the directory. Not set: they search anonymously.
+        /// The distinguished name (DN) with which nodes bind to the LDAP directory for searches. If it is not set, nodes search anonymously.
         ldap_bind_dn: Option<String> = Key::optional(Type::String, "ottla.ldap.bind.dn").internal(),
-        /// The password of that name.
+        /// The password for `ottla.ldap.bind.dn`.
         ldap_bind_password: Option<Secret> = Key::optional(Type::Password, "ottla.ldap.bind.password").internal(),
-        /// The entry below which the users are, such as `ou=people,dc=example`.
+        /// The base DN under which nodes search for LDAP users, such as `ou=people,dc=example`.
         ldap_user_base: Option<String> = Key::optional(Type::String, "ottla.ldap.user.base").internal(),
-        /// The filter for users that may log in.
+        /// The LDAP search filter that selects the users who may log in.
         ldap_user_filter: String = Key::string("ottla.ldap.user.filter", "(objectClass=person)").internal(),
-        /// The attribute with a user's name; `sAMAccountName` in Active Directory.
+        /// The LDAP attribute that contains the user name. For Active Directory, use `sAMAccountName`.
         ldap_user_attribute: String = Key::string("ottla.ldap.user.attribute", "uid").internal(),
-        /// Whether the directory's passwords count, for `PLAIN` and at the ports of the services.
+        /// Whether users can log in with their LDAP passwords, both through SASL `PLAIN` and at the ports of the built-in services.
         ldap_passwords: bool = Key::boolean("ottla.ldap.passwords", true).internal(),
-        /// The entry below which the groups are. Not set: the directory's groups do not count.
+        /// The base DN under which nodes search for LDAP groups. If it is not set, LDAP groups are not used.
         ldap_group_base: Option<String> = Key::optional(Type::String, "ottla.ldap.group.base").internal(),
-        /// The filter for groups.
+        /// The LDAP search filter that selects groups.
         ldap_group_filter: String =
             Key::string("ottla.ldap.group.filter", "(|(objectClass=groupOfNames)(objectClass=groupOfUniqueNames)(objectClass=posixGroup)(objectClass=group))")
             .internal(),
-        /// The attribute with a group's name.
+        /// The LDAP attribute that contains the name of a group.
         ldap_group_attribute: String = Key::string("ottla.ldap.group.attribute", "cn").internal(),
-        /// How often a node reads the groups that ACLs name, and checks that users still exist and are not disabled.
+        /// Interval in milliseconds at which a node reloads the LDAP groups used in ACLs and checks that users still exist and are not disabled.
         ldap_refresh_ms: i64 = Key::long("ottla.ldap.refresh.ms", 20_000).at_least(100).internal(),
-        /// How long a connection to the directory, or a request, may take.
+        /// Timeout in milliseconds for connecting to an LDAP server and for each LDAP request.
         ldap_timeout_ms: i64 = Key::long("ottla.ldap.timeout.ms", 5000).at_least(100).internal(),
-        /// Users of the cluster, and super users, whose names the directory, Kerberos and tokens may use, too; `*` for all but super users.
+        /// Names of cluster users and super users that may also log in through LDAP, Kerberos or tokens. `*` allows this for all users except super
+        /// users.
         identity_shared_users: Vec<String> = Key::list("ottla.identity.shared.users", "").internal(),
-        /// Names that belong to the cluster although they have no password there, such as those of client certificates.
+        /// User names that are reserved for the cluster's own users although they have no password in the cluster, such as the names in client
+        /// certificates.
         identity_local_users: Vec<String> = Key::list("ottla.identity.local.users", "").internal(),
-        /// Names of deleted or renamed accounts that new accounts of the directory may take, with their ACLs and jobs; `*` for all. It can be
-        /// set for the whole cluster by `ottla configs`.
+        /// Names of deleted or renamed LDAP accounts that a new account may reuse, thereby inheriting their ACLs and jobs; `*` allows all names. You
+        /// can set it for the whole cluster with `ottla configs`.
         identity_reused_names: Vec<String> = Key::list("ottla.identity.reused.names", "").cluster_wide().internal(),
-        /// The claim of tokens that lists their user's groups, such as `groups` or `realm_access.roles`. Not set: tokens name none.
+        /// The token claim that lists the user's groups, such as `groups` or `realm_access.roles`. If it is not set, groups in tokens are ignored.
         groups_claim: Option<String> = Key::optional(Type::String, "ottla.groups.claim").internal(),
-        /// The OpenID Connect provider at which users sign in to the console, by its issuer. Not set: there is none.
+        /// The issuer URL of the OpenID Connect provider for single sign-on (SSO) to the console. If it is not set, SSO is disabled.
         console_oidc_issuer: Option<String> = Key::optional(Type::String, "ottla.console.oidc.issuer").internal(),
-        /// The console's client id at that provider.
+        /// The client ID of the console at the OpenID Connect provider.
         console_oidc_client_id: Option<String> = Key::optional(Type::String, "ottla.console.oidc.client.id").internal(),
-        /// Its secret. Not set: the client is a public one.
+        /// The client secret of the console at the OpenID Connect provider. If it is not set, the console acts as a public client.
         console_oidc_client_secret: Option<Secret> = Key::optional(Type::Password, "ottla.console.oidc.client.secret").internal(),
-        /// The scopes that the console asks for.
+        /// The scopes that the console requests from the OpenID Connect provider.
         console_oidc_scope: String = Key::string("ottla.console.oidc.scope", "openid").internal(),
-        /// The claim of ID tokens that names the user. Users must not be able to choose its value.
+        /// The ID token claim that contains the user name. Choose a claim whose value users cannot change themselves.
         console_oidc_user_claim: String = Key::string("ottla.console.oidc.user.claim", "sub").internal(),
-        /// The console's address for browsers, such as `https://kafka.example`. Not set: the one that the browser has called.
+        /// The public URL of the console, such as `https://kafka.example`, to which browsers return after OpenID Connect sign-in. If it is not set, the
+        /// console uses the address that the browser requested.
         console_oidc_console_url: Option<String> = Key::optional(Type::String, "ottla.console.oidc.console.url").internal(),
-        /// A PEM file with the authorities of the provider. Not set: those of the machine.
+        /// A PEM file with the CA certificates that verify the OpenID Connect provider. If it is not set, the system's CA certificates are used.
         console_oidc_ca_file: Option<String> = Key::optional(Type::String, "ottla.console.oidc.ca.file").internal(),
-        /// Whether logins, denials and changes are written to the topic `_ottla_audit`, which no user can change. It needs an authorizer.
+        /// Whether the node records logins, denied requests and changes in the audit log, the topic `_ottla_audit`, which no user can modify. Auditing
+        /// requires an authorizer.
         audit_enable: bool = Key::boolean("ottla.audit.enable", false).internal(),
-        /// Topics whose reads are audited, such as `cards,hr.*`. With `connect-configs`, reads of connectors' settings are, too.
+        /// The topics whose reads are recorded in the audit log, such as `cards,hr.*`. Include `connect-configs` to also record reads of connector
+        /// settings.
         audit_reads: Vec<String> = Key::list("ottla.audit.reads", "").internal(),
-        /// How long the audit log keeps its events; -1 for ever.
+        /// Time in milliseconds that the audit log keeps its events. -1 means no time limit.
         audit_retention_ms: i64 = Key::long("ottla.audit.retention.ms", 400 * 86_400_000).at_least(-1).internal(),
-        /// The most partitions of all topics with a prefix, such as `payments.:100,shop.:20`. It is set for the whole cluster, by
-        /// `ottla team` or `ottla configs`.
+        /// Limits the total number of partitions of topics with a given name prefix, such as `payments.:100,shop.:20`. Set it for the whole cluster
+        /// with `ottla team` or `ottla configs`.
         limit_partitions: String = Key::string(PARTITION_LIMITS, "").prefix_limits().cluster_wide().internal(),
-        /// The most bytes of all topics with a prefix on each broker, in the same form. Beyond them the broker refuses their records.
+        /// Limits the total bytes that topics with a given name prefix may store on each broker, as a comma-separated list of `PREFIX:BYTES`. Above the
+        /// limit, the broker rejects new records for these topics.
         limit_bytes: String = Key::string(BYTE_LIMITS, "").prefix_limits().cluster_wide().internal(),
-        /// A file of `ottla secrets`, with the keys that encrypt the settings of connectors and webhooks. With it, the node also closes
-        /// its directories to other users of the machine.
+        /// The key file, created by `ottla secrets`, with which the node encrypts the settings of connectors and webhooks. If it is set, the node also
+        /// makes its directories inaccessible to other operating system users.
         secrets_key_file: Option<String> = Key::optional(Type::String, "ottla.secrets.key.file").internal(),
     }
 }

@@ -6,16 +6,16 @@ use crate::section::section;
 section! {
     /// The node's role in a KRaft cluster.
     pub struct KRaftConfig {
-        /// Id of this node, unique in the cluster.
+        /// The ID of this node, which must be unique in the cluster.
         node_id: i32 = Key::required(Type::Int, "node.id").at_least(0).high(),
 
-        /// Roles of this node: `broker`, `controller` or both, separated by commas.
+        /// The roles of this node: `broker`, `controller`, or both, separated by a comma.
         process_roles: Vec<String> = Key::required(Type::List, "process.roles")
             .distinct_non_empty_of(&["broker", "controller"])
             .high(),
 
-        /// Names of the controllers' listeners, separated by commas. A broker connects to the first; a controller
-        /// listens on all.
+        /// Comma-separated names of the controller listeners. A controller listens on all of them, and a broker
+        /// connects to the first one.
         controller_listener_names: Vec<String> = Key::required(Type::List, "controller.listener.names")
             .distinct_non_empty()
             .high(),
@@ -25,14 +25,15 @@ section! {
             Key::string("sasl.mechanism.controller.protocol", "GSSAPI")
             .high(),
 
-        /// Milliseconds for which a starting broker tries to register with the controller.
+        /// Time in milliseconds that a starting broker keeps trying to register with the controller.
         initial_broker_registration_timeout_ms: i32 =
             Key::int("initial.broker.registration.timeout.ms", 60_000),
 
-        /// Milliseconds between the heartbeats of a broker. At most half of `broker.session.timeout.ms`.
+        /// Interval in milliseconds at which a broker sends heartbeats to the controller. It must not exceed
+        /// half of `broker.session.timeout.ms`.
         broker_heartbeat_interval_ms: i32 = Key::int("broker.heartbeat.interval.ms", 2000),
 
-        /// Milliseconds without heartbeat after which the controller fences a broker.
+        /// Time in milliseconds without a heartbeat after which the controller fences a broker.
         broker_session_timeout_ms: i32 = Key::int("broker.session.timeout.ms", 9000),
 
         /// Maximum time in milliseconds for starting the node. For tests only.

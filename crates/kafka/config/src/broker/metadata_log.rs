@@ -6,7 +6,7 @@ use crate::section::section;
 section! {
     /// The metadata log of the cluster.
     pub struct MetadataLogConfig {
-        /// Directory of the metadata log. Not set: the first log directory.
+        /// The directory that stores the metadata log. If it is not set, the node uses the first log directory.
         metadata_log_dir: Option<String> = Key::optional(Type::String, "metadata.log.dir").high(),
 
         /// Maximum size of a segment of the metadata log in bytes.
@@ -14,28 +14,31 @@ section! {
             .at_least(8_388_608)
             .high(),
 
-        /// Milliseconds after which a segment of the metadata log is rolled even if it is not full.
+        /// Time in milliseconds after which the metadata log starts a new segment even if the active segment is
+        /// not full.
         metadata_log_segment_ms: i64 = Key::long("metadata.log.segment.ms", 604_800_000).high(),
 
-        /// Size in bytes beyond which old snapshots and segments of the metadata log are deleted.
+        /// The size in bytes above which the node deletes old snapshots and segments of the metadata log.
         metadata_max_retention_bytes: i64 = Key::long("metadata.max.retention.bytes", 104_857_600).high(),
 
-        /// Milliseconds that old snapshots and segments of the metadata log are kept.
+        /// Time in milliseconds that the node keeps old snapshots and segments of the metadata log.
         metadata_max_retention_ms: i64 = Key::long("metadata.max.retention.ms", 604_800_000).high(),
 
-        /// Bytes of new metadata records after which a snapshot is written.
+        /// Number of bytes of new metadata records after which the node writes a metadata snapshot.
         metadata_log_max_record_bytes_between_snapshots: i64 =
             Key::long("metadata.log.max.record.bytes.between.snapshots", 20_971_520)
             .at_least(1)
             .high(),
 
-        /// Milliseconds after which a snapshot is written if there are new records. 0: no limit.
+        /// Time in milliseconds after which the node writes a metadata snapshot if there are new metadata
+        /// records. 0 disables time-based snapshots.
         metadata_log_max_snapshot_interval_ms: i64 =
             Key::long("metadata.log.max.snapshot.interval.ms", 3_600_000)
             .at_least(0)
             .high(),
 
-        /// Milliseconds after which an idle controller writes a record without effect. 0: never.
+        /// Interval in milliseconds at which an idle controller appends a no-op record to the metadata log. 0
+        /// disables these records.
         metadata_max_idle_interval_ms: i32 = Key::int("metadata.max.idle.interval.ms", 500).at_least(0).low(),
 
         /// Overrides `metadata.log.segment.bytes` without its lower bound. For tests only.

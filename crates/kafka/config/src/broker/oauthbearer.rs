@@ -8,47 +8,50 @@ use crate::section::section;
 section! {
     /// OAUTHBEARER: requesting and validating tokens.
     pub struct OAuthBearerConfig {
-        /// Claim of a token that contains its scope.
+        /// The name of the claim that contains the scope of an OAuth token.
         sasl_oauthbearer_scope_claim_name: String = Key::string("sasl.oauthbearer.scope.claim.name", "scope")
             .low(),
 
-        /// Claim of a token that contains its subject.
+        /// The name of the claim that contains the subject of an OAuth token.
         sasl_oauthbearer_sub_claim_name: String = Key::string("sasl.oauthbearer.sub.claim.name", "sub").low(),
 
-        /// URL of the provider that issues tokens.
+        /// The URL at which the OAuth provider issues tokens.
         sasl_oauthbearer_token_endpoint_url: Option<String> =
             Key::optional(Type::String, "sasl.oauthbearer.token.endpoint.url")
             .without_effect(),
 
-        /// URL or file of the keys that sign tokens.
+        /// The URL or file of the OAuth provider's signing keys (JWKS), with which the node verifies tokens.
         sasl_oauthbearer_jwks_endpoint_url: Option<String> =
             Key::optional(Type::String, "sasl.oauthbearer.jwks.endpoint.url"),
 
-        /// Milliseconds between two refreshes of the keys.
+        /// Interval in milliseconds at which the node reloads the OAuth provider's signing keys (JWKS).
         sasl_oauthbearer_jwks_endpoint_refresh_ms: i64 =
             Key::long("sasl.oauthbearer.jwks.endpoint.refresh.ms", 3_600_000)
             .low(),
 
-        /// Milliseconds before the first retry after keys could not be fetched.
+        /// Time in milliseconds before the first retry when the OAuth provider's signing keys (JWKS) cannot be
+        /// fetched.
         sasl_oauthbearer_jwks_endpoint_retry_backoff_ms: i64 =
             Key::long("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", 100)
             .low(),
 
-        /// Maximum time in milliseconds before a retry after keys could not be fetched.
+        /// Maximum time in milliseconds between retries when the OAuth provider's signing keys (JWKS) cannot be
+        /// fetched.
         sasl_oauthbearer_jwks_endpoint_retry_backoff_max_ms: i64 =
             Key::long("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", 10_000)
             .low(),
 
-        /// Tolerated difference in seconds between the clocks of provider and broker.
+        /// The difference in seconds that the broker tolerates between its own clock and the OAuth provider's
+        /// clock.
         sasl_oauthbearer_clock_skew_seconds: i32 = Key::int("sasl.oauthbearer.clock.skew.seconds", 30).low(),
 
-        /// Accepted audiences, separated by commas; a token must have one of them. Empty: only tokens without an
-        /// audience are accepted.
+        /// Comma-separated list of accepted audiences, of which an OAuth token must contain at least one. If it
+        /// is empty, only tokens without an audience are accepted.
         sasl_oauthbearer_expected_audience: Vec<String> = Key::list("sasl.oauthbearer.expected.audience", "")
             .distinct()
             .high(),
 
-        /// Required issuer of a token. Not set: any.
+        /// The issuer that an OAuth token must have. If it is not set, tokens of any issuer are accepted.
         sasl_oauthbearer_expected_issuer: Option<String> =
             Key::optional(Type::String, "sasl.oauthbearer.expected.issuer")
             .high(),
@@ -57,91 +60,92 @@ section! {
         sasl_oauthbearer_allow_unverified_audience: bool =
             Key::boolean("sasl.oauthbearer.allow.unverified.audience", false),
 
-        /// Confirms that `sasl.oauthbearer.expected.issuer` is left out on purpose. Without one of the two keys a node warns,
-        /// and Apache Kafka 4.4 does not start.
+        /// Set this to `true` to confirm that `sasl.oauthbearer.expected.issuer` is intentionally not set. If
+        /// neither setting is present, Ottla logs a warning, and Apache Kafka 4.4 does not start.
         sasl_oauthbearer_allow_unverified_issuer: bool =
             Key::boolean("sasl.oauthbearer.allow.unverified.issuer", false),
 
-        /// Class that requests tokens.
+        /// The class that requests OAuth tokens.
         sasl_oauthbearer_jwt_retriever_class: String =
             Key::class("sasl.oauthbearer.jwt.retriever.class", "org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever")
             .without_effect(),
 
-        /// Class that validates tokens.
+        /// The class that validates OAuth tokens.
         sasl_oauthbearer_jwt_validator_class: String =
             Key::class("sasl.oauthbearer.jwt.validator.class", "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator")
             .without_effect(),
 
-        /// Requested scope.
+        /// The scope that the node asks for when it requests an OAuth token.
         sasl_oauthbearer_scope: Option<String> = Key::optional(Type::String, "sasl.oauthbearer.scope")
             .without_effect(),
 
-        /// Client id of the client credentials grant.
+        /// The client ID for the OAuth client credentials grant.
         sasl_oauthbearer_client_credentials_client_id: Option<String> =
             Key::optional(Type::String, "sasl.oauthbearer.client.credentials.client.id")
             .without_effect(),
 
-        /// Secret of the client credentials grant.
+        /// The client secret for the OAuth client credentials grant.
         sasl_oauthbearer_client_credentials_client_secret: Option<Secret> =
             Key::optional(Type::Password, "sasl.oauthbearer.client.credentials.client.secret")
             .without_effect(),
 
-        /// Algorithm that signs an assertion.
+        /// The algorithm that signs the JWT assertion with which the node requests an OAuth token.
         sasl_oauthbearer_assertion_algorithm: String =
             Key::string("sasl.oauthbearer.assertion.algorithm", "RS256")
             .one_of_ignoring_case(&["ES256", "RS256"])
             .without_effect(),
 
-        /// Audience of an assertion.
+        /// The audience (`aud` claim) of the JWT assertion with which the node requests an OAuth token.
         sasl_oauthbearer_assertion_claim_aud: Option<String> =
             Key::optional(Type::String, "sasl.oauthbearer.assertion.claim.aud")
             .without_effect(),
 
-        /// Seconds for which an assertion is valid.
+        /// The lifetime in seconds of the JWT assertion with which the node requests an OAuth token.
         sasl_oauthbearer_assertion_claim_exp_seconds: i32 =
             Key::int("sasl.oauthbearer.assertion.claim.exp.seconds", 300)
             .between(0, 86_400)
             .low()
             .without_effect(),
 
-        /// Issuer of an assertion.
+        /// The issuer (`iss` claim) of the JWT assertion with which the node requests an OAuth token.
         sasl_oauthbearer_assertion_claim_iss: Option<String> =
             Key::optional(Type::String, "sasl.oauthbearer.assertion.claim.iss")
             .without_effect(),
 
-        /// Whether an assertion has a unique id.
+        /// Whether the JWT assertion with which the node requests an OAuth token includes a unique ID (`jti`
+        /// claim).
         sasl_oauthbearer_assertion_claim_jti_include: bool =
             Key::boolean("sasl.oauthbearer.assertion.claim.jti.include", false)
             .without_effect(),
 
-        /// Seconds before its creation from which on an assertion is valid.
+        /// How many seconds before its creation a JWT assertion becomes valid (`nbf` claim).
         sasl_oauthbearer_assertion_claim_nbf_seconds: i32 =
             Key::int("sasl.oauthbearer.assertion.claim.nbf.seconds", 60)
             .between(0, 3600)
             .low()
             .without_effect(),
 
-        /// Subject of an assertion.
+        /// The subject (`sub` claim) of the JWT assertion with which the node requests an OAuth token.
         sasl_oauthbearer_assertion_claim_sub: Option<String> =
             Key::optional(Type::String, "sasl.oauthbearer.assertion.claim.sub")
             .without_effect(),
 
-        /// File with an assertion, instead of a generated one.
+        /// A file that contains a ready-made JWT assertion, which the node uses instead of generating one.
         sasl_oauthbearer_assertion_file: Option<String> =
             Key::optional(Type::String, "sasl.oauthbearer.assertion.file")
             .without_effect(),
 
-        /// File of the private key that signs assertions.
+        /// The file that contains the private key for signing JWT assertions.
         sasl_oauthbearer_assertion_private_key_file: Option<String> =
             Key::optional(Type::String, "sasl.oauthbearer.assertion.private.key.file")
             .without_effect(),
 
-        /// Passphrase of the private key that signs assertions.
+        /// The passphrase of the private key for signing JWT assertions.
         sasl_oauthbearer_assertion_private_key_passphrase: Option<Secret> =
             Key::optional(Type::Password, "sasl.oauthbearer.assertion.private.key.passphrase")
             .without_effect(),
 
-        /// File with further claims and headers of assertions, as JSON.
+        /// A JSON file with additional claims and headers for JWT assertions.
         sasl_oauthbearer_assertion_template_file: Option<String> =
             Key::optional(Type::String, "sasl.oauthbearer.assertion.template.file")
             .without_effect(),

@@ -6,30 +6,32 @@ use crate::section::section;
 section! {
     /// The share coordinator, which keeps the state of share partitions.
     pub struct ShareCoordinatorConfig {
-        /// Partitions of the share state topic. Must not change once the topic exists.
+        /// Number of partitions of `__share_group_state`. Do not change it after the topic has been created.
         share_coordinator_state_topic_num_partitions: i32 =
             Key::int("share.coordinator.state.topic.num.partitions", 50)
             .at_least(1)
             .high(),
 
-        /// Replicas of the share state topic. The topic is not created until the cluster has this many brokers.
+        /// The replication factor of `__share_group_state`. The topic is not created until the cluster has at
+        /// least this many brokers.
         share_coordinator_state_topic_replication_factor: i16 =
             Key::short("share.coordinator.state.topic.replication.factor", 3)
             .at_least(1)
             .high(),
 
-        /// In-sync replicas that must have a record of the share state topic.
+        /// Minimum number of in-sync replicas that must store a write to `__share_group_state`.
         share_coordinator_state_topic_min_isr: i16 = Key::short("share.coordinator.state.topic.min.isr", 2)
             .at_least(1)
             .high(),
 
-        /// Largest segment in bytes of the share state topic.
+        /// Maximum segment size of `__share_group_state` in bytes.
         share_coordinator_state_topic_segment_bytes: i32 =
             Key::int("share.coordinator.state.topic.segment.bytes", 104_857_600)
             .at_least(1)
             .high(),
 
-        /// Codec of the share state topic by its number: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd.
+        /// The compression codec of `__share_group_state`, as a number: 0 for none, 1 for gzip, 2 for snappy, 3
+        /// for lz4 or 4 for zstd.
         share_coordinator_state_topic_compression_codec: i32 =
             Key::int("share.coordinator.state.topic.compression.codec", 0)
             .high(),
@@ -53,25 +55,26 @@ section! {
             .low()
             .internal(),
 
-        /// Threads that run the shards of the share coordinator.
+        /// Number of threads that run the share coordinator.
         share_coordinator_threads: i32 = Key::int("share.coordinator.threads", 1).at_least(1),
 
-        /// Bytes read at a time while the coordinator loads a partition of the share state topic.
+        /// Number of bytes that the share coordinator reads at a time when it loads a partition of
+        /// `__share_group_state`.
         share_coordinator_load_buffer_size: i32 = Key::int("share.coordinator.load.buffer.size", 5_242_880)
             .at_least(1)
             .high(),
 
-        /// Maximum time in milliseconds until all replicas have written share state.
+        /// Maximum time in milliseconds that a write of share group state waits to be replicated.
         share_coordinator_write_timeout_ms: i32 = Key::int("share.coordinator.write.timeout.ms", 5000)
             .at_least(1)
             .high(),
 
-        /// Milliseconds for which the coordinator collects records before it writes them. -1: as long as other work is
-        /// waiting.
+        /// Time in milliseconds that the share coordinator collects records before it writes them. With -1, it
+        /// collects records only while it has other work queued.
         share_coordinator_append_linger_ms: i32 = Key::int("share.coordinator.append.linger.ms", -1)
             .at_least(-1),
 
-        /// Maximum size in bytes of the buffer that the coordinator keeps for its next write.
+        /// Maximum size in bytes of the buffer that the share coordinator keeps for reuse between writes.
         share_coordinator_cached_buffer_max_bytes: i32 =
             Key::int("share.coordinator.cached.buffer.max.bytes", 1_048_588)
             .at_least(524_288)

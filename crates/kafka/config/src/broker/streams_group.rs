@@ -6,30 +6,34 @@ use crate::section::section;
 section! {
     /// Groups of the streams protocol (KIP-1071).
     pub struct StreamsGroupConfig {
-        /// Milliseconds without heartbeat after which a member is removed. Groups override it as
-        /// `streams.session.timeout.ms`.
+        /// Time in milliseconds without a heartbeat after which a member is removed from its streams group. The
+        /// group setting `streams.session.timeout.ms` overrides it.
         group_streams_session_timeout_ms: i32 = Key::int("group.streams.session.timeout.ms", 45_000)
             .at_least(1),
 
-        /// Minimum session timeout in milliseconds.
+        /// The lowest value allowed for `group.streams.session.timeout.ms` and for the group setting
+        /// `streams.session.timeout.ms`.
         group_streams_min_session_timeout_ms: i32 = Key::int("group.streams.min.session.timeout.ms", 45_000)
             .at_least(1),
 
-        /// Maximum session timeout in milliseconds.
+        /// The highest value allowed for `group.streams.session.timeout.ms` and for the group setting
+        /// `streams.session.timeout.ms`.
         group_streams_max_session_timeout_ms: i32 = Key::int("group.streams.max.session.timeout.ms", 60_000)
             .at_least(1),
 
-        /// Milliseconds between the heartbeats of a member. Groups override it as
-        /// `streams.heartbeat.interval.ms`.
+        /// Interval in milliseconds at which members of a streams group send heartbeats. The group setting
+        /// `streams.heartbeat.interval.ms` overrides it.
         group_streams_heartbeat_interval_ms: i32 = Key::int("group.streams.heartbeat.interval.ms", 5000)
             .at_least(1),
 
-        /// Minimum heartbeat interval in milliseconds.
+        /// The lowest value allowed for `group.streams.heartbeat.interval.ms` and for the group setting
+        /// `streams.heartbeat.interval.ms`.
         group_streams_min_heartbeat_interval_ms: i32 =
             Key::int("group.streams.min.heartbeat.interval.ms", 5000)
             .at_least(1),
 
-        /// Maximum heartbeat interval in milliseconds.
+        /// The highest value allowed for `group.streams.heartbeat.interval.ms` and for the group setting
+        /// `streams.heartbeat.interval.ms`.
         group_streams_max_heartbeat_interval_ms: i32 =
             Key::int("group.streams.max.heartbeat.interval.ms", 15_000)
             .at_least(1),
@@ -37,50 +41,55 @@ section! {
         /// Maximum number of members of a streams group.
         group_streams_max_size: i32 = Key::int("group.streams.max.size", i32::MAX).at_least(1),
 
-        /// Standby replicas of each task. Groups override it as `streams.num.standby.replicas`.
+        /// Number of standby replicas for each task of a streams group. The group setting
+        /// `streams.num.standby.replicas` overrides it.
         group_streams_num_standby_replicas: i32 = Key::int("group.streams.num.standby.replicas", 0)
             .at_least(0),
 
-        /// Maximum for the number of standby replicas.
+        /// The highest value allowed for `group.streams.num.standby.replicas` and for the group setting
+        /// `streams.num.standby.replicas`.
         group_streams_max_standby_replicas: i32 = Key::int("group.streams.max.standby.replicas", 2)
             .at_least(0),
 
-        /// Milliseconds that the first rebalance of a new group waits for more members. Groups override it as
-        /// `streams.initial.rebalance.delay.ms`.
+        /// Time in milliseconds that a new streams group waits for more members before its first rebalance. The
+        /// group setting `streams.initial.rebalance.delay.ms` overrides it.
         group_streams_initial_rebalance_delay_ms: i32 =
             Key::int("group.streams.initial.rebalance.delay.ms", 3000)
             .at_least(0),
 
-        /// Minimum time in milliseconds between two assignments of a group. Groups override it as
-        /// `streams.assignment.interval.ms`.
+        /// Minimum time in milliseconds between two task assignments of a streams group. The group setting
+        /// `streams.assignment.interval.ms` overrides it.
         group_streams_assignment_interval_ms: i32 = Key::int("group.streams.assignment.interval.ms", 1000)
             .at_least(0)
             .cluster_wide(),
 
-        /// Minimum assignment interval in milliseconds.
+        /// The lowest value allowed for `group.streams.assignment.interval.ms` and for the group setting
+        /// `streams.assignment.interval.ms`.
         group_streams_min_assignment_interval_ms: i32 =
             Key::int("group.streams.min.assignment.interval.ms", 0)
             .at_least(0),
 
-        /// Maximum assignment interval in milliseconds.
+        /// The highest value allowed for `group.streams.assignment.interval.ms` and for the group setting
+        /// `streams.assignment.interval.ms`.
         group_streams_max_assignment_interval_ms: i32 =
             Key::int("group.streams.max.assignment.interval.ms", 15_000)
             .at_least(0),
 
-        /// Assignors of tasks. There is one, `sticky`.
+        /// The task assignors that streams groups can use. Only `sticky` is available.
         group_streams_assignors: Vec<String> = Key::list("group.streams.assignors", "sticky").distinct_non_empty(),
 
-        /// Client tags by which standby tasks are kept apart. Groups override it as `streams.rack.aware.assignment.tags`.
+        /// The client tags used to place the standby tasks of a streams group in different racks. The group
+        /// setting `streams.rack.aware.assignment.tags` overrides it.
         group_streams_rack_aware_assignment_tags: Vec<String> =
             Key::list("group.streams.rack.aware.assignment.tags", "")
             .distinct()
             .low()
-            .without_effect_since("standby tasks are kept apart by process, not by tags"),
+            .without_effect_since("standby tasks are spread across processes, regardless of tags"),
 
-        /// Class of the plug-in that stores descriptions of topologies (KIP-1331).
+        /// The plugin class that stores the topology descriptions of streams groups (KIP-1331).
         group_streams_topology_description_plugin_class: Option<String> =
             Key::optional(Type::Class, "group.streams.topology.description.plugin.class")
-            .without_effect_since("a node runs no Java classes, so descriptions of topologies are not stored"),
+            .without_effect_since("Ottla cannot load Java classes, so topology descriptions are not stored"),
 
         /// Milliseconds between two reports of a member's task offsets. Groups override it as
         /// `streams.task.offset.interval.ms`.

@@ -6,7 +6,7 @@ use crate::section::section;
 section! {
     /// Quotas of addresses.
     pub struct IpQuotaConfig without_effect {
-        /// Maximum connections per second accepted from an address.
+        /// Maximum number of new connections per second that a broker accepts from the IP address.
         connection_creation_rate: i32 = Key::int("connection_creation_rate", i32::MAX).at_least(0),
     }
 }
