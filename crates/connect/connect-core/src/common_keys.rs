@@ -10,52 +10,52 @@ pub const PIPELINE: &str = "ottla.pipeline";
 
 /// For sinks that write columns.
 #[rustfmt::skip]
-pub const GUESS_COLUMNS: ConfigKey = ConfigKey::new("ottla.guess.columns", ConfigType::Boolean, "Whether JSON without a schema gets columns that also hold later values, such as 19.99 after 20.").with_default("false");
+pub const GUESS_COLUMNS: ConfigKey = ConfigKey::new("ottla.guess.columns", ConfigType::Boolean, "Whether the sink infers column types for JSON without a schema that also fit later values. For example, a field that is 20 in the first record can still store 19.99 later.").with_default("false");
 
 /// How many records a validation tries.
 #[rustfmt::skip]
-pub const TRY_RECORDS: ConfigKey = ConfigKey::new("ottla.try.records", ConfigType::Short, "About how many of a topic's first records create and validate try; 0 for none.").with_default("100").valid_if(Validator::AtLeast(0)).importance(Importance::Low);
+pub const TRY_RECORDS: ConfigKey = ConfigKey::new("ottla.try.records", ConfigType::Short, "Approximate number of records from the start of a topic that are test-converted when the connector is created or validated. 0 disables this check.").with_default("100").valid_if(Validator::AtLeast(0)).importance(Importance::Low);
 
 const COMMON: &str = "Common";
 const ERRORS: &str = "Error Handling";
 
 /// The settings of all connectors.
 pub const COMMON_KEYS: &[ConfigKey] = &[
-    ConfigKey::new("name", ConfigType::String, "The name of the connector, which no other one has.").required().valid_if(Validator::NonEmpty).grouped(COMMON, 1).shown("Connector name", Width::Medium),
-    ConfigKey::new("connector.class", ConfigType::String, "The class of the connector, such as org.apache.kafka.connect.file.FileStreamSinkConnector, or FileStreamSink for short.").required().grouped(COMMON, 2).shown("Connector class", Width::Long),
-    ConfigKey::new("connector.plugin.version", ConfigType::String, "The version of the connector.").grouped(COMMON, 3).shown("Connector version", Width::Medium),
-    ConfigKey::new("tasks.max", ConfigType::Int, "How many tasks the connector may have.").with_default("1").valid_if(Validator::AtLeast(1)).importance(Importance::High).grouped(COMMON, 4).shown("Tasks max", Width::Short),
-    ConfigKey::new("tasks.max.enforce", ConfigType::Boolean, "Deprecated. With false, a connector may have more tasks than tasks.max.").with_default("true").importance(Importance::Low).grouped(COMMON, 5).shown("Enforce tasks max", Width::Short),
-    ConfigKey::new("key.converter", ConfigType::Class, "The format of keys in topics. Without it, the default of the worker counts.").importance(Importance::Low).grouped(COMMON, 6).shown("Key converter class", Width::Short),
-    ConfigKey::new("key.converter.plugin.version", ConfigType::String, "The version of the key converter.").importance(Importance::Low).grouped(COMMON, 7).shown("Key converter version", Width::Short),
-    ConfigKey::new("value.converter", ConfigType::Class, "The format of values in topics. Without it, the default of the worker counts.").importance(Importance::Low).grouped(COMMON, 8).shown("Value converter class", Width::Short),
-    ConfigKey::new("value.converter.plugin.version", ConfigType::String, "The version of the value converter.").importance(Importance::Low).grouped(COMMON, 9).shown("Value converter version", Width::Short),
-    ConfigKey::new("header.converter", ConfigType::Class, "The format of headers in topics. Without it, the default of the worker counts.").importance(Importance::Low).grouped(COMMON, 10).shown("Header converter class", Width::Short),
-    ConfigKey::new("header.converter.plugin.version", ConfigType::String, "The version of the header converter.").importance(Importance::Low).grouped(COMMON, 11).shown("Header converter version", Width::Short),
-    ConfigKey::new("transforms", ConfigType::List, "The names of the transforms through which records pass, in this order.").with_default("").importance(Importance::Low).grouped("Transforms", 12).shown("Transforms", Width::Long),
-    ConfigKey::new("predicates", ConfigType::List, "The names of the predicates that transforms use.").with_default("").importance(Importance::Low).grouped("Predicates", 13).shown("Predicates", Width::Long),
-    ConfigKey::new("config.action.reload", ConfigType::String, "Whether the connector restarts when the value behind a variable changes.").with_default("restart").valid_if(Validator::OneOf(&["none", "restart"])).importance(Importance::Low).grouped(COMMON, 14).shown("Reload Action", Width::Medium),
-    ConfigKey::new("errors.retry.timeout", ConfigType::Long, "For how many milliseconds a failed operation is repeated; -1 repeats it for ever.").with_default("0").grouped(ERRORS, 1).shown("Retry Timeout for Errors", Width::Medium),
-    ConfigKey::new("errors.retry.delay.max.ms", ConfigType::Long, "The longest time between two attempts, in milliseconds.").with_default("60000").grouped(ERRORS, 2).shown("Maximum Delay Between Retries for Errors", Width::Medium),
-    ConfigKey::new("errors.tolerance", ConfigType::String, "With none, a record that cannot be converted or written stops the task; with all, it is skipped.").with_default("none").valid_if(Validator::OneOf(&["none", "all"])).grouped(ERRORS, 3).shown("Error Tolerance", Width::Short),
-    ConfigKey::new("errors.log.enable", ConfigType::Boolean, "Whether skipped records are logged.").with_default("false").grouped(ERRORS, 4).shown("Log Errors", Width::Short),
-    ConfigKey::new("errors.log.include.messages", ConfigType::Boolean, "Whether the log has the content of skipped records.").with_default("false").grouped(ERRORS, 5).shown("Log Error Details", Width::Short),
-    ConfigKey::new(RUNTIME, ConfigType::String, "With java, the connector runs in Apache's worker, even if it is built in.").valid_if(Validator::OneOf(&["ottla", "java"])).importance(Importance::Low).grouped(COMMON, 15).shown("Runtime", Width::Short),
-    ConfigKey::new(PIPELINE, ConfigType::String, "The pipeline that the connector is part of. ottla pipeline and the console show its source and its sinks as one.").importance(Importance::Low).grouped(COMMON, 16).shown("Pipeline", Width::Short),
+    ConfigKey::new("name", ConfigType::String, "The unique name of the connector.").required().valid_if(Validator::NonEmpty).grouped(COMMON, 1).shown("Connector name", Width::Medium),
+    ConfigKey::new("connector.class", ConfigType::String, "The connector class, such as org.apache.kafka.connect.file.FileStreamSinkConnector, or its short form, such as FileStreamSink.").required().grouped(COMMON, 2).shown("Connector class", Width::Long),
+    ConfigKey::new("connector.plugin.version", ConfigType::String, "The version of the connector plugin to use.").grouped(COMMON, 3).shown("Connector version", Width::Medium),
+    ConfigKey::new("tasks.max", ConfigType::Int, "Maximum number of tasks that the connector may run.").with_default("1").valid_if(Validator::AtLeast(1)).importance(Importance::High).grouped(COMMON, 4).shown("Tasks max", Width::Short),
+    ConfigKey::new("tasks.max.enforce", ConfigType::Boolean, "Whether tasks.max is enforced; if false, a connector may run more tasks. This setting is deprecated.").with_default("true").importance(Importance::Low).grouped(COMMON, 5).shown("Enforce tasks max", Width::Short),
+    ConfigKey::new("key.converter", ConfigType::Class, "The converter that determines the format of record keys in topics. If it is not set, the worker's default applies.").importance(Importance::Low).grouped(COMMON, 6).shown("Key converter class", Width::Short),
+    ConfigKey::new("key.converter.plugin.version", ConfigType::String, "The version of the key converter plugin to use.").importance(Importance::Low).grouped(COMMON, 7).shown("Key converter version", Width::Short),
+    ConfigKey::new("value.converter", ConfigType::Class, "The converter that determines the format of record values in topics. If it is not set, the worker's default applies.").importance(Importance::Low).grouped(COMMON, 8).shown("Value converter class", Width::Short),
+    ConfigKey::new("value.converter.plugin.version", ConfigType::String, "The version of the value converter plugin to use.").importance(Importance::Low).grouped(COMMON, 9).shown("Value converter version", Width::Short),
+    ConfigKey::new("header.converter", ConfigType::Class, "The converter that determines the format of record headers in topics. If it is not set, the worker's default applies.").importance(Importance::Low).grouped(COMMON, 10).shown("Header converter class", Width::Short),
+    ConfigKey::new("header.converter.plugin.version", ConfigType::String, "The version of the header converter plugin to use.").importance(Importance::Low).grouped(COMMON, 11).shown("Header converter version", Width::Short),
+    ConfigKey::new("transforms", ConfigType::List, "The names of the transforms to apply to each record, in order.").with_default("").importance(Importance::Low).grouped("Transforms", 12).shown("Transforms", Width::Long),
+    ConfigKey::new("predicates", ConfigType::List, "The names of the predicates that transforms can use as conditions.").with_default("").importance(Importance::Low).grouped("Predicates", 13).shown("Predicates", Width::Long),
+    ConfigKey::new("config.action.reload", ConfigType::String, "Whether the connector restarts when a configuration provider reports a new value for a variable in its settings.").with_default("restart").valid_if(Validator::OneOf(&["none", "restart"])).importance(Importance::Low).grouped(COMMON, 14).shown("Reload Action", Width::Medium),
+    ConfigKey::new("errors.retry.timeout", ConfigType::Long, "Total time in milliseconds during which a failed operation is retried. -1 retries without limit.").with_default("0").grouped(ERRORS, 1).shown("Retry Timeout for Errors", Width::Medium),
+    ConfigKey::new("errors.retry.delay.max.ms", ConfigType::Long, "Maximum delay in milliseconds between retries of a failed operation.").with_default("60000").grouped(ERRORS, 2).shown("Maximum Delay Between Retries for Errors", Width::Medium),
+    ConfigKey::new("errors.tolerance", ConfigType::String, "How to handle a record that cannot be converted or written: none stops the task, and all skips the record.").with_default("none").valid_if(Validator::OneOf(&["none", "all"])).grouped(ERRORS, 3).shown("Error Tolerance", Width::Short),
+    ConfigKey::new("errors.log.enable", ConfigType::Boolean, "Whether the connector logs the records that it skips because of errors.").with_default("false").grouped(ERRORS, 4).shown("Log Errors", Width::Short),
+    ConfigKey::new("errors.log.include.messages", ConfigType::Boolean, "Whether the log entries for skipped records include the content of the records.").with_default("false").grouped(ERRORS, 5).shown("Log Error Details", Width::Short),
+    ConfigKey::new(RUNTIME, ConfigType::String, "Where the connector runs. With java, it runs in Apache Kafka's Java worker even if Ottla has a built-in implementation.").valid_if(Validator::OneOf(&["ottla", "java"])).importance(Importance::Low).grouped(COMMON, 15).shown("Runtime", Width::Short),
+    ConfigKey::new(PIPELINE, ConfigType::String, "The name of the pipeline to which the connector belongs. The ottla pipeline command and the console show the source and the sinks of a pipeline together.").importance(Importance::Low).grouped(COMMON, 16).shown("Pipeline", Width::Short),
 ];
 
 /// The further settings of all sources.
 pub const SOURCE_KEYS: &[ConfigKey] = &[
-    ConfigKey::new("topic.creation.groups", ConfigType::List, "The names of groups of topics that are created with settings of their own.").with_default("").importance(Importance::Low).grouped("Topic Creation", 1).shown("Topic Creation Groups", Width::Long),
-    ConfigKey::new("exactly.once.support", ConfigType::String, "With required, the connector is refused if it cannot write each record exactly once.").with_default("requested").valid_if(Validator::OneOfAnyCase(&["requested", "required"])).grouped("Exactly Once Support", 2).shown("Exactly once support", Width::Short),
-    ConfigKey::new("transaction.boundary", ConfigType::String, "When a transaction ends: after each batch (poll), after a time (interval), or when the connector says so.").with_default("poll").valid_if(Validator::OneOfAnyCase(&["poll", "interval", "connector"])).grouped("Exactly Once Support", 3).shown("Transaction Boundary", Width::Short),
-    ConfigKey::new("transaction.boundary.interval.ms", ConfigType::Long, "How long a transaction lasts, in milliseconds, if transaction.boundary is interval.").valid_if(Validator::AtLeast(0)).importance(Importance::Low).grouped("Exactly Once Support", 4).shown("Transaction boundary interval", Width::Short),
-    ConfigKey::new("offsets.storage.topic", ConfigType::String, "A topic for the offsets of this connector. Without it, the topic of the worker counts.").valid_if(Validator::NonEmpty).importance(Importance::Low).grouped("offsets.topic", 1).shown("Offsets topic", Width::Long),
+    ConfigKey::new("topic.creation.groups", ConfigType::List, "The names of topic groups. Each group has its own settings for the topics that the connector creates.").with_default("").importance(Importance::Low).grouped("Topic Creation", 1).shown("Topic Creation Groups", Width::Long),
+    ConfigKey::new("exactly.once.support", ConfigType::String, "Whether exactly-once delivery is mandatory. With required, the connector is rejected if it cannot write each record exactly once.").with_default("requested").valid_if(Validator::OneOfAnyCase(&["requested", "required"])).grouped("Exactly Once Support", 2).shown("Exactly once support", Width::Short),
+    ConfigKey::new("transaction.boundary", ConfigType::String, "When the connector commits a transaction: after each batch (poll), at a fixed interval (interval), or at boundaries that the connector defines (connector).").with_default("poll").valid_if(Validator::OneOfAnyCase(&["poll", "interval", "connector"])).grouped("Exactly Once Support", 3).shown("Transaction Boundary", Width::Short),
+    ConfigKey::new("transaction.boundary.interval.ms", ConfigType::Long, "Interval in milliseconds between transaction commits if transaction.boundary is interval.").valid_if(Validator::AtLeast(0)).importance(Importance::Low).grouped("Exactly Once Support", 4).shown("Transaction boundary interval", Width::Short),
+    ConfigKey::new("offsets.storage.topic", ConfigType::String, "A separate topic that stores the source offsets of this connector. If it is not set, the worker's offsets topic is used.").valid_if(Validator::NonEmpty).importance(Importance::Low).grouped("offsets.topic", 1).shown("Offsets topic", Width::Long),
 ];
 
 /// The further settings of all sinks.
 pub const SINK_KEYS: &[ConfigKey] = &[
-    ConfigKey::new("topics", ConfigType::List, "The topics to read.")
+    ConfigKey::new("topics", ConfigType::List, "The topics that the sink reads.")
         .with_default("")
         .importance(Importance::High)
         .grouped(COMMON, 4)
@@ -63,7 +63,7 @@ pub const SINK_KEYS: &[ConfigKey] = &[
     ConfigKey::new(
         "topics.regex",
         ConfigType::String,
-        "A regular expression for the names of the topics to read.",
+        "A regular expression that selects the topics that the sink reads.",
     )
     .with_default("")
     .importance(Importance::High)
@@ -72,7 +72,7 @@ pub const SINK_KEYS: &[ConfigKey] = &[
     ConfigKey::new(
         "errors.deadletterqueue.topic.name",
         ConfigType::String,
-        "The topic for records that cannot be converted or written. Without it, they are only skipped.",
+        "The dead-letter topic for records that cannot be converted or written. If it is not set, skipped records are not saved.",
     )
     .with_default("")
     .grouped(ERRORS, 6)
@@ -80,7 +80,7 @@ pub const SINK_KEYS: &[ConfigKey] = &[
     ConfigKey::new(
         "errors.deadletterqueue.topic.replication.factor",
         ConfigType::Short,
-        "The replication factor with which the topic for dead letters is created.",
+        "The replication factor with which the dead-letter topic is created.",
     )
     .with_default("3")
     .grouped(ERRORS, 7)
@@ -88,7 +88,7 @@ pub const SINK_KEYS: &[ConfigKey] = &[
     ConfigKey::new(
         "errors.deadletterqueue.context.headers.enable",
         ConfigType::Boolean,
-        "Whether headers of dead letters tell the cause and the place.",
+        "Whether dead-letter records have headers that describe the error and identify the original record.",
     )
     .with_default("false")
     .grouped(ERRORS, 8)

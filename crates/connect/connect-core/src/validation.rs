@@ -238,7 +238,7 @@ mod tests {
             json!({
                 "definition": {
                     "name": "tasks.max", "type": "INT", "required": false, "default_value": "1", "importance": "HIGH",
-                    "documentation": "How many tasks the connector may have.", "group": "Common", "order_in_group": 4,
+                    "documentation": "Maximum number of tasks that the connector may run.", "group": "Common", "order_in_group": 4,
                     "width": "SHORT", "display_name": "Tasks max", "dependents": []
                 },
                 "value": {

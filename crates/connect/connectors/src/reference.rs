@@ -8,14 +8,15 @@ use ottla_debezium as debezium;
 
 use crate::{CONNECTORS, file};
 
-const INTRODUCTION: &str = "# Settings of connectors
+const INTRODUCTION: &str = "# Connector settings
 
-The settings of each built-in [connector](../build/connect.md). `ottla connector create` takes them as `KEY=VALUE`, and the REST API as `config`. \
-Types and defaults are those of the class; short names change some defaults. Times whose keys \
-end with `.ms` are in milliseconds. `cargo xtask docs` writes this page from the code.
+This page lists the settings of each built-in [connector](../build/connect.md). Pass them to `ottla connector create` as `KEY=VALUE`, or to the \
+REST API in `config`. The tables show the types and defaults of the connector class; a preset, such as `s3`, changes some of the defaults. \
+Settings whose names end in `.ms` are in milliseconds. `cargo xtask docs` generates this page from the source code.
 
-Keys *without effect* are accepted, so that existing configurations run. A key that *needs Java* makes the connector run in Apache's worker, \
-unless it is empty or has a value in the brackets behind it. A `*` stands for the rest of a key.
+Some sections end with two lists. Settings that are *accepted but ignored* let existing configurations run unchanged. A setting that \
+*requires the Java worker* makes the connector run in Apache Kafka's own Connect worker, unless the setting is empty or has one of the values \
+shown in parentheses. A `*` in a name matches any suffix.
 ";
 
 /// What `ottla connector create` calls the classes to which it adds settings. Other classes go by the last part of their name.
@@ -67,56 +68,56 @@ const fn chapter(title: &'static str, about: &'static str, connectors: &'static 
 
 #[rustfmt::skip]
 const CHAPTERS: &[Chapter] = &[
-    shared("All connectors", "Converters and transforms have [settings of their own](../build/connect-formats.md).", COMMON_KEYS),
-    shared("All sources", "Connectors that write to topics.", SOURCE_KEYS),
-    shared("All sinks", "Connectors that read topics. Each needs `topics` or `topics.regex`.", SINK_KEYS),
+    shared("All connectors", "These settings apply to every connector. Converters and transforms have [their own settings](../build/connect-formats.md).", COMMON_KEYS),
+    shared("All sources", "These settings apply to every source connector. A source connector writes to topics.", SOURCE_KEYS),
+    shared("All sinks", "These settings apply to every sink connector. A sink connector reads from topics, and requires either `topics` or `topics.regex`.", SINK_KEYS),
     Chapter {
         ignored: &[debezium::keys::WITHOUT_EFFECT, debezium::keys::PREFIXES_WITHOUT_EFFECT, &["driver."]],
         java: debezium::keys::JAVA,
-        ..shared("Changes of all databases", "For PostgreSQL, MySQL and MariaDB. Besides these keys, `column.mask.with.N.chars` lists regular expressions for the text columns that become N asterisks, and `column.truncate.to.N.chars` for those that are cut to N characters. `column.mask.hash.*`, `time.precision.mode=structured`, and other modes of snapshots and channels of signals need Java. Other keys that begin with `database.` have no effect.", &debezium::keys::KEYS)
+        ..shared("All CDC sources", "These settings apply to the change data capture (CDC) sources for PostgreSQL, MySQL and MariaDB. In addition, `column.mask.with.N.chars` lists regular expressions for text columns whose values are replaced with N asterisks, and `column.truncate.to.N.chars` does the same for text columns that are truncated to N characters. `column.mask.hash.*`, `time.precision.mode=structured`, and any snapshot mode or signal channel that this page does not list require the Java worker. Unlisted settings that begin with `database.` are ignored.", &debezium::keys::KEYS)
     },
     Chapter {
         ignored: &[postgres::keys::WITHOUT_EFFECT],
         java: postgres::keys::JAVA,
-        ..chapter("Changes of PostgreSQL", "[PostgreSQL to topics](../build/connect-postgres.md). It also has the keys of [all databases](#changes-of-all-databases).", &[postgres::BUILT_IN])
+        ..chapter("PostgreSQL CDC source", "This source [writes changes from PostgreSQL to topics](../build/connect-postgres.md). It also accepts the [common CDC source settings](#all-cdc-sources).", &[postgres::BUILT_IN])
     },
     Chapter {
         ignored: &[mysql::keys::WITHOUT_EFFECT],
         java: mysql::keys::JAVA,
-        ..chapter("Changes of MySQL and MariaDB", "[MySQL and MariaDB to topics](../build/connect-mysql.md). They also have the keys of [all databases](#changes-of-all-databases).", &[mysql::MYSQL, mysql::MARIADB])
+        ..chapter("MySQL and MariaDB CDC source", "These sources [write changes from MySQL and MariaDB to topics](../build/connect-mysql.md). They also accept the [common CDC source settings](#all-cdc-sources).", &[mysql::MYSQL, mysql::MARIADB])
     },
     Chapter {
         ignored: &[ottla_connectors_mongodb::source::keys::WITHOUT_EFFECT],
         java: ottla_connectors_mongodb::source::keys::JAVA,
-        ..chapter("Changes of MongoDB", "[MongoDB to topics](../build/connect-mongodb.md). Of the keys of [all databases](#changes-of-all-databases) it has `topic.prefix`, `topic.delimiter`, `topic.heartbeat.*`, `heartbeat.interval.ms`, `snapshot.include.collection.list`, `tombstones.on.delete`, `skipped.operations`, `extended.headers.enabled` and `schema.name.adjustment.mode`, and those without effect or for Java.", &[ottla_connectors_mongodb::SOURCE])
+        ..chapter("MongoDB CDC source", "This source [writes changes from MongoDB to topics](../build/connect-mongodb.md). It also accepts the following [common CDC source settings](#all-cdc-sources): `topic.prefix`, `topic.delimiter`, `topic.heartbeat.*`, `heartbeat.interval.ms`, `snapshot.include.collection.list`, `tombstones.on.delete`, `skipped.operations`, `extended.headers.enabled` and `schema.name.adjustment.mode`. The common lists of ignored settings and of settings that require the Java worker apply as well.", &[ottla_connectors_mongodb::SOURCE])
     },
-    Chapter { java: ottla_connectors_mongodb::sink::keys::JAVA, ..chapter("MongoDB sink", "[Topics to collections](../build/connect-mongodb.md#topics-to-collections). `topic.override.TOPIC.KEY` sets a key other than `connection.uri` for one topic. Other classes than those listed need Java.", &[ottla_connectors_mongodb::SINK]) },
-    Chapter { java: jdbc::source::keys::JAVA, ..chapter("JDBC source", "[Tables to topics by queries](../build/connect-queries.md).", &[jdbc::SOURCE]) },
-    Chapter { java: jdbc::keys::DEBEZIUM_JAVA, ..chapter("JDBC sink", "[Topics to tables](../build/connect-sinks.md#topics-to-postgresql-mysql-and-mariadb), with Debezium's keys. [`pgvector`](../build/connect-vectors.md#pgvector) is this class, too.", &[jdbc::DEBEZIUM]) },
-    Chapter { java: jdbc::keys::CONFLUENT_JAVA, ..chapter("JDBC sink of Confluent", "The same sink with Confluent's keys.", &[jdbc::CONFLUENT]) },
-    chapter("Elasticsearch", "[Topics to documents](../build/connect-sinks.md#elasticsearch-and-opensearch).", &[elasticsearch::ELASTICSEARCH]),
-    chapter("OpenSearch", "The same sink with Aiven's keys. Its class has two spellings.", &[elasticsearch::OPENSEARCH, elasticsearch::OPENSEARCH_4]),
-    chapter("HTTP", "[Topics to a URL](../build/connect-sinks.md#http), one request after another.", &[http::BUILT_IN]),
-    chapter("Webhooks", "[Signed requests](../build/webhooks-out.md) to the servers of others.", &[webhook::BUILT_IN]),
-    chapter("Redis", "[Topics to Redis](../build/connect-sinks.md#redis).", &[redis::BUILT_IN]),
-    chapter("Qdrant", "[Topics to points](../build/connect-vectors.md#qdrant).", &[qdrant::BUILT_IN]),
-    chapter("PubSub source", "[A subscription of Google Pub/Sub to a topic](../build/connect-cloud.md#pubsub-to-a-topic).", &[ottla_connectors_http::pubsub::SOURCE]),
-    chapter("PubSub sink", "[Topics to Google Pub/Sub](../build/connect-cloud.md#topics-to-pubsub).", &[ottla_connectors_http::pubsub::SINK]),
-    chapter("Salesforce rows", "[Objects of Salesforce to topics](../build/connect-cloud.md#salesforce-objects-to-topics), as whole rows.", &[ottla_connectors_http::salesforce::ROWS]),
-    chapter("Salesforce events", "[Change events and platform events](../build/connect-cloud.md#salesforce-events-to-a-topic), with Confluent's keys. Logins with a password, and `http.proxy`, need Confluent's class in Java.", &[ottla_connectors_http::salesforce::CHANGE_EVENTS, ottla_connectors_http::salesforce::PLATFORM_EVENTS]),
-    chapter("Object stores", "[Topics to files](../build/connect-objects.md) in S3, Google Cloud Storage and Azure Blob Storage. Other formats, partitioners and codecs need Java, as do proxies, tags, canned ACLs, Hive, and files for keys and headers.", &[objects::S3, objects::GCS, objects::AZURE]),
-    Chapter { ignored: &[clickhouse::keys::WITHOUT_EFFECT], java: clickhouse::keys::JAVA, ..chapter("ClickHouse", "[Topics to tables](../build/connect-warehouses.md#clickhouse).", &[clickhouse::BUILT_IN]) },
-    Chapter { ignored: &[snowflake::keys::WITHOUT_EFFECT], java: snowflake::keys::JAVA, ..chapter("Snowflake", "[Topics to tables](../build/connect-warehouses.md#snowflake).", &[snowflake::BUILT_IN]) },
-    Chapter { ignored: &[bigquery::keys::WITHOUT_EFFECT], java: bigquery::keys::JAVA, ..chapter("BigQuery", "[Topics to tables](../build/connect-warehouses.md#bigquery).", &[bigquery::BUILT_IN]) },
-    Chapter { ignored: &[redshift::keys::WITHOUT_EFFECT], java: redshift::keys::JAVA, ..chapter("Redshift", "[Topics to tables](../build/connect-warehouses.md#redshift).", &[redshift::BUILT_IN]) },
+    Chapter { java: ottla_connectors_mongodb::sink::keys::JAVA, ..chapter("MongoDB sink", "This sink [writes topics to MongoDB collections](../build/connect-mongodb.md#topics-to-collections). To override any setting except `connection.uri` for one topic, use `topic.override.TOPIC.SETTING`. Handler and strategy classes that the table does not list require the Java worker.", &[ottla_connectors_mongodb::SINK]) },
+    Chapter { java: jdbc::source::keys::JAVA, ..chapter("JDBC source", "This source [polls database tables with SQL queries](../build/connect-queries.md) and writes the rows to topics.", &[jdbc::SOURCE]) },
+    Chapter { java: jdbc::keys::DEBEZIUM_JAVA, ..chapter("JDBC sink", "This sink [writes topics to database tables](../build/connect-sinks.md#topics-to-postgresql-mysql-and-mariadb) and accepts the settings of Debezium's JDBC sink. The [`pgvector`](../build/connect-vectors.md#pgvector) preset also uses this class.", &[jdbc::DEBEZIUM]) },
+    Chapter { java: jdbc::keys::CONFLUENT_JAVA, ..chapter("Confluent-compatible JDBC sink", "This class runs the built-in [JDBC sink](#jdbc-sink) with the settings of Confluent's JDBC sink connector.", &[jdbc::CONFLUENT]) },
+    chapter("Elasticsearch", "This sink [writes records to Elasticsearch as documents](../build/connect-sinks.md#elasticsearch-and-opensearch).", &[elasticsearch::ELASTICSEARCH]),
+    chapter("OpenSearch", "This sink writes records to OpenSearch as documents and accepts the settings of Aiven's OpenSearch connector. Both spellings of the class name work.", &[elasticsearch::OPENSEARCH, elasticsearch::OPENSEARCH_4]),
+    chapter("HTTP", "This sink [sends records to an HTTP endpoint](../build/connect-sinks.md#http), one request at a time.", &[http::BUILT_IN]),
+    chapter("Webhook sink", "This sink sends records to external servers as [signed webhook requests](../build/webhooks-out.md).", &[webhook::BUILT_IN]),
+    chapter("Redis", "This sink [writes records to Redis](../build/connect-sinks.md#redis).", &[redis::BUILT_IN]),
+    chapter("Qdrant", "This sink [writes records to the Qdrant vector database as points](../build/connect-vectors.md#qdrant).", &[qdrant::BUILT_IN]),
+    chapter("PubSub source", "This source [writes the messages of a Google Pub/Sub subscription to a topic](../build/connect-cloud.md#pubsub-to-a-topic).", &[ottla_connectors_http::pubsub::SOURCE]),
+    chapter("PubSub sink", "This sink [publishes records to Google Pub/Sub](../build/connect-cloud.md#topics-to-pubsub).", &[ottla_connectors_http::pubsub::SINK]),
+    chapter("Salesforce object source", "This source [writes Salesforce objects to topics](../build/connect-cloud.md#salesforce-objects-to-topics) as complete rows.", &[ottla_connectors_http::salesforce::ROWS]),
+    chapter("Salesforce event sources", "These sources [write Salesforce change events and platform events to a topic](../build/connect-cloud.md#salesforce-events-to-a-topic) and accept the settings of Confluent's connectors. Password logins and `http.proxy` require Confluent's own connector in the Java worker.", &[ottla_connectors_http::salesforce::CHANGE_EVENTS, ottla_connectors_http::salesforce::PLATFORM_EVENTS]),
+    chapter("Object stores", "These sinks [write topics to files](../build/connect-objects.md) in S3, Google Cloud Storage and Azure Blob Storage. Formats, partitioners and codecs that the table does not list require the Java worker. So do proxies, object tags, canned ACLs, Hive integration, and separate files for keys and headers.", &[objects::S3, objects::GCS, objects::AZURE]),
+    Chapter { ignored: &[clickhouse::keys::WITHOUT_EFFECT], java: clickhouse::keys::JAVA, ..chapter("ClickHouse", "This sink [writes topics to ClickHouse tables](../build/connect-warehouses.md#clickhouse).", &[clickhouse::BUILT_IN]) },
+    Chapter { ignored: &[snowflake::keys::WITHOUT_EFFECT], java: snowflake::keys::JAVA, ..chapter("Snowflake", "This sink [writes topics to Snowflake tables](../build/connect-warehouses.md#snowflake).", &[snowflake::BUILT_IN]) },
+    Chapter { ignored: &[bigquery::keys::WITHOUT_EFFECT], java: bigquery::keys::JAVA, ..chapter("BigQuery", "This sink [writes topics to BigQuery tables](../build/connect-warehouses.md#bigquery).", &[bigquery::BUILT_IN]) },
+    Chapter { ignored: &[redshift::keys::WITHOUT_EFFECT], java: redshift::keys::JAVA, ..chapter("Redshift", "This sink [writes topics to Redshift tables](../build/connect-warehouses.md#redshift).", &[redshift::BUILT_IN]) },
     Chapter {
         ignored: &[ottla_connectors_warehouses::iceberg::keys::WITHOUT_EFFECT],
         java: ottla_connectors_warehouses::iceberg::keys::JAVA,
-        ..chapter("Apache Iceberg", "[Topics to tables](../build/connect-iceberg.md) of a REST catalog. A key in the table counts before a `*` below it.", &[ottla_connectors_warehouses::iceberg::BUILT_IN])
+        ..chapter("Apache Iceberg", "This sink [writes topics to Iceberg tables](../build/connect-iceberg.md) in a REST catalog. A setting in the table is supported even if it matches a `*` pattern in the lists below the table.", &[ottla_connectors_warehouses::iceberg::BUILT_IN])
     },
-    chapter("Tables in OpenSearch", "[An index for each table](../build/pipeline-targets.md#opensearch).", &[opensearch::BUILT_IN]),
-    chapter("Tables in Redis", "[A hash for each row](../build/pipeline-targets.md#redis).", &[redis::TABLES]),
-    chapter("Files", "Lines of a file of the node to a topic, and records to lines.", &[file::SOURCE, file::SINK]),
+    chapter("OpenSearch table sink", "This sink [keeps one OpenSearch index for each table](../build/pipeline-targets.md#opensearch) of a pipeline.", &[opensearch::BUILT_IN]),
+    chapter("Redis table sink", "This sink [keeps one Redis hash for each table row](../build/pipeline-targets.md#redis) of a pipeline.", &[redis::TABLES]),
+    chapter("File source and sink", "The file source writes the lines of a file on the node to a topic. The file sink appends records to a file on the node, one record per line.", &[file::SOURCE, file::SINK]),
 ];
 
 /// The page, as Markdown.
@@ -132,13 +133,14 @@ impl Chapter {
     fn text(&self) -> String {
         let mut text = format!("\n## {}\n\n{}\n", self.title, self.about);
         if !self.connectors.is_empty() {
-            text += "\n| class | short name |\n| --- | --- |\n";
+            text += "\n| Class | Preset or alias |\n| --- | --- |\n";
             text.extend(self.connectors.iter().map(|connector| {
                 format!("| `{}` | {} |\n", connector.class.class, codes(short_name(connector)))
             }));
         }
         let (used, ignored): (Vec<_>, Vec<_>) = self.keys().into_iter().partition(|key| key.has_effect());
-        text += "\n| key | type | default | valid | what it does |\n| --- | --- | --- | --- | --- |\n";
+        text +=
+            "\n| Setting | Type | Default | Valid values | Description |\n| --- | --- | --- | --- | --- |\n";
         text.extend(used.into_iter().map(|key| self.row(key)));
         let mut ignored: Vec<_> =
             ignored.iter().map(|key| key.name).chain(self.ignored.concat()).map(pattern).collect();
@@ -147,7 +149,11 @@ impl Chapter {
             "" => pattern(name),
             _ => format!("{} ({})", pattern(name), codes(plain.split('|'))),
         });
-        text + &paragraph("Without effect", &ignored) + &paragraph("Need Java", &java.collect::<Vec<_>>())
+        text + &paragraph("These settings are accepted but ignored", &ignored)
+            + &paragraph(
+                "These settings require the Java worker, unless they are empty or have a value shown in parentheses",
+                &java.collect::<Vec<_>>(),
+            )
     }
 
     /// Its keys, each once: the required ones first, and then by name.
@@ -168,7 +174,7 @@ impl Chapter {
         };
         let valid = match key.validator {
             Validator::Any | Validator::Checked(_) => String::new(),
-            Validator::AtLeast(least) => format!("from {least}"),
+            Validator::AtLeast(least) => format!("at least {least}"),
             Validator::OneOf(words) | Validator::OneOfAnyCase(words) => codes(words.iter().copied()),
             Validator::NonEmpty => "not empty".to_owned(),
         };
@@ -176,7 +182,7 @@ impl Chapter {
             self.connectors.iter().filter(|connector| has(connector.class.keys, key)).collect();
         let only = match owners.len() == self.connectors.len() {
             true => String::new(),
-            false => format!("Only {}. ", codes(owners.into_iter().filter_map(short_name))),
+            false => format!("For {} only. ", codes(owners.into_iter().filter_map(short_name))),
         };
         let escape = |text: String, sign: char| text.replace(sign, &format!("\\{sign}"));
         let sentence = ['\\', '|', '$', '*', '<'].into_iter().fold(key.documentation.to_owned(), escape);

@@ -25,21 +25,21 @@ choices! {
 }
 
 #[rustfmt::skip]
-pub const MODE: ConfigKey = ConfigKey::new("ottla.snapshot.anew", ConfigType::String, "What happens if a migration or a sink needs a new copy of a table. auto: the connector reads it again, with marks by which sinks replace their table. ask: the same, once you run ottla connector snapshot. off: a warning names the table.").with_default("off").valid_if(Validator::OneOfAnyCase(AnewMode::NAMES));
+pub const MODE: ConfigKey = ConfigKey::new("ottla.snapshot.anew", ConfigType::String, "What happens when a table must be re-snapshotted because of a schema migration or a sink's request: auto starts the snapshot automatically, ask waits until you run ottla connector snapshot, and off only reports a warning. The new snapshot carries markers that make sinks replace their table.").with_default("off").valid_if(Validator::OneOfAnyCase(AnewMode::NAMES));
 #[rustfmt::skip]
-pub const SINKS_ONLY: ConfigKey = ConfigKey::new("ottla.snapshot.sinks.only", ConfigType::Boolean, "Whether ottla.snapshot.anew=auto applies only to tables that a sink connector of this cluster stores. The other tables wait for ottla connector snapshot.").with_default("false").importance(Importance::Low);
+pub const SINKS_ONLY: ConfigKey = ConfigKey::new("ottla.snapshot.sinks.only", ConfigType::Boolean, "Whether automatic re-snapshots (ottla.snapshot.anew=auto) are limited to tables that a sink connector of this cluster writes. Other tables then wait until you run ottla connector snapshot.").with_default("false").importance(Importance::Low);
 #[rustfmt::skip]
-pub const PER_HOUR: ConfigKey = ConfigKey::new("ottla.snapshot.anew.per.hour", ConfigType::Int, "How often in an hour the connector copies one table by itself. A long copy counts more, so that a table is read for at most a tenth of the time.").with_default("10").valid_if(Validator::AtLeast(1)).importance(Importance::Low);
+pub const PER_HOUR: ConfigKey = ConfigKey::new("ottla.snapshot.anew.per.hour", ConfigType::Int, "Maximum number of automatic re-snapshots of one table per hour. Long snapshots reduce this number, so that a table is being read for at most a tenth of the time.").with_default("10").valid_if(Validator::AtLeast(1)).importance(Importance::Low);
 
 #[rustfmt::skip]
-pub const INITIAL: ConfigKey = ConfigKey::new("ottla.snapshot.initial", ConfigType::String, "How the first snapshot is taken. transaction: all tables as of one moment, before any change, while migrations wait. chunks: one table after another in short queries, while changes are read. That needs ottla.snapshot.anew.").with_default("transaction").valid_if(Validator::OneOfAnyCase(&["transaction", "chunks"]));
+pub const INITIAL: ConfigKey = ConfigKey::new("ottla.snapshot.initial", ConfigType::String, "How the initial snapshot is taken: transaction reads all tables at one point in time before streaming starts, and blocks schema migrations meanwhile. chunks reads one table at a time in short queries while changes are streamed, and requires ottla.snapshot.anew.").with_default("transaction").valid_if(Validator::OneOfAnyCase(&["transaction", "chunks"]));
 #[rustfmt::skip]
-pub const CONNECTIONS: ConfigKey = ConfigKey::new("ottla.snapshot.connections", ConfigType::Int, "How many additional connections read the next chunks of a table in parallel. At most 16 are used.").with_default("0").valid_if(Validator::AtLeast(0)).importance(Importance::Low);
+pub const CONNECTIONS: ConfigKey = ConfigKey::new("ottla.snapshot.connections", ConfigType::Int, "Number of additional database connections that read the chunks of a table in parallel during a snapshot. At most 16 are used.").with_default("0").valid_if(Validator::AtLeast(0)).importance(Importance::Low);
 #[rustfmt::skip]
-pub const RATE: ConfigKey = ConfigKey::new("ottla.snapshot.max.rows.per.second", ConfigType::Int, "Limits the load of snapshots in chunks, and of verifications. 0 means no limit.").with_default("0").valid_if(Validator::AtLeast(0));
+pub const RATE: ConfigKey = ConfigKey::new("ottla.snapshot.max.rows.per.second", ConfigType::Int, "Maximum number of rows per second that chunked snapshots and verifications read from the database. 0 means no limit.").with_default("0").valid_if(Validator::AtLeast(0));
 
 #[rustfmt::skip]
-pub const MIGRATIONS: ConfigKey = ConfigKey::new("ottla.migrations", ConfigType::String, "How copies follow a renamed or dropped column, or a dropped partition. snapshot: the table is read again. in_place: one repeated row has the header __ottla.migration, by which sinks change their table. That needs ottla.snapshot.anew=auto and schemas, and no transforms or masks.").with_default("snapshot").valid_if(Validator::OneOfAnyCase(&["snapshot", "in_place"]));
+pub const MIGRATIONS: ConfigKey = ConfigKey::new("ottla.migrations", ConfigType::String, "How sinks follow a renamed column, a dropped column or a dropped partition: snapshot re-snapshots the table, and in_place resends one row with the header __ottla.migration, which makes sinks alter their table. in_place requires ottla.snapshot.anew=auto and records with schemas, and does not work with transforms or column masks.").with_default("snapshot").valid_if(Validator::OneOfAnyCase(&["snapshot", "in_place"]));
 
 const CONNECTIONS_MAX: usize = 16;
 

@@ -16,28 +16,28 @@ pub const KEYS: [ConfigKey; COUNT] = [
     ConfigKey::new(
         "topic.prefix",
         ConfigType::String,
-        "The first part of the names of all topics. Changing it starts anew.",
+        "The prefix of all topic names that the connector writes to. If you change it, the connector starts from the beginning, like a new connector.",
     )
     .required()
     .valid_if(Validator::NonEmpty),
-    ConfigKey::new("topic.delimiter", ConfigType::String, "What stands between the parts of a topic's name.")
+    ConfigKey::new("topic.delimiter", ConfigType::String, "The separator between the parts of a topic name.")
         .with_default(".")
         .importance(Importance::Low),
     ConfigKey::new(
         "topic.transaction",
         ConfigType::String,
-        "The last part of the name of the topic for transactions.",
+        "The last part of the name of the transaction metadata topic.",
     )
     .with_default("transaction")
     .importance(Importance::Low),
     ConfigKey::new(
         "topic.heartbeat.prefix",
         ConfigType::String,
-        "The first part of the name of the topic for heartbeats.",
+        "The prefix of the heartbeat topic's name.",
     )
     .with_default("__debezium-heartbeat")
     .importance(Importance::Low),
-    ConfigKey::new("topic.heartbeat.name", ConfigType::String, "The whole name of the topic for heartbeats.")
+    ConfigKey::new("topic.heartbeat.name", ConfigType::String, "The full name of the heartbeat topic.")
         .importance(Importance::Low),
     crate::anew::MODE,
     crate::anew::PER_HOUR,
@@ -50,112 +50,112 @@ pub const KEYS: [ConfigKey; COUNT] = [
     ConfigKey::new(
         "snapshot.include.collection.list",
         ConfigType::List,
-        "Regular expressions for the tables to read as a whole. Without a list, all are.",
+        "Regular expressions that select the tables to include in a snapshot. If it is not set, all captured tables are included.",
     ),
     ConfigKey::new(
         "tombstones.on.delete",
         ConfigType::Boolean,
-        "Whether a record without a value follows each deleted row, so that compaction removes its key.",
+        "Whether each delete event is followed by a tombstone, so that compaction can remove the row's key.",
     )
     .with_default("true"),
     ConfigKey::new(
         "skipped.operations",
         ConfigType::List,
-        "The changes without events: c for inserts, u for updates, d for deletes and t for truncates, or none.",
+        "The operations for which the connector writes no change events: c (insert), u (update), d (delete) and t (truncate), or none to skip nothing.",
     )
     .with_default("t")
     .importance(Importance::Low),
     ConfigKey::new(
         "skip.messages.without.change",
         ConfigType::Boolean,
-        "Whether updates that change no selected column have no events.",
+        "Whether the connector skips updates that do not change any captured column.",
     )
     .with_default("false")
     .importance(Importance::Low),
     ConfigKey::new(
         "provide.transaction.metadata",
         ConfigType::Boolean,
-        "Whether events name their transaction, and a topic its start and end.",
+        "Whether change events identify their database transaction, and the connector writes the start and end of each transaction to a separate topic.",
     )
     .with_default("false")
     .importance(Importance::Low),
     ConfigKey::new(
         "extended.headers.enabled",
         ConfigType::Boolean,
-        "Whether events have headers that name the connector.",
+        "Whether change events have headers that identify the connector.",
     )
     .with_default("true")
     .importance(Importance::Low),
     ConfigKey::new(
         "heartbeat.interval.ms",
         ConfigType::Int,
-        "The time between records that say that the connector runs; 0 for none.",
+        "Interval in milliseconds between heartbeat records, which show that the connector is running. 0 disables heartbeats.",
     )
     .with_default("0")
     .valid_if(Validator::AtLeast(0)),
     ConfigKey::new(
         "heartbeat.action.query",
         ConfigType::String,
-        "A statement that runs with each heartbeat.",
+        "An SQL statement that the connector runs in the source database with each heartbeat.",
     )
     .importance(Importance::Low),
     ConfigKey::new(
         "signal.enabled.channels",
         ConfigType::List,
-        "Where signals may come from: source is a table, kafka a topic.",
+        "Where the connector accepts signals, such as snapshot requests: from a database table (source) or from a topic (kafka).",
     )
     .with_default(CHANNELS)
     .importance(Importance::Low),
     ConfigKey::new(
         "signal.data.collection",
         ConfigType::String,
-        "The table for signals, with the columns id, type and data.",
+        "The database table from which the connector reads signals, such as snapshot requests. It must have the columns id, type and data.",
     ),
     ConfigKey::new(
         "signal.kafka.topic",
         ConfigType::String,
-        "The topic for signals. Without one, it is topic.prefix with -signal behind it.",
+        "The topic from which the connector reads signals, such as snapshot requests. The default is topic.prefix followed by -signal.",
     ),
     ConfigKey::new(
         "incremental.snapshot.chunk.size",
         ConfigType::Int,
-        "How many rows are read at a time when tables are read again while changes go on.",
+        "Number of rows per chunk in an incremental snapshot, which reads a table while the connector continues to stream changes.",
     )
     .with_default("1024")
     .valid_if(Validator::AtLeast(1))
     .importance(Importance::Low),
-    ConfigKey::new("decimal.handling.mode", ConfigType::String, "Whether decimal numbers become Connect's exact Decimal, floating-point numbers or text.")
+    ConfigKey::new("decimal.handling.mode", ConfigType::String, "How decimal columns appear in change events: as Kafka Connect's exact Decimal type (precise), as floating-point numbers (double) or as strings (string).")
         .with_default("precise")
         .valid_if(Validator::OneOfAnyCase(DecimalMode::NAMES)),
-    ConfigKey::new("binary.handling.mode", ConfigType::String, "Whether bytes stay bytes, or become text in this encoding.")
+    ConfigKey::new("binary.handling.mode", ConfigType::String, "How binary columns appear in change events: as raw bytes, or as a string in the given encoding.")
         .with_default("bytes")
         .valid_if(Validator::OneOfAnyCase(BinaryMode::NAMES))
         .importance(Importance::Low),
     ConfigKey::new(
         "schema.name.adjustment.mode",
         ConfigType::String,
-        "How names of schemas become valid in Avro.",
+        "How schema names are adjusted so that they are valid in Avro.",
     )
     .with_default("none")
     .valid_if(Validator::OneOfAnyCase(Adjustment::NAMES)),
     ConfigKey::new(
         "field.name.adjustment.mode",
         ConfigType::String,
-        "How names of fields become valid in Avro.",
+        "How field names are adjusted so that they are valid in Avro.",
     )
     .with_default("none")
     .valid_if(Validator::OneOfAnyCase(Adjustment::NAMES)),
     ConfigKey::new(
         "event.converting.failure.handling.mode",
         ConfigType::String,
-        "What happens to a value that no event can hold: it becomes null, with warn or skip, or the task fails.",
+        "How to handle a column value that cannot be represented in a change event: warn and skip replace the value with null, and fail stops the task.",
     )
     .with_default("warn")
     .valid_if(Validator::OneOfAnyCase(FailureMode::NAMES)),
     ConfigKey::new(
         "event.processing.failure.handling.mode",
         ConfigType::String,
-        "What happens to a value that no event can hold, if its column cannot be null: the task fails, or goes on with warn or skip.",
+        "How to handle a value of a NOT NULL column that cannot be represented in a change event: fail stops the task, and with warn or skip the task continues.",
     )
     .with_default("fail")
     .valid_if(Validator::OneOfAnyCase(FailureMode::NAMES)),

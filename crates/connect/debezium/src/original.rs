@@ -8,7 +8,7 @@ use ottla_connect_core::{ConfigKey, ConfigType, Importance, ORIGINAL_HEADER};
 use ottla_connect_data::Record;
 
 #[rustfmt::skip]
-pub const KEY: ConfigKey = ConfigKey::new("ottla.original.header", ConfigType::Boolean, "Whether the header __ottla.original describes the values that events cannot hold: NaN and infinity in decimals, the dimensions of arrays, the length of bit varying, the zone of a time, and dates with zeros. The jdbc sink restores them in a database of the same kind.").with_default("false").importance(Importance::Low);
+pub const KEY: ConfigKey = ConfigKey::new("ottla.original.header", ConfigType::Boolean, "Whether the header __ottla.original carries details that change events cannot represent: NaN and infinite decimals, array dimensions, the length of bit varying values, the time zone of a time, and zero dates. The jdbc sink uses it to restore these values in a database of the same kind.").with_default("false").importance(Importance::Low);
 
 /// Stands before the entries, so that no converter takes the header for a number or a list.
 const START: &str = "fields";

@@ -13,7 +13,7 @@ pub const DEFAULT_TEXT: &str = "__debezium_unavailable_value";
 pub const PLACEHOLDER: ConfigKey = ConfigKey::new(
     "unavailable.value.placeholder",
     ConfigType::String,
-    "The text by which the source marks a large value that has not changed. The target keeps the value that it has.",
+    "The placeholder with which the source connector marks a large value that has not changed. When the sink receives it, the target keeps its existing value.",
 )
 .with_default(DEFAULT_TEXT)
 .importance(Importance::Low);

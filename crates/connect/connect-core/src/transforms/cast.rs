@@ -19,7 +19,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     ConfigKey::new(
         SPEC,
         ConfigType::List,
-        "The new types of fields, as FIELD:TYPE, or one type for the whole value. Types are int8, int16, int32, int64, float32, float64, boolean and string.",
+        "The types to cast to, as a list of FIELD:TYPE, or a single type for the whole value. The types are int8, int16, int32, int64, float32, float64, boolean and string.",
     )
     .required()
     .valid_if(Validator::Checked(|value| read_spec(value).err())),

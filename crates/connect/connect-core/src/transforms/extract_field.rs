@@ -13,7 +13,9 @@ const PURPOSE: &str = "field extraction";
 const FIELD: &str = "field";
 
 pub(super) const KEYS: &[ConfigKey] = &[
-    ConfigKey::new(FIELD, ConfigType::String, "The field.").required().importance(Importance::Medium),
+    ConfigKey::new(FIELD, ConfigType::String, "The field to extract.")
+        .required()
+        .importance(Importance::Medium),
     REPLACE_NULL,
     SYNTAX,
 ];

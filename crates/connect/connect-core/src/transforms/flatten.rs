@@ -15,8 +15,12 @@ const DELIMITER: &str = "delimiter";
 
 /// Kafka's class lacks `replace.null.with.default`, and ignores it.
 pub(super) const KEYS: &[ConfigKey] = &[
-    ConfigKey::new(DELIMITER, ConfigType::String, "What stands between the names of the fields.")
-        .with_default("."),
+    ConfigKey::new(
+        DELIMITER,
+        ConfigType::String,
+        "The separator between the parts of a flattened field name.",
+    )
+    .with_default("."),
     REPLACE_NULL,
 ];
 

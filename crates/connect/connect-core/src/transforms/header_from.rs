@@ -19,13 +19,19 @@ const NON_EMPTY: Validator =
     Validator::Checked(|value| items(value).next().is_none().then(|| "Empty list".to_owned()));
 
 pub(super) const KEYS: &[ConfigKey] = &[
-    ConfigKey::new(FIELDS, ConfigType::List, "The fields.").required().valid_if(NON_EMPTY),
-    ConfigKey::new(HEADERS, ConfigType::List, "The keys of the headers, in the order of the fields.")
+    ConfigKey::new(FIELDS, ConfigType::List, "The fields to move or copy to headers.")
         .required()
         .valid_if(NON_EMPTY),
-    ConfigKey::new(OPERATION, ConfigType::String, "Whether the fields are moved, and so removed, or copied.")
+    ConfigKey::new(HEADERS, ConfigType::List, "The header names, in the same order as the fields.")
         .required()
-        .valid_if(Validator::OneOf(&["move", "copy"])),
+        .valid_if(NON_EMPTY),
+    ConfigKey::new(
+        OPERATION,
+        ConfigType::String,
+        "Whether the fields are moved to the headers, which removes them, or copied.",
+    )
+    .required()
+    .valid_if(Validator::OneOf(&["move", "copy"])),
     REPLACE_NULL,
 ];
 

@@ -12,7 +12,7 @@ pub(super) mod drop {
     const HEADERS: &str = "headers";
 
     pub(in super::super) const KEYS: &[ConfigKey] =
-        &[ConfigKey::new(HEADERS, ConfigType::List, "The keys of the headers.")
+        &[ConfigKey::new(HEADERS, ConfigType::List, "The names of the headers to drop.")
             .required()
             .valid_if(Validator::Checked(empty_list_error))];
 
@@ -44,11 +44,11 @@ pub(super) mod insert {
     const VALUE: &str = "value.literal";
 
     pub(in super::super) const KEYS: &[ConfigKey] = &[
-        ConfigKey::new(HEADER, ConfigType::String, "The key of the header.").required(),
+        ConfigKey::new(HEADER, ConfigType::String, "The name of the header to insert.").required(),
         ConfigKey::new(
             VALUE,
             ConfigType::String,
-            "Its value. The text decides on the type: 12 is a number, true a boolean.",
+            "The value of the header. Its type is inferred from the text: 12 is a number, and true is a boolean.",
         )
         .required(),
     ];

@@ -19,9 +19,9 @@ macro_rules! field_key {
             $name,
             ConfigType::String,
             concat!(
-                "The field for ",
+                "The name of the field that receives ",
                 $what,
-                ". With ! behind its name it is required, with ? optional, as it is without either."
+                ". Append ! to the name to make the field required, or ? to make it optional (the default)."
             ),
         )
     };
@@ -30,10 +30,10 @@ macro_rules! field_key {
 pub(super) const KEYS: &[ConfigKey] = &[
     field_key!("topic.field", "the topic"),
     field_key!("partition.field", "the partition"),
-    field_key!("offset.field", "the offset, which only records of sinks have"),
+    field_key!("offset.field", "the offset (sink connectors only)"),
     field_key!("timestamp.field", "the timestamp"),
-    field_key!("static.field", "a fixed text"),
-    ConfigKey::new(STATIC_VALUE, ConfigType::String, "The fixed text."),
+    field_key!("static.field", "a static value"),
+    ConfigKey::new(STATIC_VALUE, ConfigType::String, "The value of the static field."),
     REPLACE_NULL,
 ];
 

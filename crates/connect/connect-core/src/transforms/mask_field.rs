@@ -17,13 +17,13 @@ const FIELDS: &str = "fields";
 const REPLACEMENT: &str = "replacement";
 
 pub(super) const KEYS: &[ConfigKey] = &[
-    ConfigKey::new(FIELDS, ConfigType::List, "The fields.")
+    ConfigKey::new(FIELDS, ConfigType::List, "The fields to mask.")
         .required()
         .valid_if(Validator::Checked(empty_list_error)),
     ConfigKey::new(
         REPLACEMENT,
         ConfigType::String,
-        "A number or a text for all fields, which must then be numbers or texts.",
+        "The replacement value for all masked fields. If it is set, these fields must be numbers or strings.",
     )
     .valid_if(Validator::Checked(empty_error))
     .importance(Importance::Low),

@@ -25,7 +25,7 @@ pub(super) fn items(list: &str) -> impl Iterator<Item = &str> {
 pub(super) const REPLACE_NULL: ConfigKey = ConfigKey::new(
     "replace.null.with.default",
     ConfigType::Boolean,
-    "Whether the default of a field stands for a null.",
+    "Whether a null field is replaced by the default value from its schema.",
 )
 .with_default("true");
 

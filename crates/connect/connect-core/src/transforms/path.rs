@@ -13,7 +13,7 @@ const PURPOSE: &str = "nested field access";
 pub(super) const SYNTAX: ConfigKey = ConfigKey::new(
     "field.syntax.version",
     ConfigType::String,
-    "With V1, the name is that of a field of the value itself. With V2, dots lead to fields within fields; backticks enclose names with dots, as in `a.b`.c.",
+    "With V1, a name refers to a top-level field. With V2, dots select nested fields, and backticks enclose a name that contains dots, as in `a.b`.c.",
 )
 .with_default("V1")
 .valid_if(Validator::OneOfAnyCase(&["V1", "V2"]))

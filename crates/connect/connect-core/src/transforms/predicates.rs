@@ -18,7 +18,7 @@ macro_rules! predicate {
 pub(super) const ALL: &[PredicateClass] = &[
     predicate!(
         "HasHeaderKey",
-        &[ConfigKey::new("name", ConfigType::String, "The key of a header that the record must have.")
+        &[ConfigKey::new("name", ConfigType::String, "The name of a header that the record must have.")
             .required()
             .valid_if(Validator::Checked(empty_error))],
         |options| Ok(Predicate::HasHeaderKey(options.text("name").to_owned()))

@@ -14,12 +14,20 @@ use crate::{ConfigKey, ConfigType, KeyValues, Validator};
 const PURPOSE: &str = "field replacement";
 
 pub(super) const KEYS: &[ConfigKey] = &[
-    ConfigKey::new("exclude", ConfigType::List, "The fields to leave out, even if they are included.")
-        .with_default("")
-        .valid_if(Validator::Checked(empty_entry_error)),
-    ConfigKey::new("include", ConfigType::List, "The only fields to keep. Without any, all are kept.")
-        .with_default("")
-        .valid_if(Validator::Checked(empty_entry_error)),
+    ConfigKey::new(
+        "exclude",
+        ConfigType::List,
+        "The fields to remove, even if they are also listed in include.",
+    )
+    .with_default("")
+    .valid_if(Validator::Checked(empty_entry_error)),
+    ConfigKey::new(
+        "include",
+        ConfigType::List,
+        "The fields to keep. If the list is empty, all fields are kept.",
+    )
+    .with_default("")
+    .valid_if(Validator::Checked(empty_entry_error)),
     ConfigKey::new("renames", ConfigType::List, "New names of fields, as OLD:NEW.")
         .with_default("")
         .valid_if(Validator::Checked(|value| renames(value).err())),

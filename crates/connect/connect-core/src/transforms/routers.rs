@@ -16,14 +16,14 @@ pub(super) mod regex {
         ConfigKey::new(
             REGEX,
             ConfigType::String,
-            "A regular expression for the whole name of a topic. Other topics keep their names.",
+            "A regular expression that must match the whole topic name. Topics that do not match keep their names.",
         )
         .required()
         .valid_if(Validator::Checked(regex_error)),
         ConfigKey::new(
             REPLACEMENT,
             ConfigType::String,
-            "The new name, in which $1 stands for the first group.",
+            "The new topic name, in which $1 refers to the first capture group.",
         )
         .required(),
     ];
@@ -63,14 +63,14 @@ pub(super) mod timestamp {
         ConfigKey::new(
             TOPIC,
             ConfigType::String,
-            "The new name, in which ${topic} stands for the old one and ${timestamp} for the time.",
+            "The new topic name. ${topic} is replaced by the original name, and ${timestamp} by the record's timestamp.",
         )
         .with_default("${topic}-${timestamp}")
         .importance(Importance::High),
         ConfigKey::new(
             TIME,
             ConfigType::String,
-            "The pattern of the time, as Java's SimpleDateFormat has it.",
+            "The format of the timestamp, as a pattern of Java's SimpleDateFormat.",
         )
         .with_default("yyyyMMdd")
         .valid_if(Validator::Checked(|value| {

@@ -23,24 +23,24 @@ const FORMAT: &str = "format";
 const PRECISION: &str = "unix.precision";
 
 pub(super) const KEYS: &[ConfigKey] = &[
-    ConfigKey::new(FIELD, ConfigType::String, "The field with the time. Without it, the whole value is one.")
-        .with_default("")
-        .importance(Importance::High),
-    ConfigKey::new(TYPE, ConfigType::String, "The new form.").required().valid_if(Validator::OneOf(&[
-        "string",
-        "unix",
-        "Date",
-        "Time",
-        "Timestamp",
-    ])),
+    ConfigKey::new(
+        FIELD,
+        ConfigType::String,
+        "The field that contains the timestamp. If it is not set, the whole value is the timestamp.",
+    )
+    .with_default("")
+    .importance(Importance::High),
+    ConfigKey::new(TYPE, ConfigType::String, "The type to which the timestamp is converted.")
+        .required()
+        .valid_if(Validator::OneOf(&["string", "unix", "Date", "Time", "Timestamp"])),
     ConfigKey::new(
         FORMAT,
         ConfigType::String,
-        "The pattern of times that are text, as Java's SimpleDateFormat has it.",
+        "The format of timestamps that are strings, as a pattern of Java's SimpleDateFormat.",
     )
     .with_default("")
     .valid_if(Validator::Checked(|value| format(value).err())),
-    ConfigKey::new(PRECISION, ConfigType::String, "What times count that are numbers.")
+    ConfigKey::new(PRECISION, ConfigType::String, "The unit of timestamps that are numbers.")
         .with_default("milliseconds")
         .valid_if(Validator::OneOf(&["nanoseconds", "microseconds", "milliseconds", "seconds"]))
         .importance(Importance::Low),

@@ -12,7 +12,7 @@ const PURPOSE: &str = "copying fields from value to key";
 const FIELDS: &str = "fields";
 
 pub(super) const KEYS: &[ConfigKey] = &[
-    ConfigKey::new(FIELDS, ConfigType::List, "The fields of the value that make the key.")
+    ConfigKey::new(FIELDS, ConfigType::List, "The fields of the record value that form the new record key.")
         .required()
         .valid_if(Validator::Checked(empty_list_error)),
     REPLACE_NULL,

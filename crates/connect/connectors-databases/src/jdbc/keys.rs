@@ -27,32 +27,31 @@ pub(super) const CONFLUENT: ConnectorClass = ConnectorClass {
     needs_java: |settings| needs_java(settings, CONFLUENT_JAVA),
 };
 
-pub(super) const URL: ConfigKey = ConfigKey::new("connection.url", ConfigType::String, "The database, such as jdbc:postgresql://localhost:5432/shop, jdbc:mysql://localhost/shop or jdbc:mariadb://localhost/shop. Several hosts may stand there with commas between them; the first that accepts changes is used.").required();
+pub(super) const URL: ConfigKey = ConfigKey::new("connection.url", ConfigType::String, "The JDBC URL of the database, such as jdbc:postgresql://localhost:5432/shop, jdbc:mysql://localhost/shop or jdbc:mariadb://localhost/shop. If it lists several hosts, separated by commas, the connector uses the first host that accepts writes.").required();
 pub(super) const PASSWORD: ConfigKey =
-    ConfigKey::new("connection.password", ConfigType::Password, "The role's password.")
+    ConfigKey::new("connection.password", ConfigType::Password, "The password of the database user.")
         .importance(Importance::High);
 const MODES: Validator = Validator::OneOfAnyCase(InsertMode::NAMES);
-const INSERT_MODE: &str = "How records are written: with insert, each is a new row; with upsert, it replaces the row with its key; with update, it changes that row if there is one.";
-const DELETE: &str =
-    "Whether events of deletions, and records without a value, delete the row with their key.";
+const INSERT_MODE: &str = "How records are written: insert adds a new row for each record, upsert inserts or replaces the row with the record's key, and update changes that row only if it exists.";
+const DELETE: &str = "Whether delete events and tombstones delete the row with the record's key.";
 
 pub(super) const DEBEZIUM_KEYS: &[ConfigKey] = &[
     URL,
-    ConfigKey::new("connection.username", ConfigType::String, "The role that writes.").required(),
+    ConfigKey::new("connection.username", ConfigType::String, "The database user with which the sink writes.").required(),
     PASSWORD,
     ConfigKey::new("insert.mode", ConfigType::String, INSERT_MODE).with_default("insert").valid_if(MODES),
-    ConfigKey::new("primary.key.mode", ConfigType::String, "Where the columns of the primary key come from: the record's key, value or headers, or its topic, partition and offset (kafka).").with_default("none").valid_if(Validator::OneOfAnyCase(KeyMode::NAMES)).importance(Importance::High),
-    ConfigKey::new("primary.key.fields", ConfigType::List, "The fields that form the primary key. Without a list, all fields of the key, value or headers do. A key that has no fields needs one name here."),
+    ConfigKey::new("primary.key.mode", ConfigType::String, "Where the primary key columns come from: the record's key (record_key), value (record_value) or headers (record_header), or its topic, partition and offset (kafka).").with_default("none").valid_if(Validator::OneOfAnyCase(KeyMode::NAMES)).importance(Importance::High),
+    ConfigKey::new("primary.key.fields", ConfigType::List, "The fields that form the primary key; the default is all fields of the record key, value or headers that primary.key.mode selects. If the record key is a primitive value, specify one column name."),
     ConfigKey::new("delete.enabled", ConfigType::Boolean, DELETE).with_default("false"),
-    ConfigKey::new("truncate.enabled", ConfigType::Boolean, "Whether an event that empties a table empties this one.").with_default("false"),
-    ConfigKey::new("schema.evolution", ConfigType::String, "With basic, missing tables and columns are created from the schemas of records. Columns are widened, and lose NOT NULL, as the changes of a database need it. They are never removed.").with_default("none").valid_if(Validator::OneOfAnyCase(&["none", "validate-only", "basic"])),
-    ConfigKey::new("collection.name.format", ConfigType::String, "The name of the table, or SCHEMA.TABLE. ${topic} stands for the topic, whose dots become underscores, and ${source.table} and the like for fields of an event's source.").with_default("${topic}"),
+    ConfigKey::new("truncate.enabled", ConfigType::Boolean, "Whether a truncate event from the source also truncates the target table.").with_default("false"),
+    ConfigKey::new("schema.evolution", ConfigType::String, "With basic, the sink creates missing tables and columns from the record schemas, widens columns, and drops NOT NULL constraints when the source database's changes require it. The sink never removes columns.").with_default("none").valid_if(Validator::OneOfAnyCase(&["none", "validate-only", "basic"])),
+    ConfigKey::new("collection.name.format", ConfigType::String, "The name of the target table, as TABLE or SCHEMA.TABLE. ${topic} is replaced by the topic name with underscores for dots, and placeholders such as ${source.table} by fields of the change event's source block.").with_default("${topic}"),
     ConfigKey::new("table.name.format", ConfigType::String, "The former name of collection.name.format.").importance(Importance::Low),
-    ConfigKey::new("quote.identifiers", ConfigType::Boolean, "Whether names of tables and columns keep their capital letters in PostgreSQL. In MySQL they always do.").with_default("false").importance(Importance::Low),
-    ConfigKey::new("field.include.list", ConfigType::List, "The fields to write, as FIELD or TOPIC:FIELD. Without a list, all are written."),
-    ConfigKey::new("field.exclude.list", ConfigType::List, "The fields to leave out, as FIELD or TOPIC:FIELD."),
-    ConfigKey::new("batch.size", ConfigType::Int, "How many records one statement writes at most.").with_default("500").valid_if(Validator::AtLeast(1)),
-    ConfigKey::new("dialect.postgres.postgis.schema", ConfigType::String, "The schema of PostGIS.").with_default("public").importance(Importance::Low),
+    ConfigKey::new("quote.identifiers", ConfigType::Boolean, "Whether table and column names keep their letter case in PostgreSQL. In MySQL, they always keep it.").with_default("false").importance(Importance::Low),
+    ConfigKey::new("field.include.list", ConfigType::List, "The record fields that the sink writes, in the form FIELD or TOPIC:FIELD. If it is not set, all fields are written."),
+    ConfigKey::new("field.exclude.list", ConfigType::List, "The record fields that the sink does not write, in the form FIELD or TOPIC:FIELD."),
+    ConfigKey::new("batch.size", ConfigType::Int, "Maximum number of records that one SQL statement writes.").with_default("500").valid_if(Validator::AtLeast(1)),
+    ConfigKey::new("dialect.postgres.postgis.schema", ConfigType::String, "The database schema in which the PostGIS extension is installed.").with_default("public").importance(Importance::Low),
     PLACEHOLDER,
     UNITS,
     VECTORS,
@@ -61,7 +60,7 @@ pub(super) const DEBEZIUM_KEYS: &[ConfigKey] = &[
     no_effect("connection.pool.max_size", ConfigType::Int, "32"),
     no_effect("connection.pool.timeout", ConfigType::Long, "1800"),
     no_effect("connection.restart.on.errors", ConfigType::Boolean, "false"),
-    ignored("dialect.postgres.unnest.insert.enabled", ConfigType::Boolean, "false", "No effect here: rows for PostgreSQL are always sent as lists."),
+    ignored("dialect.postgres.unnest.insert.enabled", ConfigType::Boolean, "false", "No effect here: rows for PostgreSQL are always sent as arrays."),
     no_effect("flush.max.retries", ConfigType::Int, "5"),
     no_effect("flush.retry.delay.ms", ConfigType::Long, "1000"),
     ignored("keyed.message.batch.mode", ConfigType::String, "deduplication", BATCHES),
@@ -71,20 +70,20 @@ pub(super) const DEBEZIUM_KEYS: &[ConfigKey] = &[
 
 pub(super) const CONFLUENT_KEYS: &[ConfigKey] = &[
     URL,
-    ConfigKey::new("connection.user", ConfigType::String, "The role that writes.").importance(Importance::High),
+    ConfigKey::new("connection.user", ConfigType::String, "The database user with which the sink writes.").importance(Importance::High),
     PASSWORD,
     ConfigKey::new("insert.mode", ConfigType::String, INSERT_MODE).with_default("insert").valid_if(MODES).importance(Importance::High),
-    ConfigKey::new("pk.mode", ConfigType::String, "Where the columns of the primary key come from: the record's key or value, or its topic, partition and offset (kafka).").with_default("none").valid_if(Validator::OneOfAnyCase(&["none", "kafka", "record_key", "record_value"])).importance(Importance::High),
-    ConfigKey::new("pk.fields", ConfigType::List, "The fields that form the primary key. Without a list, all fields of the key or value do. A key that has no fields needs one name here; with kafka, three names replace those of the columns.").with_default(""),
+    ConfigKey::new("pk.mode", ConfigType::String, "Where the primary key columns come from: the record's key (record_key) or value (record_value), or its topic, partition and offset (kafka).").with_default("none").valid_if(Validator::OneOfAnyCase(&["none", "kafka", "record_key", "record_value"])).importance(Importance::High),
+    ConfigKey::new("pk.fields", ConfigType::List, "The fields that form the primary key; the default is all fields of the record key or value that pk.mode selects. Specify one column name for a primitive record key, or three names to rename the columns of pk.mode=kafka.").with_default(""),
     ConfigKey::new("delete.enabled", ConfigType::Boolean, DELETE).with_default("false"),
-    ConfigKey::new("auto.create", ConfigType::Boolean, "Whether missing tables are created from the schemas of records.").with_default("false"),
-    ConfigKey::new("auto.evolve", ConfigType::Boolean, "Whether missing columns are created from the schemas of records. Columns are widened, and lose NOT NULL, as the changes of a database need it. They are never removed.").with_default("false"),
-    ConfigKey::new("table.name.format", ConfigType::String, "The name of the table, or SCHEMA.TABLE. ${topic} stands for the topic.").with_default("${topic}").valid_if(Validator::NonEmpty),
-    ConfigKey::new("quote.sql.identifiers", ConfigType::String, "With always, names of tables and columns keep their capital letters in PostgreSQL. In MySQL they always do.").with_default("always").valid_if(Validator::OneOfAnyCase(&["always", "never"])),
-    ConfigKey::new("fields.whitelist", ConfigType::List, "The fields to write besides the key. Without a list, all are written.").with_default(""),
-    ConfigKey::new("string.output.value.column.name", ConfigType::String, "The column for values that are a single text.").with_default("record_value").valid_if(Validator::NonEmpty).importance(Importance::Low),
-    ConfigKey::new("replace.null.with.default", ConfigType::Boolean, "Whether the default of a field's schema takes the place of null.").with_default("false").importance(Importance::Low),
-    ConfigKey::new("batch.size", ConfigType::Int, "How many records one statement writes at most.").with_default("3000").valid_if(Validator::AtLeast(0)),
+    ConfigKey::new("auto.create", ConfigType::Boolean, "Whether the sink creates missing tables from the record schemas.").with_default("false"),
+    ConfigKey::new("auto.evolve", ConfigType::Boolean, "Whether the sink adds missing columns from the record schemas, widens columns, and drops NOT NULL constraints when the source database's changes require it. The sink never removes columns.").with_default("false"),
+    ConfigKey::new("table.name.format", ConfigType::String, "The name of the target table, as TABLE or SCHEMA.TABLE. ${topic} is replaced by the topic name.").with_default("${topic}").valid_if(Validator::NonEmpty),
+    ConfigKey::new("quote.sql.identifiers", ConfigType::String, "With always, table and column names keep their letter case in PostgreSQL. In MySQL, they always keep it.").with_default("always").valid_if(Validator::OneOfAnyCase(&["always", "never"])),
+    ConfigKey::new("fields.whitelist", ConfigType::List, "The record fields that the sink writes in addition to the primary key. If it is not set, all fields are written.").with_default(""),
+    ConfigKey::new("string.output.value.column.name", ConfigType::String, "The column that stores record values that are plain strings.").with_default("record_value").valid_if(Validator::NonEmpty).importance(Importance::Low),
+    ConfigKey::new("replace.null.with.default", ConfigType::Boolean, "Whether the sink writes the default value from a field's schema when the field is null.").with_default("false").importance(Importance::Low),
+    ConfigKey::new("batch.size", ConfigType::Int, "Maximum number of records that one SQL statement writes.").with_default("3000").valid_if(Validator::AtLeast(0)),
     PLACEHOLDER,
     UNITS,
     VECTORS,
@@ -100,20 +99,19 @@ pub(super) const CONFLUENT_KEYS: &[ConfigKey] = &[
     ignored("timestamp.precision.mode", ConfigType::String, "microseconds", TIMES),
 ];
 
-const UNITS: ConfigKey = ConfigKey::new(TIME_UNITS, ConfigType::List, "What numbers count in records without schemas, if their columns are for times: seconds, milliseconds, microseconds or nanoseconds, as FIELD:UNIT, or UNIT for all other fields.").importance(Importance::Low);
+const UNITS: ConfigKey = ConfigKey::new(TIME_UNITS, ConfigType::List, "The unit of numbers that records without a schema write to date and time columns: seconds, milliseconds, microseconds or nanoseconds. Use FIELD:UNIT for one field, and UNIT alone for all other fields.").importance(Importance::Low);
 
 const VECTORS: ConfigKey = ConfigKey::new(
     VECTOR_FIELDS,
     ConfigType::List,
-    "The fields whose new columns are vectors of pgvector, in capitals or not, as FIELD, FIELD:N, FIELD:halfvec or FIELD:halfvec(N). Without N, the first vector gives the dimensions. * stands for all lists of floating-point numbers. With this key, records without schemas create tables and columns, too.",
+    "The fields (case-insensitive) for which the sink creates pgvector columns, as FIELD, FIELD:N, FIELD:halfvec or FIELD:halfvec(N), or * for all arrays of floating-point numbers; without N, the first vector determines the dimensions. If it is set, the sink also creates tables and columns for records without a schema.",
 );
 
 const CONNECTIONS: &str =
-    "No effect here: each task has one connection, and opens it again for as long as it takes.";
+    "No effect here: each task has one connection, and keeps reconnecting until it succeeds.";
 const BATCHES: &str =
-    "No effect here: the changes of a key within a batch become one, where the result is the same.";
-const TIMES: &str =
-    "No effect here: times are written as records have them, in UTC and by the Gregorian calendar.";
+    "No effect here: changes to the same key within a batch are merged whenever the result is the same.";
+const TIMES: &str = "No effect here: times are written unchanged, in UTC and in the Gregorian calendar.";
 
 /// A key about connections and their repetition.
 pub(super) const fn no_effect(name: &'static str, kind: ConfigType, default: &'static str) -> ConfigKey {

@@ -31,8 +31,7 @@ pub(crate) const MARIADB_CLASS: ConnectorClass = ConnectorClass {
 const OWN: usize = 32;
 
 const fn ssl_mode(default: &'static str, names: &'static [&'static str]) -> ConfigKey {
-    let documentation =
-        "Whether the connection is encrypted, and whether the server's certificate is checked.";
+    let documentation = "Whether the connection uses TLS, and how the server's certificate is verified.";
     ConfigKey::new("database.ssl.mode", ConfigType::String, documentation)
         .with_default(default)
         .valid_if(Validator::OneOfAnyCase(names))
@@ -41,38 +40,38 @@ const fn ssl_mode(default: &'static str, names: &'static [&'static str]) -> Conf
 /// All settings, besides `column.mask.with.N.chars` and `column.truncate.to.N.chars`. The two products differ in one.
 const fn own_keys(ssl_mode: ConfigKey) -> [ConfigKey; OWN + keys::COUNT] {
     keys::with_common([
-        ConfigKey::new("database.hostname", ConfigType::String, "The host of the database.").required(),
-        ConfigKey::new("database.port", ConfigType::Int, "The port of the database.").with_default("3306").valid_if(Validator::AtLeast(0)).importance(Importance::High),
-        ConfigKey::new("database.user", ConfigType::String, "The user that reads. It needs SELECT, RELOAD, SHOW DATABASES, REPLICATION SLAVE and REPLICATION CLIENT.").required(),
+        ConfigKey::new("database.hostname", ConfigType::String, "The host name or IP address of the database server.").required(),
+        ConfigKey::new("database.port", ConfigType::Int, "The port of the database server.").with_default("3306").valid_if(Validator::AtLeast(0)).importance(Importance::High),
+        ConfigKey::new("database.user", ConfigType::String, "The database user with which the connector logs in. It requires the privileges SELECT, RELOAD, SHOW DATABASES, REPLICATION SLAVE and REPLICATION CLIENT.").required(),
         ConfigKey::new("database.password", ConfigType::Password, "The password of database.user.").importance(Importance::High),
-        ConfigKey::new("database.server.id", ConfigType::Int, "The number by which the server knows this reader of its log. Without one, it follows from the name of the connector.").valid_if(Validator::AtLeast(1)),
+        ConfigKey::new("database.server.id", ConfigType::Int, "The server ID with which the connector registers as a reader of the binary log. If it is not set, the ID is derived from the connector's name.").valid_if(Validator::AtLeast(1)),
         ssl_mode,
-        ConfigKey::new("database.ssl.keystore", ConfigType::String, "A key store with the client's key and certificate, in a format of Java or in PEM."),
+        ConfigKey::new("database.ssl.keystore", ConfigType::String, "The path of a key store with the client's private key and certificate, in a Java key store format or in PEM."),
         ConfigKey::new("database.ssl.keystore.password", ConfigType::Password, "The password of the key store."),
-        ConfigKey::new("database.ssl.truststore", ConfigType::String, "A key store with the certificates to trust, instead of the system's."),
+        ConfigKey::new("database.ssl.truststore", ConfigType::String, "The path of a trust store with the CA certificates to trust instead of the system's certificates."),
         ConfigKey::new("database.ssl.truststore.password", ConfigType::Password, "The password of the trust store."),
-        ConfigKey::new("database.include.list", ConfigType::List, "Regular expressions for the databases to read. Without a list, all are read.").importance(Importance::High),
-        ConfigKey::new("database.exclude.list", ConfigType::List, "Regular expressions for the databases to leave out."),
-        ConfigKey::new("table.include.list", ConfigType::List, "Regular expressions for the tables to read, as DATABASE.TABLE.").importance(Importance::High),
-        ConfigKey::new("table.exclude.list", ConfigType::List, "Regular expressions for the tables to leave out, as DATABASE.TABLE."),
-        ConfigKey::new("column.include.list", ConfigType::List, "Regular expressions for the columns to read, as DATABASE.TABLE.COLUMN."),
-        ConfigKey::new("column.exclude.list", ConfigType::List, "Regular expressions for the columns to leave out, as DATABASE.TABLE.COLUMN."),
-        ConfigKey::new("message.key.columns", ConfigType::String, "Columns that form the key instead of the primary key: DATABASE.TABLE:COLUMN,COLUMN, with semicolons between tables."),
-        ConfigKey::new("gtid.source.includes", ConfigType::List, "Regular expressions for the servers whose transactions count: server_uuid in MySQL, domain and server_id in MariaDB.").importance(Importance::Low),
-        ConfigKey::new("gtid.source.excludes", ConfigType::List, "Regular expressions for the servers whose transactions do not count.").importance(Importance::Low),
-        ConfigKey::new("gtid.source.filter.dml.events", ConfigType::Boolean, "Whether changes have no events if the transactions of their server do not count.").with_default("true").importance(Importance::Low),
-        ConfigKey::new("snapshot.mode", ConfigType::String, "When tables are read as a whole: at the first start (initial), at each (always), or also if the stored position is gone (when_needed). With initial_only, no changes follow. The other modes read no rows: never takes changes from the beginning of the log, the rest from now on.").with_default("initial").valid_if(Validator::OneOfAnyCase(SnapshotMode::NAMES)),
-        ConfigKey::new("snapshot.locking.mode", ConfigType::String, "How long a snapshot keeps others from writing: until its position is known (minimal), until all tables are read (extended), or not at all.").with_default("minimal").valid_if(Validator::OneOfAnyCase(LockingMode::NAMES)).importance(Importance::Low),
-        ConfigKey::new("snapshot.lock.timeout.ms", ConfigType::Long, "How long a snapshot waits for its locks.").with_default("10000").valid_if(Validator::AtLeast(0)).importance(Importance::Low),
-        ConfigKey::new("snapshot.select.statement.overrides", ConfigType::List, "Tables whose snapshot comes from a query, which stands in this key followed by a dot and DATABASE.TABLE."),
-        ConfigKey::new("include.schema.changes", ConfigType::Boolean, "Whether changes of the structure have events, in the topic that has the prefix as its name.").with_default("true"),
-        ConfigKey::new("include.query", ConfigType::Boolean, "Whether events name the statement that changed the row, if the server logs it.").with_default("false").importance(Importance::Low),
-        ConfigKey::new("schema.history.internal.kafka.topic", ConfigType::String, "The topic for the history of structures. It is written so that Debezium in Java can take over, and is never read.").importance(Importance::Low),
-        ConfigKey::new("schema.history.internal.kafka.bootstrap.servers", ConfigType::String, "The cluster with the history of structures. Further settings of its producer stand behind schema.history.internal.producer.").importance(Importance::Low),
-        ConfigKey::new("time.precision.mode", ConfigType::String, "How dates and times are written: as numbers in the unit that suits the column (adaptive_time_microseconds), in milliseconds (connect), in the named unit, or as text (isostring). A task refuses adaptive.").with_default("adaptive_time_microseconds").valid_if(Validator::OneOfAnyCase(TimeMode::NAMES)),
-        ConfigKey::new("bigint.unsigned.handling.mode", ConfigType::String, "How unsigned bigint is written: as 64 bits with a sign, or exactly.").with_default("long").valid_if(Validator::OneOfAnyCase(BigintMode::NAMES)),
-        ConfigKey::new("enable.time.adjuster", ConfigType::Boolean, "Whether years of two digits belong to 1970 to 2069.").with_default("true").importance(Importance::Low),
-        ConfigKey::new("ottla.json.format", ConfigType::String, "How changes print MySQL's JSON values: as Debezium does, or as the server does in snapshots.").with_default("debezium").valid_if(Validator::OneOfAnyCase(JsonFormat::NAMES)).importance(Importance::Low),
+        ConfigKey::new("database.include.list", ConfigType::List, "Regular expressions that match the databases to capture. If it is not set, all databases are captured.").importance(Importance::High),
+        ConfigKey::new("database.exclude.list", ConfigType::List, "Regular expressions that match the databases to exclude."),
+        ConfigKey::new("table.include.list", ConfigType::List, "Regular expressions that match the tables to read, in the form DATABASE.TABLE.").importance(Importance::High),
+        ConfigKey::new("table.exclude.list", ConfigType::List, "Regular expressions that match the tables to exclude, in the form DATABASE.TABLE."),
+        ConfigKey::new("column.include.list", ConfigType::List, "Regular expressions that match the columns to capture, in the form DATABASE.TABLE.COLUMN."),
+        ConfigKey::new("column.exclude.list", ConfigType::List, "Regular expressions that match the columns to exclude, in the form DATABASE.TABLE.COLUMN."),
+        ConfigKey::new("message.key.columns", ConfigType::String, "The columns that form the record key instead of the primary key, in the form DATABASE.TABLE:COLUMN,COLUMN. Separate the entries for different tables with semicolons."),
+        ConfigKey::new("gtid.source.includes", ConfigType::List, "Regular expressions that match the GTID sources (originating servers) whose transactions are tracked. A source is a server_uuid in MySQL, and a domain and server_id in MariaDB.").importance(Importance::Low),
+        ConfigKey::new("gtid.source.excludes", ConfigType::List, "Regular expressions that match the GTID sources (originating servers) whose transactions are ignored.").importance(Importance::Low),
+        ConfigKey::new("gtid.source.filter.dml.events", ConfigType::Boolean, "Whether the connector skips row changes from servers that gtid.source.includes or gtid.source.excludes filters out.").with_default("true").importance(Importance::Low),
+        ConfigKey::new("snapshot.mode", ConfigType::String, "When the connector takes a snapshot of the tables: at the first start (initial), at every start (always), or also when its stored position is no longer available (when_needed); initial_only takes the snapshot but streams no changes. The other modes read no existing rows: never streams from the beginning of the binary log, and the rest stream from its current end.").with_default("initial").valid_if(Validator::OneOfAnyCase(SnapshotMode::NAMES)),
+        ConfigKey::new("snapshot.locking.mode", ConfigType::String, "How long a snapshot blocks writes to the database: until the binary log position is known (minimal), until all tables have been read (extended), or not at all (none).").with_default("minimal").valid_if(Validator::OneOfAnyCase(LockingMode::NAMES)).importance(Importance::Low),
+        ConfigKey::new("snapshot.lock.timeout.ms", ConfigType::Long, "Maximum time in milliseconds that a snapshot waits to acquire its locks.").with_default("10000").valid_if(Validator::AtLeast(0)).importance(Importance::Low),
+        ConfigKey::new("snapshot.select.statement.overrides", ConfigType::List, "The tables whose snapshot uses a custom query. Specify each query in the setting snapshot.select.statement.overrides.DATABASE.TABLE."),
+        ConfigKey::new("include.schema.changes", ConfigType::Boolean, "Whether the connector writes schema change (DDL) events to the topic whose name is the value of topic.prefix.").with_default("true"),
+        ConfigKey::new("include.query", ConfigType::Boolean, "Whether change events include the SQL statement that changed the row, provided that the server logs it.").with_default("false").importance(Importance::Low),
+        ConfigKey::new("schema.history.internal.kafka.topic", ConfigType::String, "The topic for the schema history. Ottla never reads this topic, but writes it so that Debezium's Java connector can take over.").importance(Importance::Low),
+        ConfigKey::new("schema.history.internal.kafka.bootstrap.servers", ConfigType::String, "The bootstrap servers of the Kafka cluster that stores the schema history. Additional producer settings use the prefix schema.history.internal.producer.").importance(Importance::Low),
+        ConfigKey::new("time.precision.mode", ConfigType::String, "How dates and times appear in change events: as numbers in a unit that matches the column's precision (adaptive_time_microseconds), in milliseconds (connect), in microseconds or nanoseconds, or as ISO strings (isostring). The task rejects the value adaptive.").with_default("adaptive_time_microseconds").valid_if(Validator::OneOfAnyCase(TimeMode::NAMES)),
+        ConfigKey::new("bigint.unsigned.handling.mode", ConfigType::String, "How BIGINT UNSIGNED columns appear in change events: as signed 64-bit integers (long) or as exact decimals (precise).").with_default("long").valid_if(Validator::OneOfAnyCase(BigintMode::NAMES)),
+        ConfigKey::new("enable.time.adjuster", ConfigType::Boolean, "Whether two-digit years are interpreted as years from 1970 to 2069.").with_default("true").importance(Importance::Low),
+        ConfigKey::new("ottla.json.format", ConfigType::String, "How MySQL JSON values are formatted in streamed changes: as Debezium formats them (debezium), or as the server formats them, which matches snapshots (server).").with_default("debezium").valid_if(Validator::OneOfAnyCase(JsonFormat::NAMES)).importance(Importance::Low),
     ])
 }
 

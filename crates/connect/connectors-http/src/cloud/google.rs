@@ -18,7 +18,7 @@ use crate::http::masking::client;
 pub const CREDENTIALS: ConfigKey = ConfigKey::new(
     "ottla.credentials",
     ConfigType::String,
-    "With machine, the task asks Google Cloud for the identity of the machine. With settings, only the configured key counts.",
+    "Where the task gets its Google Cloud credentials: only from the configured key (settings), or from the identity of the machine that runs the node (machine).",
 )
 .with_default("settings")
 .valid_if(Validator::OneOf(&["settings", "machine"]))

@@ -10,7 +10,7 @@ use super::oauth::read_key_file;
 
 /// Key of the trust store.
 #[rustfmt::skip]
-pub const TRUSTSTORE: ConfigKey = ConfigKey::new("ottla.ssl.truststore.location", ConfigType::String, "A file with the certificates to accept, instead of the system's: PEM, JKS or PKCS#12.").importance(Importance::Low);
+pub const TRUSTSTORE: ConfigKey = ConfigKey::new("ottla.ssl.truststore.location", ConfigType::String, "The path of a PEM, JKS or PKCS#12 file with the CA certificates to trust instead of the system's certificates.").importance(Importance::Low);
 
 /// Key of its password.
 #[rustfmt::skip]

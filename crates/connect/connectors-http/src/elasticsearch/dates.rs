@@ -6,7 +6,7 @@ use ottla_connect_data::{Schema, Value};
 use ottla_debezium::document::iso_time;
 
 #[rustfmt::skip]
-pub(super) const DATES: ConfigKey = ConfigKey::new("ottla.dates", ConfigType::Boolean, "Whether dates and timestamps of records with schemas become ISO text in fields of the type date. Otherwise they stay numbers.").with_default("false");
+pub(super) const DATES: ConfigKey = ConfigKey::new("ottla.dates", ConfigType::Boolean, "Whether dates and timestamps in records with schemas are written as ISO strings to fields of the type date. If false, they are written as numbers.").with_default("false");
 
 const SECOND_NANOS: i128 = 1_000_000_000;
 

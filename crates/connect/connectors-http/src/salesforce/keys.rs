@@ -46,14 +46,14 @@ const GRANTS: &[&str] = &["CLIENT_CREDENTIALS", "JWT_BEARER"];
 #[rustfmt::skip]
 macro_rules! keys {
     ($($own:expr,)*) => {&[
-        ConfigKey::new("salesforce.instance", ConfigType::String, "Where the task logs in. Client credentials need the org's own address, such as https://acme.my.salesforce.com.").with_default("https://login.salesforce.com").importance(Importance::High),
-        ConfigKey::new("salesforce.consumer.key", ConfigType::String, "The consumer key of the app.").required().valid_if(Validator::NonEmpty),
-        ConfigKey::new("salesforce.consumer.secret", ConfigType::Password, "The consumer secret of the app, for CLIENT_CREDENTIALS.").importance(Importance::High),
-        ConfigKey::new("salesforce.grant.type", ConfigType::String, "How the task logs in. Without it, JWT_BEARER counts if there is a key store.").valid_if(Validator::OneOfAnyCase(GRANTS)),
-        ConfigKey::new("salesforce.username", ConfigType::String, "The user, for JWT_BEARER."),
-        ConfigKey::new("salesforce.jwt.keystore.path", ConfigType::String, "The file with the app's private key, for JWT_BEARER: JKS, PKCS#12 or PEM."),
-        ConfigKey::new("salesforce.jwt.keystore.password", ConfigType::Password, "The password of that file."),
-        ConfigKey::new("ottla.salesforce.pubsub.endpoint", ConfigType::String, "Host and port of the Pub/Sub API.").with_default("api.pubsub.salesforce.com:7443").importance(Importance::Low),
+        ConfigKey::new("salesforce.instance", ConfigType::String, "The Salesforce login URL. The grant type CLIENT_CREDENTIALS requires the org's own URL, such as https://acme.my.salesforce.com.").with_default("https://login.salesforce.com").importance(Importance::High),
+        ConfigKey::new("salesforce.consumer.key", ConfigType::String, "The consumer key of the Salesforce app with which the connector logs in.").required().valid_if(Validator::NonEmpty),
+        ConfigKey::new("salesforce.consumer.secret", ConfigType::Password, "The consumer secret of the Salesforce app, for the grant type CLIENT_CREDENTIALS.").importance(Importance::High),
+        ConfigKey::new("salesforce.grant.type", ConfigType::String, "The OAuth flow with which the task logs in. If it is not set and a key store is configured, the task uses JWT_BEARER.").valid_if(Validator::OneOfAnyCase(GRANTS)),
+        ConfigKey::new("salesforce.username", ConfigType::String, "The Salesforce user name, for the grant type JWT_BEARER."),
+        ConfigKey::new("salesforce.jwt.keystore.path", ConfigType::String, "The path of a JKS, PKCS#12 or PEM file with the Salesforce app's private key, for the grant type JWT_BEARER."),
+        ConfigKey::new("salesforce.jwt.keystore.password", ConfigType::Password, "The password of the file in salesforce.jwt.keystore.path."),
+        ConfigKey::new("ottla.salesforce.pubsub.endpoint", ConfigType::String, "The host and port of the Salesforce Pub/Sub API.").with_default("api.pubsub.salesforce.com:7443").importance(Importance::Low),
         TRUSTSTORE,
         TRUSTSTORE_PASSWORD,
         $($own,)*
@@ -62,26 +62,26 @@ macro_rules! keys {
 
 #[rustfmt::skip]
 const ROW_KEYS: &[ConfigKey] = keys![
-    ConfigKey::new("sobject.names", ConfigType::List, "The objects, by their API names, such as Account,Invoice__c. Change Data Capture must be on for each.").required().valid_if(Validator::NonEmpty),
-    ConfigKey::new("topic.prefix", ConfigType::String, "The topic of an object is PREFIX.OBJECT.").with_default("salesforce").valid_if(Validator::NonEmpty),
-    ConfigKey::new("snapshot.mode", ConfigType::String, "When all rows are read: initial at the first start, when_needed also after Salesforce has dropped events that were not read, no_data not at the start.").with_default("initial").valid_if(Validator::OneOfAnyCase(LoadMode::NAMES)),
-    ConfigKey::new("tombstones.on.delete", ConfigType::Boolean, "Whether a tombstone follows the event of a deleted row.").with_default("true"),
-    ConfigKey::new("salesforce.version", ConfigType::String, "The version of the REST API, from 51.0 on. Newer ones have more standard fields.").with_default("62.0").valid_if(Validator::Checked(version_error)).importance(Importance::Low),
-    ConfigKey::new("ottla.salesforce.query.interval.ms", ConfigType::Long, "The least time between two queries for the changed rows of an object, unless more than 100 rows wait. Each query counts against the org's daily API requests.").with_default("10000").valid_if(Validator::AtLeast(0)),
-    ConfigKey::new("ottla.salesforce.api.percent.max", ConfigType::Int, "The task waits while the org has used this share of its daily API requests, and so leaves the rest to other programs.").with_default("90").valid_if(Validator::AtLeast(1)),
+    ConfigKey::new("sobject.names", ConfigType::List, "The API names of the Salesforce objects to read, such as Account,Invoice__c. Change Data Capture must be enabled for each object.").required().valid_if(Validator::NonEmpty),
+    ConfigKey::new("topic.prefix", ConfigType::String, "The prefix of topic names. Each Salesforce object is written to the topic PREFIX.OBJECT.").with_default("salesforce").valid_if(Validator::NonEmpty),
+    ConfigKey::new("snapshot.mode", ConfigType::String, "When the connector takes a snapshot of all rows: initial takes one at the first start, and when_needed also takes one after Salesforce has discarded unread events. no_data takes no snapshot at the start.").with_default("initial").valid_if(Validator::OneOfAnyCase(LoadMode::NAMES)),
+    ConfigKey::new("tombstones.on.delete", ConfigType::Boolean, "Whether each delete event is followed by a tombstone.").with_default("true"),
+    ConfigKey::new("salesforce.version", ConfigType::String, "The version of the Salesforce REST API, 51.0 or later. Newer versions expose more standard fields.").with_default("62.0").valid_if(Validator::Checked(version_error)).importance(Importance::Low),
+    ConfigKey::new("ottla.salesforce.query.interval.ms", ConfigType::Long, "Minimum time in milliseconds between queries for an object's changed rows, unless more than 100 rows are pending. Each query uses one of the org's daily API requests.").with_default("10000").valid_if(Validator::AtLeast(0)),
+    ConfigKey::new("ottla.salesforce.api.percent.max", ConfigType::Int, "The percentage of the Salesforce org's daily API request limit at which the task pauses, leaving the remaining requests to other applications.").with_default("90").valid_if(Validator::AtLeast(1)),
 ];
 
-const NO_COMETD: &str = "No effect here: the task uses the Pub/Sub API, and tries again for ever.";
+const NO_COMETD: &str = "No effect here: the task uses the Pub/Sub API, and retries without limit.";
 const NO_LICENCE: &str = "No effect here: the connector needs no licence.";
 
 /// The keys of Confluent's two classes, and these.
 #[rustfmt::skip]
 macro_rules! event_keys {
     ($($own:expr,)*) => {keys![
-        ConfigKey::new("kafka.topic", ConfigType::String, "The topic. ${_ObjectType} and ${_EventType} stand for these fields of the record.").required().valid_if(Validator::NonEmpty),
-        ConfigKey::new("kafka.topic.lowercase", ConfigType::Boolean, "Whether the topic's name is written in small letters.").with_default("true").importance(Importance::Low),
-        ConfigKey::new("salesforce.initial.start", ConfigType::String, "Where a new connector begins: with new events, or with all that Salesforce still has.").with_default("latest").valid_if(Validator::OneOfAnyCase(&["latest", "all"])),
-        ConfigKey::new("invalid.replay.id.behaviour", ConfigType::String, "Where the task goes on after Salesforce has dropped events that were not read. Without it, the task stops.").valid_if(Validator::OneOfAnyCase(&["latest", "all"])),
+        ConfigKey::new("kafka.topic", ConfigType::String, "The Kafka topic to which events are written. ${_ObjectType} and ${_EventType} are replaced by the record's fields of the same names.").required().valid_if(Validator::NonEmpty),
+        ConfigKey::new("kafka.topic.lowercase", ConfigType::Boolean, "Whether the topic name is converted to lowercase.").with_default("true").importance(Importance::Low),
+        ConfigKey::new("salesforce.initial.start", ConfigType::String, "Where a new connector starts: with new events (latest) or with all events that Salesforce still retains (all).").with_default("latest").valid_if(Validator::OneOfAnyCase(&["latest", "all"])),
+        ConfigKey::new("invalid.replay.id.behaviour", ConfigType::String, "Where the task resumes after Salesforce has discarded unread events: with new events (latest) or with all retained events (all). If it is not set, the task stops.").valid_if(Validator::OneOfAnyCase(&["latest", "all"])),
         ConfigKey::new("salesforce.version", ConfigType::String, NO_COMETD).with_default("latest"),
         ConfigKey::new("connection.timeout", ConfigType::Long, NO_COMETD).with_default("30000"),
         ConfigKey::new("connection.max.message.size", ConfigType::Int, NO_COMETD).with_default("1048576"),
@@ -96,13 +96,13 @@ macro_rules! event_keys {
 
 #[rustfmt::skip]
 const CHANGE_EVENT_KEYS: &[ConfigKey] = event_keys![
-    ConfigKey::new("salesforce.cdc.channel", ConfigType::String, "The channel, such as AccountChangeEvent, ChangeEvents or Sales__chn.").importance(Importance::High),
-    ConfigKey::new("salesforce.cdc.name", ConfigType::String, "The older name of salesforce.cdc.channel.").importance(Importance::Low),
+    ConfigKey::new("salesforce.cdc.channel", ConfigType::String, "The change event channel to read, such as AccountChangeEvent, ChangeEvents or Sales__chn.").importance(Importance::High),
+    ConfigKey::new("salesforce.cdc.name", ConfigType::String, "The former name of salesforce.cdc.channel.").importance(Importance::Low),
 ];
 
 #[rustfmt::skip]
 const PLATFORM_EVENT_KEYS: &[ConfigKey] = event_keys![
-    ConfigKey::new("salesforce.platform.event.name", ConfigType::String, "The event, such as Shipment__e.").required().valid_if(Validator::NonEmpty),
+    ConfigKey::new("salesforce.platform.event.name", ConfigType::String, "The name of the platform event to read, such as Shipment__e.").required().valid_if(Validator::NonEmpty),
 ];
 
 fn version_error(version: &str) -> Option<String> {

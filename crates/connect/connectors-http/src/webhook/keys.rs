@@ -30,13 +30,13 @@ pub(super) const CLASS: ConnectorClass = ConnectorClass {
 
 #[rustfmt::skip]
 pub(super) const KEYS: &[ConfigKey] = &[
-    ConfigKey::new(URL, ConfigType::String, "The URL that takes the records, by POST.").required().valid_if(Validator::Checked(url_error)),
-    ConfigKey::new(SECRET, ConfigType::Password, "The secret that signs the requests, as Standard Webhooks has it: whsec_ and base64.").required().valid_if(Validator::Checked(secret_error)),
-    ConfigKey::new(OLD_SECRET, ConfigType::Password, "The former secret. Requests are signed with both while the receiver changes it.").valid_if(Validator::Checked(secret_error)),
-    ConfigKey::new(OLD_SECRET_UNTIL, ConfigType::Long, "Until when the former secret signs, in milliseconds from 1970.").importance(Importance::Low),
-    ConfigKey::new(SENDS_KEY, ConfigType::Boolean, "Whether requests have the record's key in the header ottla-key, percent-encoded.").with_default("false"),
-    ConfigKey::new(GIVE_UP, ConfigType::Long, "For how many milliseconds a record is sent again and again before it becomes a dead letter.").with_default("86400000").valid_if(Validator::AtLeast(0)),
-    ConfigKey::new(TIMEOUT, ConfigType::Int, "How many milliseconds the server may take to answer.").with_default("15000").valid_if(Validator::AtLeast(1)).importance(Importance::Low),
+    ConfigKey::new(URL, ConfigType::String, "The URL to which the sink sends records in POST requests.").required().valid_if(Validator::Checked(url_error)),
+    ConfigKey::new(SECRET, ConfigType::Password, "The secret that signs each request, in the Standard Webhooks format: whsec_ followed by Base64 text.").required().valid_if(Validator::Checked(secret_error)),
+    ConfigKey::new(OLD_SECRET, ConfigType::Password, "The previous secret during a secret rotation. Requests are signed with both secrets, so that the receiver has time to switch.").valid_if(Validator::Checked(secret_error)),
+    ConfigKey::new(OLD_SECRET_UNTIL, ConfigType::Long, "The time, in milliseconds since the Unix epoch, until which requests are also signed with webhook.secret.old.").importance(Importance::Low),
+    ConfigKey::new(SENDS_KEY, ConfigType::Boolean, "Whether requests include the percent-encoded record key in the header ottla-key.").with_default("false"),
+    ConfigKey::new(GIVE_UP, ConfigType::Long, "Time in milliseconds during which the sink retries a record before it writes the record to the dead-letter topic.").with_default("86400000").valid_if(Validator::AtLeast(0)),
+    ConfigKey::new(TIMEOUT, ConfigType::Int, "Maximum time in milliseconds that the sink waits for a response.").with_default("15000").valid_if(Validator::AtLeast(1)).importance(Importance::Low),
 ];
 
 /// Variables such as `${env:URL}` have their values only in the task.

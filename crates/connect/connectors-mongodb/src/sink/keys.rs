@@ -27,17 +27,17 @@ pub(super) const CLASS: ConnectorClass = ConnectorClass {
 
 #[rustfmt::skip]
 pub(super) const KEYS: &[ConfigKey] = &[
-    ConfigKey::new(CONNECTION, ConfigType::Password, "The servers, as mongodb://USER:PASSWORD@HOST:PORT,HOST:PORT/?OPTION=VALUE or mongodb+srv://USER:PASSWORD@NAME.").with_default("mongodb://localhost:27017").importance(Importance::High),
-    ConfigKey::new("database", ConfigType::String, "The database. Each topic needs one.").importance(Importance::High),
-    ConfigKey::new("collection", ConfigType::String, "The collection. Without one, it has the name of the topic.").with_default("").importance(Importance::High),
-    ConfigKey::new(ID_STRATEGY, ConfigType::String, "Where a document without an _id gets one: BsonOidStrategy, KafkaMetaDataStrategy, FullKeyStrategy, ProvidedInKeyStrategy or ProvidedInValueStrategy, in the package of the default.").with_default(IdStrategy::NAMES[0]),
-    ConfigKey::new("document.id.strategy.overwrite.existing", ConfigType::Boolean, "Whether that also replaces the _id that a value has.").with_default("false"),
-    ConfigKey::new(WRITE_MODEL, ConfigType::String, "ReplaceOneDefaultStrategy, as the default, replaces the document with the same _id, UpdateOneDefaultStrategy sets its fields, and InsertOneDefaultStrategy refuses the record. All are in the package of the default.").with_default(WriteModel::NAMES[0]),
-    ConfigKey::new("delete.on.null.values", ConfigType::Boolean, "Whether a tombstone deletes the document of its key. The _id must come from the key.").with_default("false"),
-    ConfigKey::new(HANDLER, ConfigType::String, "Applies Debezium's events: mongodb.ChangeStreamHandler, mongodb.MongoDbHandler, rdbms.RdbmsHandler, rdbms.postgres.PostgresHandler or rdbms.mysql.MysqlHandler, behind com.mongodb.kafka.connect.sink.cdc.debezium.").with_default(""),
-    ConfigKey::new("ottla.table.mode", ConfigType::String, "Without a handler, auto applies Debezium's events of any database, and append stores them as documents.").with_default("append").valid_if(Validator::OneOfAnyCase(&["append", "auto"])),
-    ConfigKey::new("max.batch.size", ConfigType::Int, "How many writes a command has at most; 0 for 1000.").with_default("0").valid_if(Validator::AtLeast(0)).importance(Importance::Low),
-    ConfigKey::new("bulk.write.ordered", ConfigType::Boolean, "Whether the server must keep the order of the writes in a command.").with_default("true").importance(Importance::Low),
+    ConfigKey::new(CONNECTION, ConfigType::Password, "The MongoDB connection string, as mongodb://USER:PASSWORD@HOST:PORT,HOST:PORT/?OPTION=VALUE or mongodb+srv://USER:PASSWORD@NAME.").with_default("mongodb://localhost:27017").importance(Importance::High),
+    ConfigKey::new("database", ConfigType::String, "The target database. Every topic requires a database, from this setting or from a topic override.").importance(Importance::High),
+    ConfigKey::new("collection", ConfigType::String, "The target collection. If it is not set, the sink uses the topic name.").with_default("").importance(Importance::High),
+    ConfigKey::new(ID_STRATEGY, ConfigType::String, "How the sink assigns an _id to a document that has none: BsonOidStrategy, KafkaMetaDataStrategy, FullKeyStrategy, ProvidedInKeyStrategy or ProvidedInValueStrategy. Use the same package name as in the default value.").with_default(IdStrategy::NAMES[0]),
+    ConfigKey::new("document.id.strategy.overwrite.existing", ConfigType::Boolean, "Whether document.id.strategy also replaces an _id that the record value already contains.").with_default("false"),
+    ConfigKey::new(WRITE_MODEL, ConfigType::String, "How the sink writes a document whose _id already exists: ReplaceOneDefaultStrategy replaces the document (the default behavior), UpdateOneDefaultStrategy updates its fields, and InsertOneDefaultStrategy rejects the record. Use the same package name as in the default value.").with_default(WriteModel::NAMES[0]),
+    ConfigKey::new("delete.on.null.values", ConfigType::Boolean, "Whether a tombstone deletes the document that its key identifies. This requires a document.id.strategy that takes the _id from the record key.").with_default("false"),
+    ConfigKey::new(HANDLER, ConfigType::String, "The handler class that applies Debezium change events to the collection: mongodb.ChangeStreamHandler, mongodb.MongoDbHandler, rdbms.RdbmsHandler, rdbms.postgres.PostgresHandler or rdbms.mysql.MysqlHandler. Prefix the name with the package com.mongodb.kafka.connect.sink.cdc.debezium.").with_default(""),
+    ConfigKey::new("ottla.table.mode", ConfigType::String, "How the sink handles Debezium change events if change.data.capture.handler is not set: auto applies the changes, from any kind of database, and append stores each event as a document.").with_default("append").valid_if(Validator::OneOfAnyCase(&["append", "auto"])),
+    ConfigKey::new("max.batch.size", ConfigType::Int, "Maximum number of writes in one bulk operation. 0 means 1000.").with_default("0").valid_if(Validator::AtLeast(0)).importance(Importance::Low),
+    ConfigKey::new("bulk.write.ordered", ConfigType::Boolean, "Whether MongoDB must apply the writes of a bulk operation in order.").with_default("true").importance(Importance::Low),
     PLACEHOLDER,
 ];
 

@@ -26,8 +26,8 @@ pub const BUILT_IN: BuiltIn = built_in::<target::OpenSearch>(ConnectorClass {
 
 #[rustfmt::skip]
 const KEYS: &[ConfigKey] = &[
-    ConfigKey::new("connection.url", ConfigType::String, "The URL of a node or of a load balancer.").required().valid_if(Validator::NonEmpty),
-    ConfigKey::new("connection.username", ConfigType::String, "The user that creates, writes and deletes the indices and their aliases."),
-    ConfigKey::new("connection.password", ConfigType::Password, "The user's password."),
+    ConfigKey::new("connection.url", ConfigType::String, "The URL of an OpenSearch node or of a load balancer.").required().valid_if(Validator::NonEmpty),
+    ConfigKey::new("connection.username", ConfigType::String, "The user name with which the sink logs in. The user must be allowed to create, write and delete the indexes and their aliases."),
+    ConfigKey::new("connection.password", ConfigType::Password, "The password of connection.username."),
     MODE, TYPES, INTERVAL, EVOLVES, GUESS_COLUMNS, COORDINATES, PLACEHOLDER, TRUSTSTORE, TRUSTSTORE_PASSWORD,
 ];

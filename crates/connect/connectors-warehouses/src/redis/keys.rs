@@ -24,18 +24,18 @@ const COMMANDS: &[&str] =
 /// The settings of the connection, and then those of one connector.
 macro_rules! keys {
     ($($own:expr),* $(,)?) => { &[
-        ConfigKey::new("redis.uri", ConfigType::String, "The address as redis://USER:PASSWORD@HOST:PORT/DATABASE, or rediss:// for TLS.").with_default(""),
-        ConfigKey::new("redis.host", ConfigType::String, "The host, if there is no redis.uri.").with_default("localhost").importance(Importance::High),
-        ConfigKey::new("redis.port", ConfigType::Int, "The port, if there is no redis.uri.").with_default("6379").valid_if(Validator::AtLeast(1)).importance(Importance::High),
-        ConfigKey::new("redis.username", ConfigType::String, "The user. It counts only with redis.password.").with_default(""),
-        ConfigKey::new("redis.password", ConfigType::Password, "The password.").with_default(""),
-        ConfigKey::new("redis.timeout", ConfigType::Long, "How many seconds Redis may take to answer.").with_default("60").valid_if(Validator::AtLeast(1)),
-        ConfigKey::new("redis.tls", ConfigType::Boolean, "Whether the connection is encrypted.").with_default("false"),
-        ConfigKey::new("redis.insecure", ConfigType::Boolean, "Whether any certificate is accepted. Then the connection is encrypted, but may lead to someone else.").with_default("false"),
-        ConfigKey::new("redis.cacert", ConfigType::String, "A file in PEM with the certificates to trust, instead of the system's.").with_default(""),
-        ConfigKey::new("redis.key.file", ConfigType::String, "A file in PEM with the client's private key.").with_default(""),
-        ConfigKey::new("redis.key.cert", ConfigType::String, "A file in PEM with the client's certificate.").with_default(""),
-        ConfigKey::new("redis.key.password", ConfigType::Password, "The password of redis.key.file.").with_default(""),
+        ConfigKey::new("redis.uri", ConfigType::String, "The address of the Redis server, as redis://USER:PASSWORD@HOST:PORT/DATABASE. Use rediss:// for TLS.").with_default(""),
+        ConfigKey::new("redis.host", ConfigType::String, "The host name of the Redis server, if redis.uri is not set.").with_default("localhost").importance(Importance::High),
+        ConfigKey::new("redis.port", ConfigType::Int, "The port of the Redis server, if redis.uri is not set.").with_default("6379").valid_if(Validator::AtLeast(1)).importance(Importance::High),
+        ConfigKey::new("redis.username", ConfigType::String, "The user name for logging in to Redis. It applies only if redis.password is also set.").with_default(""),
+        ConfigKey::new("redis.password", ConfigType::Password, "The password for logging in to Redis.").with_default(""),
+        ConfigKey::new("redis.timeout", ConfigType::Long, "Maximum time in seconds that the sink waits for a response from Redis.").with_default("60").valid_if(Validator::AtLeast(1)),
+        ConfigKey::new("redis.tls", ConfigType::Boolean, "Whether the connection to Redis uses TLS.").with_default("false"),
+        ConfigKey::new("redis.insecure", ConfigType::Boolean, "Whether the sink accepts any server certificate. If true, the connection is encrypted, but the server's identity is not verified.").with_default("false"),
+        ConfigKey::new("redis.cacert", ConfigType::String, "The path of a PEM file with the CA certificates to trust instead of the system's certificates.").with_default(""),
+        ConfigKey::new("redis.key.file", ConfigType::String, "The path of a PEM file with the client's private key.").with_default(""),
+        ConfigKey::new("redis.key.cert", ConfigType::String, "The path of a PEM file with the client's TLS certificate.").with_default(""),
+        ConfigKey::new("redis.key.password", ConfigType::Password, "The password of the private key in redis.key.file.").with_default(""),
         $($own,)*
     ] };
 }
@@ -50,19 +50,19 @@ pub(super) const TABLE_CLASS: ConnectorClass = ConnectorClass {
 
 #[rustfmt::skip]
 pub(super) const KEYS: &[ConfigKey] = keys![
-    ConfigKey::new("redis.type", ConfigType::String, "What records become: a string, hash or JSON document of their key, or an element of the topic's stream, list, set, sorted set or time series.").with_default("STREAM").valid_if(Validator::OneOfAnyCase(TYPES)).importance(Importance::High),
-    ConfigKey::new("redis.keyspace", ConfigType::String, "The first part of keys; ${topic} stands for the topic. Empty for the record's key alone.").with_default("${topic}"),
-    ConfigKey::new("redis.separator", ConfigType::String, "What stands between the keyspace and the record's key.").with_default(":"),
-    ConfigKey::new("redis.key.ttl", ConfigType::Long, "After how many seconds keys expire; -1 for never. A header with this name counts first.").with_default("-1"),
-    ConfigKey::new("redis.multiexec", ConfigType::Boolean, "Whether the records of a batch are written in a transaction.").with_default("false"),
-    ConfigKey::new("redis.wait.replicas", ConfigType::Int, "How many replicas must have the records.").with_default("0").valid_if(Validator::AtLeast(0)),
-    ConfigKey::new("redis.wait.timeout", ConfigType::Long, "How many milliseconds the replicas may take.").with_default("1000").valid_if(Validator::AtLeast(0)),
+    ConfigKey::new("redis.type", ConfigType::String, "The Redis data type to write. STRING, HASH and JSON store one Redis key per record key; STREAM, LIST, SET, ZSET and TIMESERIES add each record to one Redis key per topic.").with_default("STREAM").valid_if(Validator::OneOfAnyCase(TYPES)).importance(Importance::High),
+    ConfigKey::new("redis.keyspace", ConfigType::String, "The prefix of Redis keys, in which ${topic} is replaced by the topic name. If it is empty, the record key alone is the Redis key.").with_default("${topic}"),
+    ConfigKey::new("redis.separator", ConfigType::String, "The separator between redis.keyspace and the record key in a Redis key.").with_default(":"),
+    ConfigKey::new("redis.key.ttl", ConfigType::Long, "Time in seconds after which Redis keys expire; -1 means never. A record header named redis.key.ttl overrides this setting.").with_default("-1"),
+    ConfigKey::new("redis.multiexec", ConfigType::Boolean, "Whether the records of a batch are written in one Redis transaction (MULTI/EXEC).").with_default("false"),
+    ConfigKey::new("redis.wait.replicas", ConfigType::Int, "Number of Redis replicas that must acknowledge each write.").with_default("0").valid_if(Validator::AtLeast(0)),
+    ConfigKey::new("redis.wait.timeout", ConfigType::Long, "Maximum time in milliseconds that the sink waits for Redis replicas to acknowledge a write.").with_default("1000").valid_if(Validator::AtLeast(0)),
     PLACEHOLDER,
-    ConfigKey::new("redis.charset", ConfigType::String, "The character set of keys and values. All but UTF-8 and US-ASCII need Java.").with_default("UTF-8").importance(Importance::Low),
+    ConfigKey::new("redis.charset", ConfigType::String, "The character set of keys and values. Any value other than UTF-8 or US-ASCII requires the Java worker.").with_default("UTF-8").importance(Importance::Low),
     ConfigKey::new("redis.pool", ConfigType::Int, "No effect here: a task has one connection.").with_default("8").importance(Importance::Low),
-    ConfigKey::new("redis.cluster", ConfigType::Boolean, "Whether the address is that of a Redis Cluster, which needs Java.").with_default("false"),
-    ConfigKey::new("redis.command", ConfigType::String, "What redis.type was before version 1.0: the command for each record.").valid_if(Validator::OneOfAnyCase(COMMANDS)).importance(Importance::Low),
-    ConfigKey::new("redis.key", ConfigType::String, "What redis.keyspace was before version 1.0.").importance(Importance::Low),
+    ConfigKey::new("redis.cluster", ConfigType::Boolean, "Whether the address belongs to a Redis Cluster. Redis Cluster requires the Java worker.").with_default("false"),
+    ConfigKey::new("redis.command", ConfigType::String, "The Redis command to run for each record. Version 1.0 of the Redis connector replaced this setting with redis.type.").valid_if(Validator::OneOfAnyCase(COMMANDS)).importance(Importance::Low),
+    ConfigKey::new("redis.key", ConfigType::String, "The name that redis.keyspace had before version 1.0 of the Redis connector.").importance(Importance::Low),
 ];
 
 /// Clusters, sentinels, local sockets and other character sets are for Java.

@@ -23,21 +23,21 @@ choices! {
 }
 
 #[rustfmt::skip]
-pub(crate) const MODE: ConfigKey = ConfigKey::new("ottla.table.mode", ConfigType::String, "append: each record is a row. upsert: a record replaces the row with its key, and one without a value deletes it. auto: upsert for events of changes, for tables of SQL and for tables with a key, else append. Without it, the keys of the class decide.").valid_if(Validator::OneOfAnyCase(Mode::NAMES));
+pub(crate) const MODE: ConfigKey = ConfigKey::new("ottla.table.mode", ConfigType::String, "How records are written: append adds a row for each record; upsert replaces the row with the record's key, or deletes it for a tombstone; auto uses upsert for change events, streaming SQL tables and target tables with a key, and append otherwise. If it is not set, the connector's other settings determine this.").valid_if(Validator::OneOfAnyCase(Mode::NAMES));
 #[rustfmt::skip]
-pub(crate) const TYPES: ConfigKey = ConfigKey::new("ottla.table.types", ConfigType::String, "The types of new columns. class: as the Java class makes them. exact: dates, times, decimals and JSON of Debezium get types of their own.").with_default("class").valid_if(Validator::OneOf(&["class", "exact"]));
+pub(crate) const TYPES: ConfigKey = ConfigKey::new("ottla.table.types", ConfigType::String, "How the sink chooses the types of new columns. class uses the same types as the original Java connector, and exact maps Debezium's dates, times, decimals and JSON to the matching native types.").with_default("class").valid_if(Validator::OneOf(&["class", "exact"]));
 #[rustfmt::skip]
-pub(crate) const INTERVAL: ConfigKey = ConfigKey::new("ottla.table.interval.ms", ConfigType::Long, "How long rows wait for others before they reach the table. Without it, the keys of the class decide.").valid_if(Validator::AtLeast(10));
+pub(crate) const INTERVAL: ConfigKey = ConfigKey::new("ottla.table.interval.ms", ConfigType::Long, "Time in milliseconds that the sink buffers rows before it writes them to the table. If it is not set, the connector's other settings determine this.").valid_if(Validator::AtLeast(10));
 #[rustfmt::skip]
-pub(crate) const EVOLVES: ConfigKey = ConfigKey::new("ottla.table.evolve", ConfigType::Boolean, "Whether the sink creates tables, adds columns, widens them and lets them take null. Without it, the keys of the class decide.");
+pub(crate) const EVOLVES: ConfigKey = ConfigKey::new("ottla.table.evolve", ConfigType::Boolean, "Whether the sink creates tables, adds and widens columns, and makes columns nullable (schema evolution). If it is not set, the connector's other settings determine this.");
 #[rustfmt::skip]
-pub(crate) const COORDINATES: ConfigKey = ConfigKey::new("ottla.table.coordinates", ConfigType::Boolean, "Whether rows get the columns _kafka_topic, _kafka_partition and _kafka_offset.").with_default("false").importance(Importance::Low);
+pub(crate) const COORDINATES: ConfigKey = ConfigKey::new("ottla.table.coordinates", ConfigType::Boolean, "Whether the sink adds the columns _kafka_topic, _kafka_partition and _kafka_offset to each row.").with_default("false").importance(Importance::Low);
 
 #[rustfmt::skip]
-pub(crate) const NAMES: ConfigKey = ConfigKey::new("ottla.table.names", ConfigType::String, "The table of a topic for which the settings name none. class: as the Java class calls it. plain: the topic with _ for dots and dashes, so that SQL needs no quotes.").with_default("class").valid_if(Validator::OneOf(&["class", "plain"]));
+pub(crate) const NAMES: ConfigKey = ConfigKey::new("ottla.table.names", ConfigType::String, "How the sink derives a table name from a topic that has no explicit mapping. class uses the same name as the original Java connector, and plain replaces dots and dashes with underscores, so that the name needs no quotes in SQL.").with_default("class").valid_if(Validator::OneOf(&["class", "plain"]));
 
 #[rustfmt::skip]
-pub(crate) const REPLACES: ConfigKey = ConfigKey::new("ottla.table.replace", ConfigType::Boolean, "Whether a new snapshot fills a second table, which then replaces the one that the sink has created. Pipelines set it.").with_default("false");
+pub(crate) const REPLACES: ConfigKey = ConfigKey::new("ottla.table.replace", ConfigType::Boolean, "Whether a re-snapshot is loaded into a second table, which then replaces the table that the sink created. Pipelines enable this setting.").with_default("false");
 
 /// How the table writer works.
 #[derive(Debug, Clone)]

@@ -15,19 +15,22 @@ use ottla_connect_core::{
 const VERSION: &str = "4.3.1";
 
 const SOURCE_KEYS: &[ConfigKey] = &[
-    ConfigKey::new("file", ConfigType::String, "The file to read.").required().valid_if(Validator::NonEmpty),
-    ConfigKey::new("topic", ConfigType::String, "The topic for the lines.")
+    ConfigKey::new("file", ConfigType::String, "The path of the file to read.")
         .required()
         .valid_if(Validator::NonEmpty),
-    ConfigKey::new("batch.size", ConfigType::Int, "How many lines are read at a time.")
+    ConfigKey::new("topic", ConfigType::String, "The topic to which the lines of the file are written.")
+        .required()
+        .valid_if(Validator::NonEmpty),
+    ConfigKey::new("batch.size", ConfigType::Int, "Maximum number of lines to read in one batch.")
         .with_default("2000")
         .valid_if(Validator::AtLeast(1))
         .importance(Importance::Low),
 ];
 
-const SINK_KEYS: &[ConfigKey] = &[ConfigKey::new("file", ConfigType::String, "The file to append to.")
-    .required()
-    .valid_if(Validator::NonEmpty)];
+const SINK_KEYS: &[ConfigKey] =
+    &[ConfigKey::new("file", ConfigType::String, "The path of the file to which records are appended.")
+        .required()
+        .valid_if(Validator::NonEmpty)];
 
 /// Lines of a file to a topic.
 pub const SOURCE: BuiltIn = BuiltIn {

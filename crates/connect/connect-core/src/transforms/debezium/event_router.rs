@@ -37,31 +37,31 @@ pub(in super::super) const KEYS: &[ConfigKey] = &[
     column(KEY, "The column with the key of the event.", "aggregateid"),
     column("table.field.event.type", "Has no effect.", "type"),
     column(PAYLOAD, "The column with the content of the event.", "payload"),
-    ConfigKey::new(TIME, ConfigType::String, "The column with the time of the event. Without it, the time of the change counts."),
-    ConfigKey::new(ADDITIONAL, ConfigType::List, "Further columns, each as COLUMN:PLACE or COLUMN:PLACE:NAME. Places are header, envelope and partition.")
+    ConfigKey::new(TIME, ConfigType::String, "The column that contains the event's timestamp. If it is not set, the time of the change is used."),
+    ConfigKey::new(ADDITIONAL, ConfigType::List, "Additional columns to include in the record, each as COLUMN:PLACE or COLUMN:PLACE:NAME. PLACE is header, envelope or partition.")
         .valid_if(Validator::Checked(|value| additional(value).err()))
         .importance(Importance::High),
-    ConfigKey::new(MISSING, ConfigType::String, "Whether a further column that the table lacks is an error or ignored.")
+    ConfigKey::new(MISSING, ConfigType::String, "Whether an additional column that is missing from the table causes an error or is ignored.")
         .with_default("error")
         .valid_if(Validator::OneOfAnyCase(&["error", "ignore"])),
     ConfigKey::new(VERSION, ConfigType::String, "The column with the version of the event's schema.").importance(Importance::Low),
-    ConfigKey::new(ROUTE, ConfigType::String, "The column that names the topic.").with_default("aggregatetype").importance(Importance::High),
-    ConfigKey::new(REGEX, ConfigType::String, "A regular expression for the whole content of this column.")
+    ConfigKey::new(ROUTE, ConfigType::String, "The routing column, whose value determines the topic.").with_default("aggregatetype").importance(Importance::High),
+    ConfigKey::new(REGEX, ConfigType::String, "A regular expression that must match the whole value of the routing column.")
         .with_default("(?<routedByValue>.*)")
         .valid_if(Validator::Checked(regex_error))
         .importance(Importance::Low),
-    ConfigKey::new(REPLACEMENT, ConfigType::String, "The topic, in which ${routedByValue} stands for the column.")
+    ConfigKey::new(REPLACEMENT, ConfigType::String, "The name of the target topic. ${routedByValue} is replaced by the value of the routing column.")
         .with_default("outbox.event.${routedByValue}")
         .importance(Importance::High),
-    ConfigKey::new(TOMBSTONES, ConfigType::Boolean, "Whether an event without content is a tombstone.").with_default("false").importance(Importance::High),
-    ConfigKey::new(UPDATES, ConfigType::String, "What happens when a row is updated, which outbox tables do not expect: warn and error leave it out, fatal stops the connector.")
+    ConfigKey::new(TOMBSTONES, ConfigType::Boolean, "Whether an event with an empty payload is written as a tombstone.").with_default("false").importance(Importance::High),
+    ConfigKey::new(UPDATES, ConfigType::String, "How to handle an update, which is not expected in an outbox table: warn and error skip it, and fatal stops the connector.")
         .with_default("warn")
         .valid_if(Validator::OneOfAnyCase(&["warn", "error", "fatal"])),
-    ConfigKey::new(EXPAND, ConfigType::Boolean, "Whether content that is a JSON object becomes a struct.").with_default("false"),
-    ConfigKey::new(NULLS, ConfigType::String, "Whether nulls in JSON are left out, or kept as optional bytes.")
+    ConfigKey::new(EXPAND, ConfigType::Boolean, "Whether a payload that contains a JSON object is expanded into a struct.").with_default("false"),
+    ConfigKey::new(NULLS, ConfigType::String, "Whether null fields in a JSON payload are omitted or kept as optional bytes.")
         .with_default("ignore")
         .valid_if(Validator::OneOfAnyCase(&["ignore", "optional_bytes"])),
-    ConfigKey::new(EMPTY_LISTS, ConfigType::String, "Whether empty lists in JSON are left out, or kept as lists of optional texts.")
+    ConfigKey::new(EMPTY_LISTS, ConfigType::String, "Whether empty arrays in a JSON payload are omitted or kept as arrays of optional strings.")
         .with_default("ignore")
         .valid_if(Validator::OneOfAnyCase(&["ignore", "optional_string"])),
 ];

@@ -33,11 +33,11 @@ pub(in super::super) const KEYS: &[ConfigKey] = &[
     FIELDS,
     HEADERS_PREFIX,
     HEADERS,
-    ConfigKey::new(ARRAYS, ConfigType::String, "Whether a list stays one, or becomes a struct with the fields _0, _1 and so on, whose types may differ.").with_default("array").valid_if(Validator::OneOfAnyCase(&["array", "document"])),
-    ConfigKey::new(FLATTEN, ConfigType::Boolean, "Whether the fields of nested documents move into the outermost one.").with_default("false"),
-    ConfigKey::new(DELIMITER, ConfigType::String, "What then stands between their names.").with_default("_").importance(Importance::Low),
-    ConfigKey::new(WITH_ID, ConfigType::Boolean, "Whether a deleted document that is rewritten gets its _id from the key.").with_default("false").importance(Importance::Low),
-    ConfigKey::new(NAMES, ConfigType::String, "How names become valid in Avro.").with_default("none").valid_if(Validator::OneOfAnyCase(&["none", "avro", "avro_unicode"])),
+    ConfigKey::new(ARRAYS, ConfigType::String, "Whether an array stays an array, or becomes a struct with the fields _0, _1 and so on, whose types may differ.").with_default("array").valid_if(Validator::OneOfAnyCase(&["array", "document"])),
+    ConfigKey::new(FLATTEN, ConfigType::Boolean, "Whether the fields of nested documents are flattened into the top-level document.").with_default("false"),
+    ConfigKey::new(DELIMITER, ConfigType::String, "The separator between the parts of a flattened field name.").with_default("_").importance(Importance::Low),
+    ConfigKey::new(WITH_ID, ConfigType::Boolean, "Whether a rewritten delete event gets the document's _id from the record key.").with_default("false").importance(Importance::Low),
+    ConfigKey::new(NAMES, ConfigType::String, "How names are adjusted so that they are valid in Avro.").with_default("none").valid_if(Validator::OneOfAnyCase(&["none", "avro", "avro_unicode"])),
     REPLACE_NULL.importance(Importance::Low),
 ];
 

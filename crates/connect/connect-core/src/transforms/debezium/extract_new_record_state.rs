@@ -24,7 +24,7 @@ const REFERENCES: Validator = Validator::Checked(|value| references(value, "").e
 pub(super) const MODE: ConfigKey = ConfigKey::new(
         "delete.tombstone.handling.mode",
         ConfigType::String,
-        "What becomes of deleted rows and of the tombstones behind them: drop leaves out both, tombstone keeps one tombstone, rewrite writes the old row with a field __deleted, rewrite-with-tombstone the tombstone as well, delete-to-tombstone makes a tombstone without a schema.",
+        "How to handle a delete event and its tombstone: drop removes both, tombstone keeps one tombstone, and rewrite writes the old row with the field __deleted. rewrite-with-tombstone also keeps the tombstone, and delete-to-tombstone writes a tombstone without a schema.",
     )
     .with_default("tombstone")
     .valid_if(Validator::OneOfAnyCase(&[
@@ -36,7 +36,7 @@ pub(super) const MODE: ConfigKey = ConfigKey::new(
     ]));
 
 pub(super) const FIELDS_PREFIX: ConfigKey =
-    ConfigKey::new("add.fields.prefix", ConfigType::String, "What stands before the names of added fields.")
+    ConfigKey::new("add.fields.prefix", ConfigType::String, "The prefix for the names of added fields.")
         .with_default("__")
         .importance(Importance::Low);
 
@@ -50,7 +50,7 @@ pub(super) const FIELDS: ConfigKey = ConfigKey::new(
 .importance(Importance::Low);
 
 pub(super) const HEADERS_PREFIX: ConfigKey =
-    ConfigKey::new("add.headers.prefix", ConfigType::String, "What stands before the keys of added headers.")
+    ConfigKey::new("add.headers.prefix", ConfigType::String, "The prefix for the names of added headers.")
         .with_default("__")
         .importance(Importance::Low);
 
@@ -69,12 +69,16 @@ pub(in super::super) const KEYS: &[ConfigKey] = &[
     FIELDS,
     HEADERS_PREFIX,
     HEADERS,
-    ConfigKey::new(DROP_HEADER, ConfigType::String, "A header that lists columns to leave out.")
+    ConfigKey::new(DROP_HEADER, ConfigType::String, "The name of a header that lists the columns to drop.")
         .importance(Importance::Low),
-    ConfigKey::new(DROP_KEY, ConfigType::Boolean, "Whether these columns are left out of the key, too.")
-        .with_default("false")
-        .importance(Importance::Low),
-    ConfigKey::new(DROP_COMPATIBLE, ConfigType::Boolean, "Whether only optional columns are left out.")
+    ConfigKey::new(
+        DROP_KEY,
+        ConfigType::Boolean,
+        "Whether the dropped columns are also removed from the record key.",
+    )
+    .with_default("false")
+    .importance(Importance::Low),
+    ConfigKey::new(DROP_COMPATIBLE, ConfigType::Boolean, "Whether only optional columns are dropped.")
         .with_default("true")
         .importance(Importance::Low),
     REPLACE_NULL.importance(Importance::Low),

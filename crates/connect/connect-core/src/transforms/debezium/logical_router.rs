@@ -26,33 +26,33 @@ const fn keys(key_name: &'static str) -> [ConfigKey; 8] {
         ConfigKey::new(
             TOPIC_REGEX,
             ConfigType::String,
-            "A regular expression for the whole names of topics.",
+            "A regular expression that must match the whole name of a topic for its records to be rerouted.",
         )
         .required()
         .valid_if(Validator::Checked(regex_error)),
         ConfigKey::new(
             TOPIC_REPLACEMENT,
             ConfigType::String,
-            "The new name, in which $1 stands for a group.",
+            "The new topic name, in which $1 refers to the first capture group.",
         )
         .required()
         .valid_if(Validator::Checked(empty_error)),
-        ConfigKey::new(UNIQUE, ConfigType::Boolean, "Whether keys get a field with the old topic.")
+        ConfigKey::new(UNIQUE, ConfigType::Boolean, "Whether a field with the original topic name is added to each record key.")
             .with_default("true")
             .importance(Importance::Low),
-        ConfigKey::new(KEY_NAME, ConfigType::String, "The name of this field.")
+        ConfigKey::new(KEY_NAME, ConfigType::String, "The name of the key field that identifies the original topic.")
             .with_default(key_name)
             .importance(Importance::Low),
         ConfigKey::new(
             KEY_REGEX,
             ConfigType::String,
-            "A regular expression for old topics, of which the field has a part.",
+            "A regular expression that selects the part of the original topic name to store in the key field.",
         )
         .valid_if(Validator::Checked(regex_error))
         .importance(Importance::Low),
-        ConfigKey::new(KEY_REPLACEMENT, ConfigType::String, "What the field has then, such as $1.")
+        ConfigKey::new(KEY_REPLACEMENT, ConfigType::String, "The value of the key field, which can refer to capture groups, such as $1.")
             .importance(Importance::Low),
-        ConfigKey::new(ADJUSTMENT, ConfigType::String, "How names of schemas become valid in Avro.")
+        ConfigKey::new(ADJUSTMENT, ConfigType::String, "How schema names are adjusted so that they are valid in Avro.")
             .with_default("none")
             .valid_if(Validator::OneOfAnyCase(&["none", "avro", "avro_unicode"]))
             .importance(Importance::Low),
