@@ -8,15 +8,17 @@ use crate::metrics::table::FAMILIES;
 
 const INTRODUCTION: &str = "# Metrics
 
-A node's metrics for Prometheus, under the names that the usual exporter gives to Kafka's metrics. Names of metrics that only Ottla has begin with
-`ottla_`. This page is generated from the code by `cargo xtask docs`.
+This page lists the Prometheus metrics of a node and the alerts that are based on them. Metrics that Kafka also has use the names that the
+Prometheus JMX exporter usually gives them, and metrics that are specific to Ottla begin with `ottla_`. `cargo xtask docs` generates this page
+from the source code.
 
-| endpoint | access |
+| Endpoint | Who can read it |
 | --- | --- |
-| `/metrics` of the [console](../operating/console.md): <http://localhost:8080/metrics> with `ottla` running | the console's users; if they sign in, with name and password (HTTP Basic) |
-| `http://HOST:PORT/metrics` with `ottla.metrics.listener=HOST:PORT` in the node's file | all clients that can reach the address |
+| `/metrics` on the [console](../operating/console.md) port, which is <http://localhost:8080/metrics> when you run `ottla` | Console users. If the console requires sign-in, send the user name and password with HTTP Basic authentication. |
+| `http://HOST:PORT/metrics`, if the node's configuration file sets `ottla.metrics.listener=HOST:PORT` | Any client that can reach the address. |
 
-The format is OpenMetrics if the `Accept` header asks for it, otherwise Prometheus' text format. For Prometheus:
+A node responds in the OpenMetrics format if the `Accept` header requests it, and otherwise in the Prometheus text format. The following
+Prometheus configuration scrapes a local node and loads the alert rules:
 
 ```yaml
 rule_files: [alerts.yml]
@@ -25,8 +27,8 @@ scrape_configs:
     static_configs: [{targets: ['localhost:8080']}]
 ```
 
-- [`metrics/alerts.yml`](../metrics/alerts.yml) has the [alerts](#alerts).
-- [`metrics/grafana.json`](../metrics/grafana.json) is a dashboard: in Grafana, choose *Dashboards*, *New*, *Import*, and load the file.
+- [`metrics/alerts.yml`](../metrics/alerts.yml) contains the Prometheus rules for the [alerts](#alerts).
+- [`metrics/grafana.json`](../metrics/grafana.json) is a Grafana dashboard. To import it, choose *Dashboards*, *New*, *Import* in Grafana, and load the file.
 ";
 
 /// The page, as Markdown.
@@ -38,7 +40,7 @@ pub fn reference_page() -> String {
 }
 
 fn write_alerts(page: &mut String) {
-    push(page, "\n## Alerts\n\n| alert | condition | remedy |\n| --- | --- | --- |\n");
+    push(page, "\n## Alerts\n\n| Alert | Condition | What to do |\n| --- | --- | --- |\n");
     for (_, alert) in alerts() {
         let condition = format!("{} {}", alert.expression, alert.limit.comparison());
         let duration = if alert.minutes > 0 { format!(" for {} min", alert.minutes) } else { String::new() };
@@ -51,7 +53,7 @@ fn write_alerts(page: &mut String) {
 }
 
 fn write_family(page: &mut String, family: &Family) {
-    push(page, &format!("\n## {}\n\n| metric | labels | description |\n| --- | --- | --- |\n", family.title));
+    push(page, &format!("\n## {}\n\n| Metric | Labels | Description |\n| --- | --- | --- |\n", family.title));
     for metric in family.metrics {
         push(page, &format!("| `{}` | {} | {} |\n", metric.exported(), labels(metric), meaning(metric)));
     }

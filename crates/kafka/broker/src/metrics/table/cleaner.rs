@@ -8,22 +8,22 @@ family! { "Compaction":
     MAX_BUFFER_UTILIZATION = Metric::gauge(
         "kafka_log_logcleaner_max_buffer_utilization_percent",
         Unit::Percent,
-        "How full the cleaner's key map was in the last compaction",
+        "Utilization of the log cleaner's offset map in the last compaction, in percent",
     )
-    .advice("At 100, logs are compacted in several rounds; raise `log.cleaner.dedupe.buffer.size`.");
+    .advice("At 100, a log requires several compaction passes; raise `log.cleaner.dedupe.buffer.size`.");
     RECOPY = Metric::gauge(
-        "kafka_log_logcleaner_cleaner_recopy_percent", Unit::Percent, "Share of a log that the last compactions kept"
+        "kafka_log_logcleaner_cleaner_recopy_percent", Unit::Percent, "Percentage of log data that the most recent compactions kept"
     );
     MAX_CLEAN_TIME = Metric::gauge(
-        "kafka_log_logcleaner_max_clean_time_secs", Unit::Seconds, "Time that the longest of the last compactions took"
+        "kafka_log_logcleaner_max_clean_time_secs", Unit::Seconds, "Duration of the longest of the most recent compactions"
     );
     MAX_COMPACTION_DELAY = Metric::gauge(
         "kafka_log_logcleaner_max_compaction_delay_secs",
         Unit::Seconds,
-        "Time by which a compaction was later than `max.compaction.lag.ms` allows",
+        "Time by which a compaction exceeded `max.compaction.lag.ms`",
     );
     DEAD_THREADS = Metric::gauge(
-        "kafka_log_logcleaner_deadthreadcount", Unit::Number, "Cleaner threads that have stopped"
+        "kafka_log_logcleaner_deadthreadcount", Unit::Number, "Log cleaner threads that have stopped"
     )
     .alert(Alert {
         name: "OttlaCleanerHasStopped",
@@ -37,10 +37,10 @@ family! { "Compaction":
     MAX_DIRTY = Metric::gauge(
         "kafka_log_logcleanermanager_max_dirty_percent",
         Unit::Percent,
-        "Largest uncompacted share of a log at the cleaner's last check",
+        "Highest percentage of uncompacted data in any log at the log cleaner's last check",
     );
     SINCE_LAST_RUN = Metric::gauge(
-        "kafka_log_logcleanermanager_time_since_last_run_ms", Unit::Milliseconds, "Time since the cleaner's last check"
+        "kafka_log_logcleanermanager_time_since_last_run_ms", Unit::Milliseconds, "Time since the log cleaner last checked for logs to compact"
     );
     UNCLEANABLE_PARTITIONS = Metric::gauge(
         "kafka_log_logcleanermanager_uncleanable_partitions_count",
@@ -48,21 +48,21 @@ family! { "Compaction":
         "Logs that cannot be compacted because they are damaged",
     )
     .by(BY_DIRECTORY)
-    .advice("The node's log names them. They stay online, and grow.")
+    .advice("The node's log lists the affected partitions. They stay online and keep growing.")
     .alert(Alert {
         name: "OttlaLogCannotBeCompacted",
         expression: "kafka_log_logcleanermanager_uncleanable_partitions_count",
         limit: Limit::Above(0.0),
         minutes: 15,
         severity: Severity::Warning,
-        summary: "{{ $value }} logs in {{ $labels.logDirectory }} of {{ $labels.instance }} cannot be compacted, and grow.",
-        remedy: "The node's log names them. If other replicas are intact, replace this one with a new copy.",
+        summary: "{{ $value }} logs in {{ $labels.logDirectory }} on {{ $labels.instance }} cannot be compacted and keep growing.",
+        remedy: "The node's log lists the damaged partitions. If their other replicas are intact, rebuild the replica on this node from them.",
     });
     UNCLEANABLE_BYTES = Metric::gauge(
-        "kafka_log_logcleanermanager_uncleanable_bytes", Unit::Bytes, "Uncompacted bytes in these logs"
+        "kafka_log_logcleanermanager_uncleanable_bytes", Unit::Bytes, "Uncompacted bytes in logs that cannot be compacted because they are damaged"
     )
     .by(BY_DIRECTORY);
     CLEANER_BYTES = Metric::counter(
-        "kafka_utils_throttler_cleaner_io", Unit::Bytes, "Bytes read and written by the cleaner"
+        "kafka_utils_throttler_cleaner_io", Unit::Bytes, "Bytes read and written by the log cleaner"
     );
 }

@@ -6,7 +6,7 @@ family! { "Clients":
     INSTANCES = Metric::gauge(
         "kafka_server_client_metrics_instance_count",
         Unit::Number,
-        "Clients that recently asked this node which metrics to push",
+        "Clients that recently asked this node which client metrics to push",
     )
-    .advice("The names of the metrics that they push begin with `ottla_client_`.");
+    .advice("The metrics that clients push are exported with the prefix `ottla_client_`.");
 }

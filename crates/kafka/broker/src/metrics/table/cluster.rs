@@ -9,7 +9,7 @@ family! { "Cluster":
     ACTIVE_CONTROLLERS = Metric::gauge(
         "kafka_controller_kafkacontroller_activecontrollercount",
         Unit::Number,
-        "1 on the node with the active controller, 0 on the others",
+        "1 if this node is the active controller, otherwise 0",
     )
     .by(CLUSTER)
     .graph(Graph::Node)
@@ -20,7 +20,7 @@ family! { "Cluster":
         minutes: 1,
         severity: Severity::Critical,
         summary: "The cluster {{ $labels.clusterId }} has no active controller: topics cannot change, and partitions get no new leaders.",
-        remedy: "A majority of the controllers must run and reach each other; ottla metadata-quorum describe --status shows more. If most are gone for good, stop a survivor and run ottla recover --config FILE.",
+        remedy: "Make sure that a majority of the controllers are running and can reach each other; ottla metadata-quorum describe --status shows the state of the quorum. If the majority is permanently lost, stop a surviving controller and run ottla recover --config FILE.",
     });
     ACTIVE_BROKERS = Metric::gauge(
         "kafka_controller_kafkacontroller_activebrokercount", Unit::Number, "Active brokers"
@@ -29,23 +29,23 @@ family! { "Cluster":
     FENCED_BROKERS = Metric::gauge(
         "kafka_controller_kafkacontroller_fencedbrokercount",
         Unit::Number,
-        "Fenced brokers: stopped, starting or unreachable",
+        "Fenced brokers, which are stopped, starting or unreachable",
     )
     .by(CLUSTER)
     .graph(Graph::Node);
-    TOPICS = Metric::gauge("kafka_controller_kafkacontroller_globaltopiccount", Unit::Number, "Topics of the cluster")
+    TOPICS = Metric::gauge("kafka_controller_kafkacontroller_globaltopiccount", Unit::Number, "Number of topics in the cluster")
         .by(CLUSTER);
     PARTITIONS = Metric::gauge(
-        "kafka_controller_kafkacontroller_globalpartitioncount", Unit::Number, "Partitions of the cluster"
+        "kafka_controller_kafkacontroller_globalpartitioncount", Unit::Number, "Number of partitions in the cluster"
     )
     .by(CLUSTER);
     OFFLINE_PARTITIONS = Metric::gauge(
         "kafka_controller_kafkacontroller_offlinepartitionscount",
         Unit::Number,
-        "Partitions of the cluster that have no leader",
+        "Partitions in the cluster that have no leader",
     )
     .by(CLUSTER)
-    .advice("They can be neither written nor read.")
+    .advice("Clients can neither write to nor read from these partitions.")
     .graph(Graph::Node)
     .alert(Alert {
         name: "OttlaOfflinePartitions",
@@ -54,12 +54,12 @@ family! { "Cluster":
         minutes: 1,
         severity: Severity::Critical,
         summary: "{{ $value }} partitions of the cluster {{ $labels.clusterId }} have no leader, and can be neither written nor read.",
-        remedy: "Start the brokers that ottla top names. If all run, ottla leader-election --election-type unclean --all-topic-partitions elects the longest logs, and loses the records that these lack.",
+        remedy: "Run ottla top to find the stopped brokers, and start them. If all brokers are running, ottla leader-election --election-type unclean --all-topic-partitions elects the replicas with the longest logs; records that these replicas lack are lost.",
     });
     PREFERRED_REPLICA_IMBALANCE = Metric::gauge(
         "kafka_controller_kafkacontroller_preferredreplicaimbalancecount",
         Unit::Number,
-        "Partitions of the cluster that are not led by their preferred replica",
+        "Partitions in the cluster whose leader is not the preferred replica",
     )
     .by(CLUSTER);
 }

@@ -14,7 +14,7 @@ family! { "Connections":
         "kafka_server_socket_server_metrics_connection_creation", Unit::Number, "Accepted connections"
     )
     .by(BY_LISTENER)
-    .advice("If it grows fast, clients open a connection for each request.")
+    .advice("Rapid growth suggests that clients open a new connection for each request.")
     .graph(Graph::Largest("listener"));
     CLOSED = Metric::counter(
         "kafka_server_socket_server_metrics_connection_close", Unit::Number, "Closed connections"
@@ -23,27 +23,27 @@ family! { "Connections":
     ACCEPT_RATE = Metric::gauge(
         "kafka_server_socket_server_metrics_connection_accept_rate",
         Unit::Number,
-        "New connections per second; the value without a label is the total of all listeners",
+        "New connections per second; the series without a label is the total of all listeners",
     )
     .by(BY_LISTENER);
     ACCEPT_THROTTLE_TIME = Metric::gauge(
         "kafka_server_socket_server_metrics_connection_accept_throttle_time",
         Unit::Milliseconds,
-        "Milliseconds that connections waited because they exceeded `max.connection.creation.rate`",
+        "Time in milliseconds that new connections were delayed by `max.connection.creation.rate`",
     )
     .by(BY_LISTENER);
     ACCEPTOR_BLOCKED = Metric::gauge(
         "kafka_network_acceptor_acceptorblocked_percent",
         Unit::Share,
-        "Share of the time since the node's start in which a listener accepted no connection because of a limit",
+        "Fraction of time since the node started during which a connection limit kept the listener from accepting connections",
     )
     .by(BY_LISTENER);
     MEMORY_USED = Metric::gauge(
         "kafka_network_socketserver_memorypoolused",
         Unit::Bytes,
-        "Memory used by requests, if `queued.max.request.bytes` limits it",
+        "Memory used by queued requests, if `queued.max.request.bytes` is set",
     );
     MEMORY_AVAILABLE = Metric::gauge(
-        "kafka_network_socketserver_memorypoolavailable", Unit::Bytes, "Memory available for requests"
+        "kafka_network_socketserver_memorypoolavailable", Unit::Bytes, "Memory still available for queued requests"
     );
 }

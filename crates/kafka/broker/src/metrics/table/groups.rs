@@ -3,13 +3,13 @@
 use crate::metrics::metric::{Alert, Family, Graph, Limit, Metric, Severity, Unit, family};
 
 family! { "Groups":
-    LAG_RECORDS = Metric::gauge("ottla_group_lag_records", Unit::Number, "Records behind the committed offsets of a group")
+    LAG_RECORDS = Metric::gauge("ottla_group_lag_records", Unit::Number, "Consumer lag in records, based on the group's committed offsets")
     .by(&["group", "topic"])
-    .advice("The group's coordinator measures it every ten seconds, from the first scrape on. It is 0 if only markers of transactions are left. Where a sink has no offset yet, the node of its first task counts from the start.")
+    .advice("The group's coordinator measures the lag every ten seconds, starting with the first scrape, and reports 0 if only transaction markers remain. If a sink connector has no committed offset yet, the node that runs its first task measures from the start of the partition.")
     .graph(Graph::Largest("group"));
-    LAG_SECONDS = Metric::gauge("ottla_group_lag_seconds", Unit::Seconds, "Time for which the oldest unread record of a group has waited")
+    LAG_SECONDS = Metric::gauge("ottla_group_lag_seconds", Unit::Seconds, "Time lag: how long the group's oldest unread record has been waiting")
     .by(&["group", "topic"])
-    .advice("It counts from the record's arrival, not from its timestamp, and from 0 again when the group gets another coordinator.")
+    .advice("The time is measured from the record's arrival, not from its timestamp. It restarts at 0 when the group moves to another coordinator.")
     .graph(Graph::Largest("group"))
     .alert(Alert {
         name: "OttlaGroupLags",
@@ -20,6 +20,6 @@ family! { "Groups":
         minutes: 5,
         severity: Severity::Warning,
         summary: "The group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}.",
-        remedy: "The group's page in the console names the cause. Delete a group that is no longer needed.",
+        remedy: "Open the group's page in the console to see the cause of the lag. Delete the group if it is no longer needed.",
     });
 }

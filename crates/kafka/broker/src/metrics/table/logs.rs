@@ -6,25 +6,25 @@ const BY_PARTITION: &[&str] = &["partition", "topic"];
 const BY_DIRECTORY: &[&str] = &["logDirectory"];
 
 family! { "Logs and disks":
-    SEGMENTS = Metric::gauge("kafka_log_log_numlogsegments", Unit::Number, "Segments of a log").by(BY_PARTITION);
-    START_OFFSET = Metric::gauge("kafka_log_log_logstartoffset", Unit::Number, "Start offset of a log").by(BY_PARTITION);
+    SEGMENTS = Metric::gauge("kafka_log_log_numlogsegments", Unit::Number, "Number of segments in a partition's log").by(BY_PARTITION);
+    START_OFFSET = Metric::gauge("kafka_log_log_logstartoffset", Unit::Number, "Start offset of a partition's log").by(BY_PARTITION);
     END_OFFSET = Metric::gauge(
-        "kafka_log_log_logendoffset", Unit::Number, "End offset of a log"
+        "kafka_log_log_logendoffset", Unit::Number, "End offset of a partition's log"
     )
     .by(BY_PARTITION);
-    SIZE = Metric::gauge("kafka_log_log_size", Unit::Bytes, "Size of a log in bytes")
+    SIZE = Metric::gauge("kafka_log_log_size", Unit::Bytes, "Size of a partition's log in bytes")
         .by(BY_PARTITION)
         .graph(Graph::Largest("topic"));
     FLUSH_TIME = Metric::summary(
         "kafka_log_logflushstats_logflushrateandtimems",
         Unit::Milliseconds,
-        "Milliseconds that a log took to be flushed to disk",
+        "Time in milliseconds to flush a log to disk",
     )
     .by(&["quantile"])
-    .advice("Shows the speed of the disk. Segments are flushed when they are full, or as `flush.messages` and `flush.ms` say.")
+    .advice("It indicates the speed of the disk. Segments are flushed when they are full, or as `flush.messages` and `flush.ms` specify.")
     .graph(Graph::Node);
     DIRECTORY_FULL = Metric::gauge(
-        "ottla_log_directory_full", Unit::Number, "Whether the log directory is full, so that producers are refused"
+        "ottla_log_directory_full", Unit::Number, "1 if the log directory is full and the broker rejects producers"
     )
     .by(BY_DIRECTORY)
     .graph(Graph::Largest("logDirectory"))
@@ -35,9 +35,9 @@ family! { "Logs and disks":
         minutes: 0,
         severity: Severity::Critical,
         summary: "{{ $labels.instance }} refuses producers because {{ $labels.logDirectory }} is full.",
-        remedy: "For tiered topics, check the store and lower local.retention.bytes. Enlarge the volume, or add a broker and run ottla balance. Only then lower retention.ms: that deletes records, also in the store.",
+        remedy: "For tiered topics, check the object store and lower local.retention.bytes. Enlarge the volume, or add a broker and run ottla balance. Lower retention.ms only as a last resort, because it deletes records, including those in the object store.",
     });
-    DAMAGED_REPLICAS = Metric::gauge("ottla_damaged_replicas", Unit::Number, "Replicas that lack records or have corrupt batches")
+    DAMAGED_REPLICAS = Metric::gauge("ottla_damaged_replicas", Unit::Number, "Replicas with missing records or corrupt batches")
     .graph(Graph::Node)
     .alert(Alert {
         name: "OttlaReplicasAreDamaged",
@@ -45,18 +45,18 @@ family! { "Logs and disks":
         limit: Limit::Above(0.0),
         minutes: 10,
         severity: Severity::Critical,
-        summary: "{{ $value }} replicas of {{ $labels.instance }} are damaged and not repaired yet.",
-        remedy: "ottla scrub --status shows what each repair waits for. Start the brokers of the other replicas, and check the disk.",
+        summary: "{{ $value }} replicas on {{ $labels.instance }} are damaged and have not been repaired yet.",
+        remedy: "Run ottla scrub --status to see what blocks each repair. Start the brokers that hold the other replicas, and check the disk.",
     });
-    CORRUPT_SEGMENTS = Metric::counter("ottla_corrupt_segments_total", Unit::Number, "Segments in which reads or the scrubber have found corrupt batches");
+    CORRUPT_SEGMENTS = Metric::counter("ottla_corrupt_segments_total", Unit::Number, "Segments in which a read or the background integrity check (scrubber) found corrupt batches");
     REPAIRS = Metric::counter("ottla_replica_repairs_total", Unit::Number, "Completed repairs of damaged replicas")
         .advice("Repeated repairs on one broker indicate a failing disk.");
     REPAIRED_BYTES = Metric::counter("ottla_repair_copied_bytes_total", Unit::Bytes, "Bytes that repairs have copied from other replicas and the object store");
-    QUARANTINE_BYTES = Metric::gauge("ottla_quarantine_bytes", Unit::Bytes, "Size of the damaged and truncated files that the broker keeps");
-    SCRUBBED_BYTES = Metric::counter("ottla_scrub_verified_bytes_total", Unit::Bytes, "Bytes that the scrubber has verified");
-    SCRUB_TIME = Metric::gauge("ottla_scrub_last_pass_timestamp_seconds", Unit::Seconds, "When the scrubber last completed a pass over all replicas, since 1970")
-        .advice("It is 0 before the first pass. If it is weeks old, raise `ottla.scrub.bytes.per.second`.");
-    FILES_USED = Metric::gauge("ottla_open_files_ratio", Unit::Number, "File descriptors that the node needs, as a share of its limit")
+    QUARANTINE_BYTES = Metric::gauge("ottla_quarantine_bytes", Unit::Bytes, "Size of the damaged and truncated files that the broker keeps in quarantine");
+    SCRUBBED_BYTES = Metric::counter("ottla_scrub_verified_bytes_total", Unit::Bytes, "Bytes that the background integrity check (scrubber) has verified");
+    SCRUB_TIME = Metric::gauge("ottla_scrub_last_pass_timestamp_seconds", Unit::Seconds, "Unix time at which the background integrity check (scrubber) last finished a pass over all replicas")
+        .advice("The value is 0 until the first pass finishes. If the last pass was weeks ago, raise `ottla.scrub.bytes.per.second`.");
+    FILES_USED = Metric::gauge("ottla_open_files_ratio", Unit::Number, "File descriptors that the node needs, as a fraction of its limit on open files")
     .alert(Alert {
         name: "OttlaRunsOutOfFiles",
         expression: "ottla_open_files_ratio",
@@ -64,7 +64,7 @@ family! { "Logs and disks":
         minutes: 5,
         severity: Severity::Warning,
         summary: "{{ $labels.instance }} is close to its limit on open files.",
-        remedy: "Raise LimitNOFILE in its systemd unit, or ulimit -n, and restart the node.",
+        remedy: "Raise the limit on open files (LimitNOFILE in the node's systemd unit, or ulimit -n), and restart the node.",
     });
     OFFLINE_DIRECTORIES = Metric::gauge(
         "kafka_log_logmanager_offlinelogdirectorycount", Unit::Number, "Log directories that have failed"
@@ -80,14 +80,14 @@ family! { "Logs and disks":
         remedy: "See the node's log for the cause. Repair or replace the disk, then restart the node.",
     });
     CORDONED_DIRECTORIES = Metric::gauge(
-        "kafka_log_logmanager_cordonedlogdirectorycount", Unit::Number, "Cordoned log directories, which get no new partitions"
+        "kafka_log_logmanager_cordonedlogdirectorycount", Unit::Number, "Cordoned log directories, which receive no new partitions"
     );
     DIRECTORY_OFFLINE = Metric::gauge(
-        "kafka_log_logmanager_logdirectoryoffline", Unit::Number, "Whether a log directory has failed"
+        "kafka_log_logmanager_logdirectoryoffline", Unit::Number, "1 if the log directory has failed"
     )
     .by(BY_DIRECTORY);
     DIRECTORY_CORDONED = Metric::gauge(
-        "kafka_log_logmanager_logdirectorycordoned", Unit::Number, "Whether a log directory is cordoned"
+        "kafka_log_logmanager_logdirectorycordoned", Unit::Number, "1 if the log directory is cordoned"
     )
     .by(BY_DIRECTORY);
 }

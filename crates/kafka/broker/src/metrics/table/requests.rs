@@ -7,23 +7,22 @@ const BY_REQUEST: &[&str] = &["request", "quantile"];
 family! { "Requests":
     REQUESTS = Metric::counter("kafka_network_requestmetrics_requests", Unit::Number, "Requests received")
         .by(&["request", "version"])
-        .advice("Fetches count twice, as `Fetch` and as `FetchConsumer` or `FetchFollower`. This holds for this whole table.")
+        .advice("In every metric of this table, a fetch request appears twice: as `Fetch`, and as `FetchConsumer` or `FetchFollower`.")
         .graph(Graph::Largest("request"));
     ERRORS = Metric::counter(
-        "kafka_network_requestmetrics_errors", Unit::Number, "Error codes in responses; NONE counts successes"
+        "kafka_network_requestmetrics_errors", Unit::Number, "Error codes in responses, where NONE means success"
     )
     .by(&["request", "error"])
-    .advice("A response with several partitions has an error code for each.")
+    .advice("A response that covers several partitions contributes one error code per partition.")
     .graph(Graph::Errors);
     TOTAL_TIME = Metric::summary(
         "kafka_network_requestmetrics_totaltimems",
         Unit::Milliseconds,
-        "Milliseconds from a request's last byte to its response's last byte",
+        "Total request time in milliseconds, from receiving the request to sending the response",
     )
     .by(BY_REQUEST)
     .advice(
-        "The metrics below show its parts. Fetches wait for records, up to the consumer's `fetch.max.wait.ms`; \
-         that is normal.",
+        "The queue, local, remote, throttle and send time metrics show its parts. High values are normal for fetch requests, which wait for records for up to the consumer's `fetch.max.wait.ms`.",
     )
     .graph(Graph::Largest("request"))
     .alert(Alert {
@@ -32,48 +31,48 @@ family! { "Requests":
         limit: Limit::Above(1000.0),
         minutes: 10,
         severity: Severity::Warning,
-        summary: "One in a hundred produce requests to {{ $labels.instance }} takes more than a second.",
-        remedy: "LocalTimeMs is high if the disk is slow, RemoteTimeMs if a follower is.",
+        summary: "The 99th percentile of produce latency on {{ $labels.instance }} is above one second.",
+        remedy: "Compare the parts of the produce latency: a high localtimems metric indicates a slow disk, and a high remotetimems metric indicates a slow follower.",
     });
     REQUEST_QUEUE_TIME = Metric::summary(
         "kafka_network_requestmetrics_requestqueuetimems",
         Unit::Milliseconds,
-        "Milliseconds that requests waited before the node handled them",
+        "Time in milliseconds that requests waited before the node processed them",
     )
     .by(BY_REQUEST)
-    .advice("High if the node's processors are overloaded.");
+    .advice("High values indicate that the node's CPUs are overloaded.");
     LOCAL_TIME = Metric::summary(
-        "kafka_network_requestmetrics_localtimems", Unit::Milliseconds, "Milliseconds that this node worked on requests"
+        "kafka_network_requestmetrics_localtimems", Unit::Milliseconds, "Time in milliseconds that this node spent processing requests"
     )
     .by(BY_REQUEST)
-    .advice("High if the disk is slow.")
+    .advice("High values indicate a slow disk.")
     .graph(Graph::Largest("request"));
     REMOTE_TIME = Metric::summary(
         "kafka_network_requestmetrics_remotetimems",
         Unit::Milliseconds,
-        "Milliseconds that requests waited for followers, a coordinator or records",
+        "Time in milliseconds that requests waited for followers, a coordinator or new records",
     )
     .by(BY_REQUEST)
     .graph(Graph::Largest("request"));
     THROTTLE_TIME = Metric::summary(
         "kafka_network_requestmetrics_throttletimems",
         Unit::Milliseconds,
-        "Milliseconds for which clients were throttled by their quotas",
+        "Time in milliseconds that clients were throttled by their quotas",
     )
     .by(BY_REQUEST);
     RESPONSE_QUEUE_TIME = Metric::summary(
         "kafka_network_requestmetrics_responsequeuetimems",
         Unit::Milliseconds,
-        "Milliseconds that responses waited before the node began to send them",
+        "Time in milliseconds that responses waited before the node began to send them",
     )
     .by(BY_REQUEST);
     RESPONSE_SEND_TIME = Metric::summary(
         "kafka_network_requestmetrics_responsesendtimems",
         Unit::Milliseconds,
-        "Milliseconds that responses took to be sent",
+        "Time in milliseconds spent sending responses",
     )
     .by(BY_REQUEST)
-    .advice("High if the network or a client is slow.");
+    .advice("High values indicate a slow network or a slow client.");
     REQUEST_BYTES = Metric::summary(
         "kafka_network_requestmetrics_requestbytes", Unit::Bytes, "Sizes of requests in bytes"
     )

@@ -6,7 +6,7 @@ const BY_GROUP: &[&str] = &["group"];
 
 family! { "Share groups":
     DEAD_LETTERS = Metric::counter(
-        "kafka_server_sharegroupmetrics_deadletterqueuerecordcount", Unit::Number, "Dead letters written"
+        "kafka_server_sharegroupmetrics_deadletterqueuerecordcount", Unit::Number, "Dead-letter records written"
     )
     .by(BY_GROUP)
     .graph(Graph::Largest("group"))
@@ -16,34 +16,34 @@ family! { "Share groups":
         limit: Limit::Above(0.0),
         minutes: 0,
         severity: Severity::Warning,
-        summary: "The share group {{ $labels.group }} has new dead letters.",
-        remedy: "The console shows them on the page of their topic.",
+        summary: "The share group {{ $labels.group }} has written new dead-letter records.",
+        remedy: "Inspect the dead-letter records in the console, on the page of their topic.",
     });
     DEAD_LETTER_ATTEMPTS = Metric::counter(
         "kafka_server_sharegroupmetrics_deadletterqueuetotalproducerequests",
         Unit::Number,
-        "Attempts to write a batch of dead letters",
+        "Attempts to write a batch of dead-letter records",
     )
     .by(BY_GROUP);
     DEAD_LETTER_FAILURES = Metric::counter(
         "kafka_server_sharegroupmetrics_deadletterqueuefailedproducerequests",
         Unit::Number,
-        "Failed attempts to write a batch of dead letters",
+        "Failed attempts to write a batch of dead-letter records",
     )
     .by(BY_GROUP)
-    .advice("The node tries again, so a failure loses no letter.");
+    .advice("The node retries the write, so no dead-letter record is lost.");
     DEAD_LETTERS_BLOCKED = Metric::gauge(
-        "ottla_share_dead_letters_blocked", Unit::Number, "Records whose dead letters cannot be written"
+        "ottla_share_dead_letters_blocked", Unit::Number, "Records that cannot be written to the dead-letter topic"
     )
     .by(BY_GROUP)
-    .advice("The group stops `share.partition.max.record.locks` records behind the first of them.")
+    .advice("The share group stops consuming once it is `share.partition.max.record.locks` records past the first blocked record.")
     .alert(Alert {
         name: "OttlaDeadLettersBlocked",
         expression: "ottla_share_dead_letters_blocked",
         limit: Limit::Above(0.0),
         minutes: 2,
         severity: Severity::Warning,
-        summary: "{{ $labels.instance }} cannot write the dead letters of the share group {{ $labels.group }}.",
-        remedy: "ottla share-groups --describe and the node's log name the cause.",
+        summary: "{{ $labels.instance }} cannot write the dead-letter records of the share group {{ $labels.group }}.",
+        remedy: "Run ottla share-groups --describe, or read the node's log, to see why the dead-letter topic cannot be written.",
     });
 }

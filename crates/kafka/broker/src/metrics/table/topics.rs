@@ -9,7 +9,7 @@ family! { "Topics":
         "kafka_server_brokertopicmetrics_messagesin", Unit::Number, "Records written by producers"
     )
     .by(BY_TOPIC)
-    .advice("The value without a label is the total of all topics, including deleted ones. This holds for this whole table.")
+    .advice("For every metric in this table, the series without a `topic` label is the total of all topics, including deleted topics.")
     .graph(Graph::Largest("topic"));
     BYTES_IN = Metric::counter(
         "kafka_server_brokertopicmetrics_bytesin", Unit::Bytes, "Bytes written by producers"
@@ -22,65 +22,65 @@ family! { "Topics":
     .by(BY_TOPIC)
     .graph(Graph::Largest("topic"));
     BYTES_REJECTED = Metric::counter(
-        "kafka_server_brokertopicmetrics_bytesrejected", Unit::Bytes, "Bytes of batches refused as too large"
+        "kafka_server_brokertopicmetrics_bytesrejected", Unit::Bytes, "Bytes of batches rejected as too large"
     )
     .by(BY_TOPIC)
-    .advice("A producer sends larger batches than the topic's `max.message.bytes` allows.");
+    .advice("It increases when a producer sends batches that exceed the topic's `max.message.bytes`.");
     PRODUCE_REQUESTS = Metric::counter(
-        "kafka_server_brokertopicmetrics_totalproducerequests", Unit::Number, "Partitions named by produce requests"
+        "kafka_server_brokertopicmetrics_totalproducerequests", Unit::Number, "Produce requests, counted once for each partition in the request"
     )
     .by(BY_TOPIC);
     FAILED_PRODUCE_REQUESTS = Metric::counter(
         "kafka_server_brokertopicmetrics_failedproducerequests",
         Unit::Number,
-        "Partitions to which a produce request could not write",
+        "Failed produce requests, counted per partition",
     )
     .by(BY_TOPIC)
-    .advice("Routine errors, such as a leader that has moved, do not count.")
+    .advice("Routine errors, such as a leader change, are not included.")
     .graph(Graph::Largest("topic"));
     FETCH_REQUESTS = Metric::counter(
-        "kafka_server_brokertopicmetrics_totalfetchrequests", Unit::Number, "Partitions read by fetch requests"
+        "kafka_server_brokertopicmetrics_totalfetchrequests", Unit::Number, "Fetch requests, counted once for each partition that is read"
     )
     .by(BY_TOPIC);
     FAILED_FETCH_REQUESTS = Metric::counter(
         "kafka_server_brokertopicmetrics_failedfetchrequests",
         Unit::Number,
-        "Partitions that a fetch request could not read",
+        "Failed fetch requests, counted per partition",
     )
     .by(BY_TOPIC)
     .graph(Graph::Largest("topic"));
     NO_KEY_RECORDS = Metric::counter(
         "kafka_server_brokertopicmetrics_nokeycompactedtopicrecords",
         Unit::Number,
-        "Batches refused because a compacted topic needs keys",
+        "Batches rejected because a record for a compacted topic has no key",
     )
     .by(BY_TOPIC);
     INVALID_MAGIC_RECORDS = Metric::counter(
         "kafka_server_brokertopicmetrics_invalidmagicnumberrecords",
         Unit::Number,
-        "Batches refused for an unknown format or a broken frame",
+        "Batches rejected because their format is unknown or malformed",
     )
     .by(BY_TOPIC);
     INVALID_CRC_RECORDS = Metric::counter(
         "kafka_server_brokertopicmetrics_invalidmessagecrcrecords",
         Unit::Number,
-        "Batches refused for a wrong checksum",
+        "Batches rejected because their checksum is wrong",
     )
     .by(BY_TOPIC)
-    .advice("The network or a client's memory corrupts data.");
+    .advice("An increase means that the network or a client's memory is corrupting data.");
     INVALID_OFFSET_RECORDS = Metric::counter(
         "kafka_server_brokertopicmetrics_invalidoffsetorsequencerecords",
         Unit::Number,
-        "Batches refused because their offsets or sequences are not consecutive",
+        "Batches rejected because their offsets or sequence numbers are not consecutive",
     )
     .by(BY_TOPIC);
     CONTRACT_REFUSED_RECORDS = Metric::counter(
-        "ottla_contract_refused_records", Unit::Number, "Records refused because they break the contract of their topic"
+        "ottla_contract_refused_records", Unit::Number, "Records rejected because they violate their topic's data contract"
     )
     .by(BY_TOPIC)
-    .advice("The console's page of the topic shows who sent them, and why they were refused.");
+    .advice("The topic's page in the console shows who sent the records and why they were rejected.");
     CONTRACT_WARNED_RECORDS = Metric::counter(
-        "ottla_contract_warned_records", Unit::Number, "Records stored although they break a contract that only warns"
+        "ottla_contract_warned_records", Unit::Number, "Records that violate their topic's data contract but were stored because the contract is in warn mode"
     )
     .by(BY_TOPIC);
 }
