@@ -77,7 +77,8 @@ pub fn hidden(message: &str, secrets: &BTreeMap<String, String>) -> String {
             rest = &rest[value.len()..];
         } else {
             // A secret such as `secret` also occurs in each reference.
-            let (kept, after) = rest.split_at(leading_reference(rest).map_or(first.len_utf8(), str::len));
+            let (kept, after) =
+                rest.split_at(leading_reference(rest).map_or_else(|| first.len_utf8(), str::len));
             result.push_str(kept);
             rest = after;
         }

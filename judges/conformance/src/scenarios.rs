@@ -49,6 +49,7 @@ mod seeds;
 mod segments;
 mod sharing;
 mod sink_topics;
+mod soak;
 mod sql;
 mod streams;
 mod teams;
@@ -164,6 +165,7 @@ pub(crate) const SCENARIOS: &[Entry] = &[
     entry(recipes::deployed::SCENARIO, Full, &[], 400),
     entry(recipes::deployed::RANDOM_SETS, Full, &[Python], 600),
     entry(recipes::deployed::CHANGES, Full, &[Python], 120),
+    entry(soak::SCENARIO, Full, &[Python], 450),
     entry(teams::KERBEROS, Changed(&[Base, Protocol]), &[Java, Python], 100),
     entry(test_server::SCENARIO, Changed(&[Node, Cli]), &[KafkaJs], 60),
     entry(operating::JOINING, Changed(&[Node, Cli]), &[Python], 90),

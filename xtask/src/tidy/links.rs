@@ -1,5 +1,7 @@
-//! Links between our own pages must have an existing target.
+//! Links between our own pages must have an existing target, including its heading.
 
+use std::collections::BTreeSet;
+use std::fs;
 use std::path::Path;
 
 use super::tree::Tree;
@@ -9,10 +11,23 @@ pub(crate) fn check(tree: &Tree) -> anyhow::Result<Vec<String>> {
     for page in tree.with_extension("md") {
         let folder = Path::new(&page.path).parent().unwrap_or_else(|| Path::new(""));
         for (index, line) in page.text.lines().enumerate() {
-            for link in links(line) {
-                let path = link.split('#').next().unwrap_or_default();
-                if is_ours(link) && !path.is_empty() && !tree.root.join(folder).join(path).exists() {
-                    found.push(format!("{}:{}: nothing stands at {link}", page.path, index + 1));
+            for link in links(line).filter(|link| is_ours(link)) {
+                let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
+                let target = tree.root.join(if path.is_empty() {
+                    page.path.clone().into()
+                } else {
+                    folder.join(path)
+                });
+
+                let needs_heading = !anchor.is_empty() && target.extension().is_some_and(|end| end == "md");
+                if !target.exists()
+                    || needs_heading && !anchors(&fs::read_to_string(&target)?).contains(anchor)
+                {
+                    found.push(format!(
+                        "{}:{}: the target of the link {link} does not exist",
+                        page.path,
+                        index + 1
+                    ));
                 }
             }
         }
@@ -38,6 +53,24 @@ fn is_ours(link: &str) -> bool {
     !link.contains(".*") && !link.contains("://") && !link.starts_with("mailto:")
 }
 
+/// The anchors that GitHub and mdBook give to the headings of a page.
+fn anchors(page: &str) -> BTreeSet<String> {
+    let prose = page.split("```").step_by(2).flat_map(str::lines);
+    let headings = prose.filter(|line| line.starts_with('#')).map(|line| line.trim_start_matches('#').trim());
+
+    let mut anchors = BTreeSet::new();
+    for heading in headings {
+        let mut anchor = heading.to_lowercase().replace(' ', "-");
+        anchor.retain(|letter| letter.is_alphanumeric() || "-_".contains(letter));
+
+        let mut numbered = (1..).map(|number| format!("{anchor}-{number}"));
+        if !anchors.insert(anchor.clone()) {
+            anchors.extend(numbered.find(|numbered| !anchors.contains(numbered)));
+        }
+    }
+    anchors
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -46,5 +79,11 @@ mod tests {
     fn finds_every_link_of_a_line() {
         let found: Vec<&str> = links("see [a](b.md), [c](d/e.md#f) and (g)").collect();
         assert_eq!(found, ["b.md", "d/e.md#f"]);
+    }
+
+    #[test]
+    fn headings_outside_of_code_have_anchors() {
+        let page = "# A `b_c` (d.e)\n```sh\n# comment\n```\n## Limits\n### Limits\n";
+        assert_eq!(Vec::from_iter(anchors(page)), ["a-b_c-de", "limits", "limits-1"]);
     }
 }

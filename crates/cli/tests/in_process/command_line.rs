@@ -35,7 +35,7 @@ fn overview() {
     let status = run(OsStr::new("ottla"), ["--help".into()], &mut Console::new(&mut out, &mut err));
     assert_eq!((status, err), (ExitCode::SUCCESS, Vec::new()));
     let out = String::from_utf8(out).expect("text");
-    assert!(out.starts_with("Ottla 0.1.0, with the tools of Apache Kafka 4.3.1.\n"), "{out}");
+    assert!(out.starts_with("Ottla 0.2.0, with the tools of Apache Kafka 4.3.1.\n"), "{out}");
     assert!(out.contains("\n  dump-log "), "{out}");
     assert!(out.contains("\n\nCommon tools:\n  start "), "{out}");
     check(
@@ -52,7 +52,7 @@ fn overview() {
         &["--version"],
         expect![[r#"
         exit 0
-        ottla 0.1.0 (Apache Kafka 4.3.1)
+        ottla 0.2.0 (Apache Kafka 4.3.1)
         --
     "#]],
     );
@@ -210,7 +210,7 @@ fn tools_run_under_the_names_of_kafkas_scripts() {
         &["--version"],
         expect![[r#"
         exit 0
-        4.3.1 (ottla 0.1.0)
+        4.3.1 (ottla 0.2.0)
         --
     "#]],
     );
@@ -219,7 +219,7 @@ fn tools_run_under_the_names_of_kafkas_scripts() {
         &["--version"],
         expect![[r#"
         exit 0
-        4.3.1 (ottla 0.1.0)
+        4.3.1 (ottla 0.2.0)
         --
     "#]],
     );
@@ -228,7 +228,7 @@ fn tools_run_under_the_names_of_kafkas_scripts() {
         &["kafka-dump-log.sh", "--version"],
         expect![[r#"
         exit 0
-        4.3.1 (ottla 0.1.0)
+        4.3.1 (ottla 0.2.0)
         --
     "#]],
     );

@@ -153,7 +153,7 @@ fn push(page: &mut String, text: std::fmt::Arguments<'_>) {
 }
 
 fn code(text: &str) -> String {
-    if text.is_empty() { String::new() } else { format!("`{text}`") }
+    if text.is_empty() { String::new() } else { format!("`{}`", text.replace('|', "\\|")) }
 }
 
 fn default_text(key: &Key) -> String {

@@ -8,13 +8,11 @@ use crate::values::Values;
 
 /// Declares a struct with a key for each field. The field's documentation is the key's.
 ///
-/// `without_effect` after the struct's name marks all its keys.
-///
 /// Generates the struct, `KEYS` with all keys in order, and `resolve`, which returns the values of the fields.
 macro_rules! section {
     (
         $(#[$section_doc:meta])*
-        pub struct $section:ident $($effect:ident)? {
+        pub struct $section:ident {
             $( $(#[doc = $doc:literal])+ $field:ident: $field_type:ty = $key:expr, )+
         }
     ) => {
@@ -26,11 +24,7 @@ macro_rules! section {
 
         impl $section {
             /// The keys of this section.
-            pub const KEYS: &'static [Key] = &{
-                let keys = [ $( $key.documented(&[ $($doc),+ ]), )+ ];
-                $( let keys = $crate::section::$effect(keys); )?
-                keys
-            };
+            pub const KEYS: &'static [Key] = &[ $( $key.documented(&[ $($doc),+ ]), )+ ];
 
             /// Reads the values of the section's keys.
             ///
@@ -45,16 +39,6 @@ macro_rules! section {
 }
 
 pub(crate) use section;
-
-/// Marks all keys of a section as without effect.
-pub(crate) const fn without_effect<const N: usize>(mut keys: [Key; N]) -> [Key; N] {
-    let mut index = 0;
-    while index < N {
-        keys[index] = keys[index].without_effect();
-        index += 1;
-    }
-    keys
-}
 
 /// Types of fields.
 pub(crate) trait Field: Sized {

@@ -386,7 +386,7 @@ fn reconfiguration_of_open_listeners() {
         Invalid value org.apache.kafka.common.config.ConfigException: Configs cannot be updated dynamically for existing listener ListenerName(PLAINTEXT), restart broker or create a new listener for update for configuration Invalid dynamic configuration
         Invalid value org.apache.kafka.common.config.ConfigException: Dynamic thread count update validation failed for num.recovery.threads.per.data.dir=5, value should not be greater than double the current value 2 for configuration Invalid dynamic configuration
         Invalid value org.apache.kafka.common.config.ConfigException: Log cleaner threads cannot be increased to more than double the current value 1 for configuration Invalid dynamic configuration
-        Invalid value org.apache.kafka.common.config.ConfigException: metric.reporters: class org.example.Reporter cannot be loaded; numbers are at ottla.metrics.listener for configuration Invalid dynamic configuration
+        Invalid value org.apache.kafka.common.config.ConfigException: metric.reporters: class org.example.Reporter cannot be loaded; metrics are available at ottla.metrics.listener for configuration Invalid dynamic configuration
         taken"#]]
     .assert_eq(&answers.join("\n"));
 }

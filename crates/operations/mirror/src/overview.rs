@@ -175,13 +175,13 @@ impl Overview {
             in_state(
                 State::Stale,
                 format!(
-                    "the copy is behind by more than delete.retention.ms and may have missed deletions; ottla mirror copy-anew {name} TOPIC starts again"
+                    "the copy is behind by more than delete.retention.ms and may have missed deletions; ottla mirror recopy {name} TOPIC starts again"
                 ),
             ),
             in_state(
                 State::MadeAnew,
                 format!(
-                    "the source has another topic with this name; ottla mirror copy-anew {name} TOPIC replaces the one here"
+                    "the source has another topic with this name; ottla mirror recopy {name} TOPIC replaces the one here"
                 ),
             ),
             in_state(

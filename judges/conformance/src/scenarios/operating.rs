@@ -56,13 +56,25 @@ pub(super) fn follow_story(
     bed: &TestBed,
     report: &mut Report,
     story: &str,
+    program: Command,
+    further_arguments: Vec<PathBuf>,
+) -> anyhow::Result<()> {
+    follow_long_story(bed, report, story, program, further_arguments, Duration::ZERO)
+}
+
+/// The same for a story that spends `extra` time on purpose.
+pub(super) fn follow_long_story(
+    bed: &TestBed,
+    report: &mut Report,
+    story: &str,
     mut program: Command,
     further_arguments: Vec<PathBuf>,
+    extra: Duration,
 ) -> anyhow::Result<()> {
     program.arg(bed.work().join(story)).arg(&bed.pair.ottla).arg(bed.pick("full", "quick"));
     program.args(further_arguments);
     let errors = bed.work().join(format!("{story}.log"));
-    let mut told = follow(&program, TIMEOUT, &errors)?;
+    let mut told = follow(&program, TIMEOUT + extra, &errors)?;
     while let Some(step) = told.lines.next() {
         report.check(&step?, || {
             let outcome = told.lines.next().context("the story has ended")??;

@@ -20,7 +20,7 @@ pub(super) const SCENARIO: Scenario = Scenario {
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/python");
 
 /// A new program is added here.
-const PROGRAMS: [&str; 19] = [
+const PROGRAMS: [&str; 22] = [
     "../../bench/python",
     "audit_log.py",
     "console_pages.py",
@@ -31,6 +31,7 @@ const PROGRAMS: [&str; 19] = [
     "growth_story.py",
     "identities.py",
     "identity_servers.py",
+    "postgres_server.py",
     "questions/event_time.py",
     "questions/models.py",
     "questions/relations.py",
@@ -40,6 +41,8 @@ const PROGRAMS: [&str; 19] = [
     "releases.py",
     "rolling_upgrade.py",
     "secured_cluster.py",
+    "soak",
+    "soak_story.py",
 ];
 
 const CHECKS: [(&str, &str); 2] = [

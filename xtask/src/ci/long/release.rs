@@ -30,6 +30,9 @@ const RESULTS: &str = "docs/reference/test-results.md";
 const TABLE_START: &str = "<!-- cargo xtask release writes this table. -->\n";
 const TABLE_END: &str = "<!-- End of the table. -->\n";
 
+/// Advisories appear at any time, so the release workflow runs this check itself.
+const CHECKED_AT_RELEASE: &str = "check/advisories";
+
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
@@ -39,6 +42,10 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
     }
     let candidate = read(CANDIDATE)?;
     let candidate = candidate.trim();
+
+    if options.check {
+        ensure_no_later_change(candidate)?;
+    }
 
     let shards = shard::parse(&read(SHARDS)?).context(SHARDS)?;
     let mut ledger = Ledger::default();
@@ -60,8 +67,28 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<()> {
     }
 
     let state = format!("{} of {} shards have no pass on {candidate} or later", missing.len(), shards.len());
-    ensure!(!options.check || missing.is_empty(), "{state}; run cargo xtask ci --long --since {candidate}");
+    let is_ready = missing.iter().all(|shard| shard.name == CHECKED_AT_RELEASE);
+    ensure!(!options.check || is_ready, "{state}; run cargo xtask ci --long --since {candidate}");
     eprintln!("{state}");
+    Ok(())
+}
+
+/// Fails if the product differs from the candidate, whose test results would then be those of other code.
+fn ensure_no_later_change(candidate: &str) -> anyhow::Result<()> {
+    let changed = shell::git(&[
+        "diff",
+        "--name-only",
+        candidate,
+        "--",
+        "crates",
+        "packaging",
+        "Cargo.toml",
+        "Cargo.lock",
+    ])?;
+    ensure!(
+        changed.trim().is_empty(),
+        "these files have changed since the candidate {candidate}; choose a new one:\n{changed}"
+    );
     Ok(())
 }
 

@@ -111,7 +111,7 @@ fn check_metric_reporters(new: &ServerConfig) -> Result<(), String> {
     match new.keys.metrics.metric_reporters.iter().find(|class| *class != ALWAYS_THERE) {
         None => Ok(()),
         Some(class) => Err(format!(
-            "metric.reporters: class {class} cannot be loaded; numbers are at ottla.metrics.listener"
+            "metric.reporters: class {class} cannot be loaded; metrics are available at ottla.metrics.listener"
         )),
     }
 }

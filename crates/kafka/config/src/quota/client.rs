@@ -5,7 +5,7 @@ use crate::section::section;
 
 section! {
     /// Quotas of users and client ids.
-    pub struct ClientQuotaConfig without_effect {
+    pub struct ClientQuotaConfig {
         /// The rate, in bytes per second, at which a client can produce before the broker throttles it.
         producer_byte_rate: i64 = Key::long("producer_byte_rate", i64::MAX),
 

@@ -5,7 +5,7 @@ use crate::section::section;
 
 section! {
     /// SCRAM credentials of a user, stored with the quotas.
-    pub struct ScramConfig without_effect {
+    pub struct ScramConfig {
         /// The user's credential for the SASL mechanism SCRAM-SHA-256.
         scram_sha_256: Option<String> = Key::optional(Type::String, "SCRAM-SHA-256"),
 

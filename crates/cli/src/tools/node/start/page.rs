@@ -124,7 +124,7 @@ mod tests {
     fn page_of_a_new_cluster() {
         let expected = expect![[r#"
             page:
-              Ottla 0.1.0
+              Ottla 0.2.0
 
               Clients     127.0.0.1:9092
               Console     http://127.0.0.1:8080

@@ -42,7 +42,7 @@ pub fn reference_page() -> String {
 fn write_alerts(page: &mut String) {
     push(page, "\n## Alerts\n\n| Alert | Condition | What to do |\n| --- | --- | --- |\n");
     for (_, alert) in alerts() {
-        let condition = format!("{} {}", alert.expression, alert.limit.comparison());
+        let condition = format!("{} {}", alert.expression, alert.limit.comparison()).replace('|', "\\|");
         let duration = if alert.minutes > 0 { format!(" for {} min", alert.minutes) } else { String::new() };
         let severity = match alert.severity {
             Severity::Critical => " (critical)",

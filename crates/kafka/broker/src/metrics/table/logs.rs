@@ -48,12 +48,12 @@ family! { "Logs and disks":
         summary: "{{ $value }} replicas on {{ $labels.instance }} are damaged and have not been repaired yet.",
         remedy: "Run ottla scrub --status to see what blocks each repair. Start the brokers that hold the other replicas, and check the disk.",
     });
-    CORRUPT_SEGMENTS = Metric::counter("ottla_corrupt_segments_total", Unit::Number, "Segments in which a read or the background integrity check (scrubber) found corrupt batches");
-    REPAIRS = Metric::counter("ottla_replica_repairs_total", Unit::Number, "Completed repairs of damaged replicas")
+    CORRUPT_SEGMENTS = Metric::counter("ottla_corrupt_segments", Unit::Number, "Segments in which a read or the background integrity check (scrubber) found corrupt batches");
+    REPAIRS = Metric::counter("ottla_replica_repairs", Unit::Number, "Completed repairs of damaged replicas")
         .advice("Repeated repairs on one broker indicate a failing disk.");
-    REPAIRED_BYTES = Metric::counter("ottla_repair_copied_bytes_total", Unit::Bytes, "Bytes that repairs have copied from other replicas and the object store");
+    REPAIRED_BYTES = Metric::counter("ottla_repair_copied_bytes", Unit::Bytes, "Bytes that repairs have copied from other replicas and the object store");
     QUARANTINE_BYTES = Metric::gauge("ottla_quarantine_bytes", Unit::Bytes, "Size of the damaged and truncated files that the broker keeps in quarantine");
-    SCRUBBED_BYTES = Metric::counter("ottla_scrub_verified_bytes_total", Unit::Bytes, "Bytes that the background integrity check (scrubber) has verified");
+    SCRUBBED_BYTES = Metric::counter("ottla_scrub_verified_bytes", Unit::Bytes, "Bytes that the background integrity check (scrubber) has verified");
     SCRUB_TIME = Metric::gauge("ottla_scrub_last_pass_timestamp_seconds", Unit::Seconds, "Unix time at which the background integrity check (scrubber) last finished a pass over all replicas")
         .advice("The value is 0 until the first pass finishes. If the last pass was weeks ago, raise `ottla.scrub.bytes.per.second`.");
     FILES_USED = Metric::gauge("ottla_open_files_ratio", Unit::Number, "File descriptors that the node needs, as a fraction of its limit on open files")

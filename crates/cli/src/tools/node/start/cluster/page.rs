@@ -90,7 +90,7 @@ mod tests {
         let page = Page { ports: vec![("Console", urls), ("SQL", Vec::new())], admin: None };
         page.write(&mut out, &[1, 2, 3].map(line), Duration::from_millis(900)).unwrap();
         expect![[r#"
-            Ottla 0.1.0: 3 nodes, ready in 900 ms
+            Ottla 0.2.0: 3 nodes, ready in 900 ms
 
             NODE  CLIENTS         PROCESS  LOG
                1  127.0.0.1:9092     4711  ottla-data-3/node-1.log
