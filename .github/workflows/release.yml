@@ -1,4 +1,4 @@
-# Builds and publishes a release when a maintainer pushes its tag, such as v0.1.0.
+# Builds and publishes a release when a maintainer pushes its tag, such as v0.2.0. See docs/internals/releasing.md.
 name: Release
 
 on:
@@ -9,49 +9,54 @@ permissions:
   contents: read
 
 jobs:
-  # Archives and Debian packages.
-  files:
-    strategy:
-      matrix:
-        include:
-          - { architecture: x86_64, runner: ubuntu-24.04 }
-          - { architecture: aarch64, runner: ubuntu-24.04-arm }
-    runs-on: ${{ matrix.runner }}
-    timeout-minutes: 120
+  tests:
+    uses: ./.github/workflows/ci.yml
+
+  # The long run takes longer than a job may, so its recorded results are checked.
+  evidence:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - run: rustup toolchain install 1.95 --profile minimal --component llvm-tools && rustup default 1.95
-      - run: cargo xtask dist --architecture ${{ matrix.architecture }} --tag "$GITHUB_REF_NAME"
+          fetch-depth: 0
+      - run: rustup toolchain install
+      - run: cargo xtask release --check
+      - run: cargo xtask deny
+
+  # Archives, Debian packages and images.
+  files:
+    needs: evidence
+    strategy:
+      matrix:
+        include:
+          - { architecture: x86_64, platform: amd64, runner: ubuntu-24.04 }
+          - { architecture: aarch64, platform: arm64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 360
+    env:
+      ARCHITECTURE: ${{ matrix.architecture }}
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install && rustup component add llvm-tools && sudo apt-get update
+      - run: cargo xtask dist --architecture "$ARCHITECTURE" --tag "$GITHUB_REF_NAME"
+      - run: cargo xtask image --ottla "target/$ARCHITECTURE-unknown-linux-gnu/dist/stripped/ottla"
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: files-${{ matrix.architecture }}
           path: target/publish
           if-no-files-found: error
-
-  image:
-    strategy:
-      matrix:
-        include:
-          - { architecture: amd64, runner: ubuntu-24.04 }
-          - { architecture: arm64, runner: ubuntu-24.04-arm }
-    runs-on: ${{ matrix.runner }}
-    timeout-minutes: 120
-    steps:
-      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        with:
-          persist-credentials: false
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
-      - run: cargo xtask image
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
-          name: image-${{ matrix.architecture }}
+          name: image-${{ matrix.platform }}
           path: target/image/ottla.tar
           if-no-files-found: error
 
   publish:
-    needs: [files, image]
+    needs: [tests, evidence, files]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
@@ -76,4 +81,5 @@ jobs:
         run: |
           # Both lists have the sum of install.sh.
           sort --unique files-*/SHA256SUMS > SHA256SUMS
-          gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes SHA256SUMS files-x86_64/install.sh files-*/ottla*
+          notes="See the [changelog]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md)."
+          gh release create "$GITHUB_REF_NAME" --verify-tag --notes "$notes" SHA256SUMS files-x86_64/install.sh files-*/ottla*

@@ -210,9 +210,7 @@ impl Staging<'_> {
 
     /// A single entry for the package's version. `CHANGELOG.md` has the changes for users.
     fn changelog(&self, revision: u32) -> anyhow::Result<String> {
-        let control = fs::read_to_string(self.sources.join("control"))?;
-        let maintainer = control.lines().find_map(|line| line.strip_prefix("Maintainer: "));
-        let maintainer = maintainer.context("the control file names no maintainer")?;
+        let maintainer = maintainer()?;
         let version = env!("CARGO_PKG_VERSION");
         let (commit, date) = (commit("%h")?, commit("%cD")?);
         Ok(format!(
@@ -222,7 +220,9 @@ impl Staging<'_> {
 
     /// Has dpkg determine the required libraries, unless they are known, and write the package's control file.
     fn write_control(&self) -> anyhow::Result<()> {
-        fs::copy(self.sources.join("control"), self.work.join("debian/control"))?;
+        let fields = fs::read_to_string(self.sources.join("control"))?;
+        fs::write(self.work.join("debian/control"), fields.replace("${maintainer}", &maintainer()?))?;
+
         let mut control = Command::new("dpkg-gencontrol");
         control.current_dir(&self.work).args(["-pottla", "-Proot"]);
         if let Some(portable) = self.portable {
@@ -251,6 +251,11 @@ impl Staging<'_> {
             packages.filter(|path| path.extension().is_some_and(|extension| extension == "deb"));
         packages.next().context("dpkg-deb has left no package")
     }
+}
+
+/// Whoever has made the packaged commit is responsible for the package.
+fn maintainer() -> anyhow::Result<String> {
+    commit("%cn <%ce>")
 }
 
 /// The output of `git log` for the packaged commit.
