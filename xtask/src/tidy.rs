@@ -10,6 +10,7 @@ mod tree;
 mod unrun_tests;
 mod versions;
 mod wings;
+mod wording;
 
 use anyhow::bail;
 pub(crate) use tree::{Member, Tree};
@@ -27,6 +28,7 @@ const RULES: &[(&str, Rule)] = &[
     ("tests that never run", unrun_tests::check),
     ("purity", purity::check),
     ("licences and bans", licences::check),
+    ("wording", wording::check),
     ("links", links::check),
     ("contents", links::check_contents),
     ("fuzz targets", fuzz_targets::check),

@@ -17,6 +17,7 @@ from typing import Any
 
 import paho.mqtt.client as mqtt
 from confluent_kafka import Consumer, KafkaException, Producer
+from paho.mqtt.enums import CallbackAPIVersion
 
 from login_servers import call, opener
 from postgres_server import psql
@@ -134,7 +135,7 @@ class Traffic:
     def write_readings(self) -> None:
         """The device connects to another node every minute."""
         for minute in itertools.takewhile(lambda _: self.is_writing, itertools.count()):
-            device = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2, "sensor", protocol=mqtt.MQTTv5)
+            device = mqtt.Client(CallbackAPIVersion.VERSION2, "sensor", protocol=mqtt.MQTTv5)
             device.username_pw_set("admin", self.cluster.password)
             device.tls_set(CA)
             with contextlib.suppress(OSError, RuntimeError):
@@ -186,12 +187,12 @@ class Traffic:
                 if message.error():
                     continue
 
-                value = json.loads(message.value())
+                value = json.loads(message.value() or "")
                 if message.topic() == "shop.windows":
                     self.windows[value["window_start"]] += 1
                     self.window_amount += value["amount"]
                 else:
-                    self.received[message.topic()][value["id"]] += 1
+                    self.received[str(message.topic())][value["id"]] += 1
 
     def work_on_jobs(self) -> None:
         words = [self.cluster.binary, "console-share-consumer", "--topic", "shop.jobs", "--group", "shop.workers", "--command-config", "admin.properties"]
