@@ -1,4 +1,7 @@
 //! `quorum-state`: the file with the last election of the quorum (KIP-595).
+//!
+//! Two files next to it, which Apache Kafka ignores, keep a voter with an empty or copied disk from overriding data. `origin` shows that
+//! the directory was copied, and `catching-up` keeps the restriction on votes across restarts.
 
 use std::path::{Path, PathBuf};
 

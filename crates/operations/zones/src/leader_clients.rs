@@ -3,6 +3,8 @@
 //!
 //! A request for metadata does not say what its client is. The broker that finds such a client therefore
 //! [announces](crate::messages::LeaderClient) it to all brokers, and repeats that for a member while it reads.
+//!
+//! A broker recognises the members of share groups by their fetch requests.
 
 use std::collections::BTreeMap;
 

@@ -10,6 +10,12 @@
 //! No record depends on an object. A node that cannot read one asks for the bytes.
 //!
 //! The crate does no IO, and takes the time as milliseconds of a steady clock.
+//!
+//! A reference is used only if its batch header is identical to the header in the log, and only if the body passes the CRC check.
+//! Otherwise the bytes are sent directly. Truncations and erasures therefore do not have to withdraw references.
+//!
+//! No decision compares the clocks of two machines: the entry itself drops a request that has missed its deadline, and the age of an
+//! object is the time since a listing first showed it.
 
 mod clients;
 mod leader_clients;

@@ -9,6 +9,8 @@
 //!
 //! An error here loses records. So a node first makes sure that its metadata are current: a leader that is cut off must not delete by
 //! yesterday's `retention.ms`, and a topic may be younger than what the node knows.
+//!
+//! The log start offset advances only over segments that a leader has deleted, never over a gap in the list of remote segments.
 
 use std::sync::Arc;
 

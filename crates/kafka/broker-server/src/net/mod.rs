@@ -3,6 +3,8 @@
 //! Each connection is a task of an [IO pool](ottla_broker::io_pool), and handles its requests one after another. Only produce requests overlap: the
 //! next one may start while earlier ones wait for their replicas, but not while one waits for a transaction coordinator.
 //! Responses are sent in the order of the requests.
+//!
+//! A connection's task may move to another thread between two polls, so a thread-local buffer must not hold data across an `await`.
 
 mod accept;
 mod connection;

@@ -3,6 +3,9 @@
 //! The file `synced-offset` has an offset below which all records were both committed and synced, so that no crash can tear them:
 //! big-endian, and then inverted. It is never synced, since an older one only protects fewer records. Apache Kafka ignores it.
 //! `last-committed` is no such evidence: a majority can commit a batch before this node has synced it.
+//!
+//! A corrupt batch below the offset in `synced-offset` prevents the node from starting. A corrupt batch above it is treated as a torn
+//! end.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};

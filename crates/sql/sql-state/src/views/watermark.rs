@@ -3,6 +3,9 @@
 //! Lateness depends only on the log, so that a replay equals the live run. The *arrival* of a record is the highest Kafka timestamp of its
 //! partition so far. A record is compared with the earlier records of its partition, and with those of all partitions that arrived half
 //! the idle timeout before it. The clock only tells that the next record of an idle partition will arrive after that.
+//!
+//! A watermark only frees state and releases buffered rows, so no operator waits for it. The runner passes it to one operator after
+//! another, while no change is being processed.
 
 use std::collections::BTreeMap;
 

@@ -10,6 +10,9 @@
 //! - Under one token, a position in a segment always has the same bytes. So entries may be replayed in any order, however old they are.
 //! - The file has two halves. One is overwritten only after all logs with entries in it were flushed.
 //! - The journal is only a shortcut. Whatever it refuses or fails to store, the caller syncs in the segments.
+//!
+//! The journal has no entries for truncations or deletions, because Apache Kafka and earlier releases could not write such entries.
+//! Removing the mark takes their place.
 
 mod entry;
 mod replay;

@@ -3,6 +3,11 @@
 //! Loading a log and removing corrupt batches destroy the evidence of a loss, so the file `missing-records` keeps it until the replica is
 //! [repaired](crate::repair). Its lines are `hole START END`, `stale START END`, `epochs START`, `abort OFFSET:PRODUCER` and `tail`. The file `lost-records` has a line
 //! `START END MILLISECONDS` for each range that no replica could restore. The empty file `copied-gaps` shows that gaps are not evidence.
+//!
+//! A gap between offsets does not prove a loss, because compaction and erasure also leave gaps, and a false hole would abort committed
+//! transactions. Only the following are evidence of a hole: a failed checksum, an abort marker that an index lists but the log lacks, a
+//! recent gap that another replica can disprove, the list of segments, an index without its log file, or a checkpoint beyond the end of
+//! the log.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;

@@ -8,6 +8,8 @@
 //! index or -1 (8 bytes), padding, and the CRC-32C of all that, or else it is free.
 //! The highest bit of a size marks a segment that is not flushed, and so may be shorter after a power loss.
 //! An entry never moves, so an interrupted write cannot harm the entries that it does not change.
+//!
+//! The list stores a checksum of each transaction index, because a missing index would look like a segment without aborted transactions.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};

@@ -10,6 +10,9 @@
 //!
 //! **After a failed write or sync the log is out of use**: every later call returns [`PoisonedError`] until the log is
 //! opened again and recovered, because it is unknown which bytes reached the disk.
+//!
+//! Two failures leave the log usable: an append that finds the volume full, whose partial write is truncated, and an append or sync that
+//! cannot open its file because the process has no file descriptors left.
 
 mod activity;
 mod anchor;

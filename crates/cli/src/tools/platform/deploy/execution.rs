@@ -2,6 +2,9 @@
 //!
 //! A claim is stored as pending before its object is created, and confirmed afterwards. A run can therefore be killed at any point: the
 //! next one finds what is missing, and confirms the claims to what exists.
+//!
+//! A killed run therefore leaves no object that `--prune` does not know. Labels on the objects could not replace the inventory topic,
+//! because Kafka's ACLs and quotas have no field for a label.
 
 use std::time::Duration;
 

@@ -1,6 +1,8 @@
 //! Adds the answer of a model to each row. Rows wait in the backlog until the runner has their answers.
 //!
 //! A model may answer differently each time. So if rows can be taken back, an answer is stored for as long as a row has its input.
+//!
+//! A model call is an operator instead of a function, because the call is slow and a view must retract exactly the row that it added.
 
 use datafusion::arrow::datatypes::DataType;
 use ottla_sql_state::views::Answer;
