@@ -303,7 +303,7 @@ def disaster(work, name, url):
     before_rivals = load.makes_progress()
     before, rivals = newest_run(url), [source.spawn("backup", url) for _ in range(2)]
     said = [rival.communicate()[0] for rival in rivals]
-    assert all(rival.returncode == 0 or "another process has made run" in text for rival, text in zip(rivals, said)), said
+    assert all(rival.returncode == 0 or "another process has written run" in text for rival, text in zip(rivals, said)), said
     assert newest_run(url) == before + [rival.returncode for rival in rivals].count(0) > before
     moment, before_moment, after_moment = load.moment()
     register("second")

@@ -94,7 +94,7 @@ pub enum Authorization<'a> {
 pub enum HttpClientError {
     /// The address is no URL.
     #[error(
-        "{0:?} is no URL: http://HOST:PORT/PATH or https://HOST:PORT/PATH would be right, without a user or a password"
+        "{0:?} is not a valid URL: expected http://HOST:PORT/PATH or https://HOST:PORT/PATH, without a user or a password"
     )]
     Url(String),
     /// TLS cannot be set up.

@@ -49,7 +49,7 @@ pub enum ResourceUrl {
 
 /// The URL is neither HTTP nor a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("http://HOST:PORT/PATH, https://HOST:PORT/PATH or file:///PATH would be right")]
+#[error("expected http://HOST:PORT/PATH, https://HOST:PORT/PATH or file:///PATH")]
 pub struct ResourceUrlError;
 
 impl FromStr for ResourceUrl {

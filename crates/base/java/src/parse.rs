@@ -27,7 +27,8 @@ pub struct Properties {
 /// is left out because it may be a password.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "line {line}: {key} is written in UTF-8, but read as ISO 8859-1 as in Java, which changes its letters beyond ASCII; write them as \\uXXXX"
+    "line {line}: {key} is written in UTF-8, but read as ISO 8859-1 as in Java, which changes its non-ASCII characters; write them as \
+     \\uXXXX"
 )]
 pub struct Misread {
     /// Number of the entry's first line, from 1.

@@ -97,7 +97,7 @@ fn utf8_is_read_as_in_java_and_reported() {
     assert_eq!(
         misread,
         [
-            "line 3: group.id is written in UTF-8, but read as ISO 8859-1 as in Java, which changes its letters beyond ASCII; \
+            "line 3: group.id is written in UTF-8, but read as ISO 8859-1 as in Java, which changes its non-ASCII characters; \
              write them as \\uXXXX"
         ]
     );

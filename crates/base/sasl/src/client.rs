@@ -44,7 +44,7 @@ pub enum Credentials {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ClientError {
     /// The mechanism needs other credentials.
-    #[error("{mechanism} takes {expected}", expected = credentials_of(*.mechanism))]
+    #[error("{mechanism} requires {expected}", expected = credentials_of(*.mechanism))]
     Credentials {
         /// The mechanism.
         mechanism: Mechanism,

@@ -34,7 +34,7 @@ fn cause(key: &str, connector: &Settings) -> Option<String> {
     for prefix in ["key.converter", "value.converter", "header.converter"] {
         if below(key, prefix).is_some_and(|key| key != LongNumbers::KEY) && !connector.contains_key(prefix) {
             return Some(format!(
-                "{prefix} is not set: the worker's converter counts, with its own settings"
+                "{prefix} is not set: the worker's converter applies, with its own settings"
             ));
         }
     }
@@ -74,7 +74,7 @@ mod tests {
             settings_without_effect(&built_in, &connector, &worker),
             [
                 "threads has no effect in this connector",
-                "value.converter.schemas.enable has no effect, since value.converter is not set: the worker's converter counts, \
+                "value.converter.schemas.enable has no effect, since value.converter is not set: the worker's converter applies, \
                  with its own settings",
                 "transforms.rows.type has no effect, since the list transforms lacks this name"
             ]

@@ -75,7 +75,7 @@ impl AutoConverter {
             ("id", Part::Key) => Form::Id,
             (other, _) => {
                 return Err(format!(
-                    "form={other} is wrong; value or text would be right, for values bytes, and for keys fields or id"
+                    "form={other} is invalid; expected value or text, bytes (for values only), or fields or id (for keys only)"
                 ));
             }
         };

@@ -69,7 +69,7 @@ pub(super) fn long_numbers<'a>(
 ) -> Result<LongNumbers, String> {
     let value = setting(LongNumbers::KEY).map_or("fail", str::trim);
     let is_known = |mode: &LongNumbers| *mode == LongNumbers::Fail || value.eq_ignore_ascii_case(other);
-    let wrong = || format!("{}={value} is wrong; fail or {other} would be right", LongNumbers::KEY);
+    let wrong = || format!("{}={value} is invalid; expected fail or {other}", LongNumbers::KEY);
     value.parse().ok().filter(is_known).ok_or_else(wrong)
 }
 
@@ -101,7 +101,7 @@ pub(super) fn is_true<'a>(
         None => Ok(default),
         Some("true") => Ok(true),
         Some("false") => Ok(false),
-        Some(other) => Err(format!("{key}={other} is wrong; true or false would be right")),
+        Some(other) => Err(format!("{key}={other} is invalid; expected true or false")),
     }
 }
 
@@ -123,7 +123,7 @@ impl Options {
         let strategy = setting(STRATEGIES[usize::from(part == Part::Value)]).map(str::trim);
         let cache_size = setting("schemas.cache.config").map_or(Ok(1000), |size| {
             let size = size.trim();
-            size.parse().map_err(|_| format!("schemas.cache.config={size} is wrong; a number would be right"))
+            size.parse().map_err(|_| format!("schemas.cache.config={size} is invalid; expected a number"))
         });
         let is_true = |key: &str, default: bool| is_true(setting, key, default);
         let registration =
@@ -165,8 +165,8 @@ mod tests {
     #[test]
     fn wrong_settings_are_named() {
         for (key, value, error) in [
-            ("use.latest.version", "yes", "use.latest.version=yes is wrong; true or false would be right"),
-            ("schemas.cache.config", "x", "schemas.cache.config=x is wrong; a number would be right"),
+            ("use.latest.version", "yes", "use.latest.version=yes is invalid; expected true or false"),
+            ("schemas.cache.config", "x", "schemas.cache.config=x is invalid; expected a number"),
             (
                 "discard.type.doc.default",
                 "true",

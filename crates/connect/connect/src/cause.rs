@@ -6,7 +6,7 @@ use crate::java::catalog::by_class;
 type KnownError = (&'static str, &'static str);
 
 const FULL_DISK: &str =
-    "the disk is full; free some space and run the command again, which goes on with what was fetched";
+    "the disk is full; free some space and run the command again, which resumes the download";
 const NO_REPOSITORY: &str = "no repository answers; a mirror or proxy stands in Maven's settings.xml, and --from FOLDER does without \
                              a network";
 
@@ -68,7 +68,7 @@ const CONNECTOR_ERRORS: &[(&[&str], &str)] = &[
     ),
     (
         &["is no longer available on the server"],
-        "the database no longer has the changes since this connector ran last. To copy all rows again and go on: ottla connector stop \
+        "the database no longer has the changes since this connector ran last. To copy all rows again and continue: ottla connector stop \
          NAME, then reset-offsets NAME and resume NAME",
     ),
     // In this order: PostgreSQL down or its host unknown, MariaDB, MySQL.

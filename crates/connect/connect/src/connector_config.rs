@@ -81,7 +81,7 @@ pub enum ConfigError {
     #[error("a connector's file is a JSON object with its settings, or properties with connector.class")]
     Format,
     /// An argument after the name is no setting.
-    #[error("{0:?} is no setting, KEY=VALUE would be right")]
+    #[error("{0:?} is not a setting, expected KEY=VALUE")]
     Setting(String),
     /// Values look like variables of the shell: a line for each.
     #[error("{}", .0.join("\n"))]

@@ -141,7 +141,7 @@ pub(super) fn failure(error: &Error) -> TaskError {
             }
         }
         ErrorKind::Authentication { message, .. } if code_of_login(error).is_some_and(is_passing) => {
-            TaskError::retriable(format!("MongoDB takes no login at the moment: {message}"))
+            TaskError::retriable(format!("MongoDB accepts no login at the moment: {message}"))
         }
         ErrorKind::Authentication { message, .. } => TaskError::Stop(format!(
             "MongoDB refuses the login; check the user, the password and the database that has the user (authSource): {message}"

@@ -154,7 +154,8 @@ impl AnewSettings {
         tracing::warn!(cause, "all tables get a new snapshot");
         if !self.is_pipeline {
             let text = format!(
-                "{cause}. All tables get a new snapshot, which corrects the copies of those with a topic of their own, but not the history of changes in their topics"
+                "{cause}. All tables get a new snapshot, which corrects the target tables of those with a topic of their own, but not the \
+                 history of changes in their topics"
             );
             warnings.incident("loss", text);
         }

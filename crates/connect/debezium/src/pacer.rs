@@ -38,7 +38,7 @@ impl CopyPacer {
         topics: Option<Arc<dyn Topics>>,
     ) -> Self {
         if let Some(key) = &events.anew.obstacle {
-            tracing::info!(connector, "ottla.snapshot.anew has no effect beside {key}");
+            tracing::info!(connector, "ottla.snapshot.anew has no effect together with {key}");
         }
 
         let topics = topics.filter(|_| events.anew.is_for_sinks);

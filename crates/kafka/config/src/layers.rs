@@ -175,7 +175,7 @@ fn obstacle(name: &str, text: &str, scope: Scope) -> Option<&'static str> {
         Some(Err(_)) => return Some("the value is not valid, ignored"),
         // Refused now, but accepted by earlier releases.
         Some(Ok(Value::Int(0))) if LIMITS_OF_CONNECTIONS.contains(&base) => {
-            return Some("0 would keep every client out for good, ignored");
+            return Some("0 would block every client permanently, ignored");
         }
         _ => {}
     }

@@ -75,7 +75,7 @@ impl Validator {
             Self::ShareOffsetReset => check_share_offset_reset(name, value),
             Self::PrefixLimits => match value {
                 Some(Value::String(text)) if crate::prefix_limits(text).any(|limit| limit.is_none()) => {
-                    Err(invalid(name, text, "PREFIX:NUMBER,PREFIX:NUMBER would be right"))
+                    Err(invalid(name, text, "expected PREFIX:NUMBER,PREFIX:NUMBER"))
                 }
                 _ => Ok(()),
             },

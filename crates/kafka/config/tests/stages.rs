@@ -103,9 +103,9 @@ fn unknown_keys_are_kept_with_a_warning() {
     ))
     .expect("valid");
     expect![[r#"
-        server.properties:9: unknown key listener.name.plaintext.num.netwrok.threads, did you mean num.network.threads?
-        server.properties:6: unknown key log.retention.huors, did you mean log.retention.hours?
-        server.properties:7: unknown key zookeeper.connect
+        server.properties:9: unknown setting listener.name.plaintext.num.netwrok.threads, did you mean num.network.threads?
+        server.properties:6: unknown setting log.retention.huors, did you mean log.retention.hours?
+        server.properties:7: unknown setting zookeeper.connect
         server.properties:10: metric.reporters has no effect here: metrics are served at ottla.metrics.listener"#]]
     .assert_eq(&config.warnings.join("\n"));
 }
@@ -210,9 +210,9 @@ fn dynamic_connection_limits_of_zero_are_ignored() {
     ]));
     let of_listener = layers.set_broker(values(&[("listener.name.plaintext.max.connections", " 0")]));
     expect![[r#"
-        max.connection.creation.rate: 0 would keep every client out for good, ignored
-        max.connections: 0 would keep every client out for good, ignored
-        listener.name.plaintext.max.connections: 0 would keep every client out for good, ignored"#]]
+        max.connection.creation.rate: 0 would block every client permanently, ignored
+        max.connections: 0 would block every client permanently, ignored
+        listener.name.plaintext.max.connections: 0 would block every client permanently, ignored"#]]
     .assert_eq(&[ignored, of_listener].concat().join("\n"));
     let network = layers.resolve().expect("valid").keys.network;
     assert_eq!((network.max_connections, network.max_connections_per_ip), (i32::MAX, 9));

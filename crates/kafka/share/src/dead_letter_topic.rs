@@ -50,8 +50,8 @@ pub enum DeadLetterTopicError {
     Missing(String),
     /// The topic does not accept dead letters.
     #[error(
-        "the topic {0} does not accept dead letters; allow them with: ottla configs --alter --entity-type topics --entity-name \
-         {0} --add-config errors.deadletterqueue.group.enable=true"
+        "the topic {0} does not accept dead-letter records; allow them with: ottla configs --alter --entity-type topics --entity-name {0} \
+         --add-config errors.deadletterqueue.group.enable=true"
     )]
     Disabled(String),
 }

@@ -272,7 +272,8 @@ fn notes(cluster: &Cluster, topics: &[TopicBill], total: &TopicBill, clients: &[
         notes.push("Other brokers have counted far longer than the one that started last, so traffic that has moved may count twice. The last minute shows it rightly.".to_owned());
     }
     if cluster.zones < 2 && total.crossing().amount <= 0.0 {
-        notes.push("No traffic counts as crossing, since the brokers do not name several zones. Set broker.rack of each to its zone.".to_owned());
+        notes.push("No traffic is counted as cross-zone, since the brokers are not assigned to several zones. Set broker.rack of each \
+            broker to its zone.".to_owned());
     } else if unplaced >= 1.0 {
         let is_unplaced =
             |client: &&ClientBill| client.counts.produced.unplaced + client.counts.consumed.unplaced > 0.0;
@@ -299,7 +300,9 @@ fn notes(cluster: &Cluster, topics: &[TopicBill], total: &TopicBill, clients: &[
     };
     notes.extend(topics.iter().filter(goes_directly).take(5).map(|bill| {
         format!(
-            "{} has ottla.cross.zone=store, but only {:.0} % of it went through the store. Producers need up to six minutes, or a restart, to find their entries. Otherwise its brokers are quiet, or the store would throttle its producers, which the metric ottla_cross_zone_stalled_bytes names. If that stays so, the mode does not pay for this topic.",
+            "{} has ottla.cross.zone=store, but only {:.0} % of it went through the store. Producers need up to six minutes, or a \
+             restart, to find their same-zone brokers. Otherwise its brokers are quiet, or the store would throttle its producers, which \
+             the metric ottla_cross_zone_stalled_bytes reports. If this persists, the mode saves nothing for this topic.",
             bill.topic.name,
             100.0 * share(bill.counts.carried, bill.counts.produced.all)
         )

@@ -65,7 +65,7 @@ impl FromStr for Period {
         match text {
             "minute" => Ok(Self::Minute),
             "day" => Ok(Self::Day),
-            _ => Err(format!("{text:?} is no period; minute or day would be right")),
+            _ => Err(format!("{text:?} is not a period; expected minute or day")),
         }
     }
 }

@@ -20,12 +20,12 @@ pub struct Region {
 pub enum InvalidRule {
     /// Of a region.
     #[error(
-        "'{0}' is no pattern of racks; a rack such as eu-west-1a, or a beginning with * at its end such as eu-*, would be right"
+        "'{0}' is not a rack pattern; expected a rack such as eu-west-1a, or a prefix followed by * such as eu-*"
     )]
     Pattern(String),
     /// Of the rules for prefixes.
     #[error(
-        "'{0}' is no rule; the beginning of topics' names, a colon and a pattern of racks, such as customers.:eu-*, would be right"
+        "'{0}' is not a rule; expected a topic name prefix, a colon and a rack pattern, such as customers.:eu-*"
     )]
     Prefix(String),
 }
@@ -33,7 +33,7 @@ pub enum InvalidRule {
 /// Records of a region would go to a topic that may lie outside it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the topic {topic} would get records that must stay in {needed}, but may lie {found}. Choose another topic{or_run}"
+    "the topic {topic} would get records that must stay in {needed}, but may be stored {found}. Choose another topic{or_run}"
 )]
 pub struct Breach {
     topic: String,
@@ -202,7 +202,7 @@ mod tests {
         assert_eq!(region("eu-*").check_target("out", &region("eu-1")), Ok(()));
         assert_eq!(
             region("eu-*").check_target("out", &Region::ANYWHERE).unwrap_err().to_string(),
-            "the topic out would get records that must stay in eu-*, but may lie on any broker. Choose another topic, or run: \
+            "the topic out would get records that must stay in eu-*, but may be stored on any broker. Choose another topic, or run: \
              ottla configs --alter --topic out --add-config 'ottla.placement=[eu-*]'"
         );
     }

@@ -276,7 +276,7 @@ async fn check_login(
             let protocol = if config.security.has_tls() { "SASL_SSL" } else { "SASL_PLAINTEXT" };
             let mechanisms = mechanisms.join(" or ");
             Err(ConnectionError::Authentication(format!(
-                "this port wants a login: set security.protocol to {protocol}, sasl.mechanism to {mechanisms}, and sasl.jaas.config"
+                "this port requires a login: set security.protocol to {protocol}, sasl.mechanism to {mechanisms}, and sasl.jaas.config"
             )))
         }
         _ => Ok(()),
@@ -432,7 +432,7 @@ mod tests {
             (9094, "this is the port of a controller; brokers listen on another one, usually 9092", 0),
             (
                 9095,
-                "this port wants a login: set security.protocol to SASL_PLAINTEXT, sasl.mechanism to SCRAM-SHA-256 or \
+                "this port requires a login: set security.protocol to SASL_PLAINTEXT, sasl.mechanism to SCRAM-SHA-256 or \
                  SCRAM-SHA-512, and sasl.jaas.config",
                 0,
             ),

@@ -263,7 +263,7 @@ impl Security {
                 true => "its listener has no SASL".to_owned(),
                 false => format!("it offers {}", offered.join(", ")),
             };
-            return Err(refused(format!("the node does not take {}: {offered}", login.mechanism)));
+            return Err(refused(format!("the node does not accept {}: {offered}", login.mechanism)));
         }
         let (mut next, mut lifetime_ms) = (first, 0);
         while let Some(message) = next {
@@ -382,7 +382,7 @@ fn explain(error: &std::io::Error) -> String {
             "the port speaks no TLS: security.protocol=PLAINTEXT or SASL_PLAINTEXT would fit".to_owned()
         }
         Some(Error::AlertReceived(AlertDescription::CertificateRequired)) => {
-            "the node wants a certificate: set ssl.keystore.location".to_owned()
+            "the node requires a certificate: set ssl.keystore.location".to_owned()
         }
         Some(Error::InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. })) => {
             "the node's certificate has expired: replace its key store, or check this machine's clock".to_owned()

@@ -12,7 +12,7 @@ pub struct NodeVersions {
 
 /// Client and node have no version of an API in common.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the node has {api} in versions {node}, the client wants {client}")]
+#[error("the node supports {api} in versions {node}, the client requires {client}")]
 pub struct UnsupportedVersion {
     /// The API.
     pub api: ApiKey,

@@ -48,7 +48,7 @@ pub enum InvalidControlRecord {
         need: usize,
     },
     /// The version is negative.
-    #[error("the {part} of the control record has version {version}, 0 would be right")]
+    #[error("the {part} of the control record has version {version}, expected 0")]
     NegativeVersion {
         /// Key or value.
         part: &'static str,

@@ -24,10 +24,10 @@ pub enum BatchError {
         minimum: usize,
     },
     /// The magic is unknown.
-    #[error("magic {0} is unknown, 0, 1 or 2 would be right")]
+    #[error("magic {0} is unknown, expected 0, 1 or 2")]
     UnknownMagic(i8),
     /// A legacy message where a batch of magic 2 is required.
-    #[error("magic {0} is too old, 2 would be right")]
+    #[error("magic {0} is too old, expected 2")]
     LegacyMagic(i8),
 }
 

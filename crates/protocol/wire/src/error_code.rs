@@ -63,7 +63,7 @@ macro_rules! error_codes {
 error_codes! {
     -1 UnknownServerError UNKNOWN_SERVER_ERROR Fatal "the server failed in a way that it did not foresee";
     0 None NONE Success "no error";
-    1 OffsetOutOfRange OFFSET_OUT_OF_RANGE Fatal "the offset lies outside of what the partition holds";
+    1 OffsetOutOfRange OFFSET_OUT_OF_RANGE Fatal "the offset is outside the range that the partition holds";
     2 CorruptMessage CORRUPT_MESSAGE Retriable "the records are damaged: checksum, size or content do not fit";
     3 UnknownTopicOrPartition UNKNOWN_TOPIC_OR_PARTITION StaleMetadata "this broker does not know such a topic or partition, or hides it";
     4 InvalidFetchSize INVALID_FETCH_SIZE Fatal "the size of the fetch is not valid";
@@ -74,7 +74,7 @@ error_codes! {
     9 ReplicaNotAvailable REPLICA_NOT_AVAILABLE StaleMetadata "this broker holds no replica of the partition";
     10 MessageTooLarge MESSAGE_TOO_LARGE Fatal "a record batch is larger than the topic allows";
     11 StaleControllerEpoch STALE_CONTROLLER_EPOCH Fatal "the request comes from a controller that has been replaced";
-    12 OffsetMetadataTooLarge OFFSET_METADATA_TOO_LARGE Fatal "the note beside a committed offset is too long";
+    12 OffsetMetadataTooLarge OFFSET_METADATA_TOO_LARGE Fatal "the metadata of a committed offset is too long";
     13 NetworkException NETWORK_EXCEPTION StaleMetadata "the connection broke before an answer came";
     14 CoordinatorLoadInProgress COORDINATOR_LOAD_IN_PROGRESS Retriable "the coordinator is still loading its state";
     15 CoordinatorNotAvailable COORDINATOR_NOT_AVAILABLE StaleMetadata "there is no coordinator at the moment";
@@ -88,13 +88,13 @@ error_codes! {
     23 InconsistentGroupProtocol INCONSISTENT_GROUP_PROTOCOL Fatal "the member shares no protocol with the group, or the group is of another type";
     24 InvalidGroupId INVALID_GROUP_ID Fatal "the group id is not valid";
     25 UnknownMemberId UNKNOWN_MEMBER_ID Fatal "the group has no such member";
-    26 InvalidSessionTimeout INVALID_SESSION_TIMEOUT Fatal "the session timeout lies outside of what the broker allows";
+    26 InvalidSessionTimeout INVALID_SESSION_TIMEOUT Fatal "the session timeout is outside the range that the broker allows";
     27 RebalanceInProgress REBALANCE_IN_PROGRESS Fatal "the group is rebalancing";
     28 InvalidCommitOffsetSize INVALID_COMMIT_OFFSET_SIZE Fatal "the committed offsets are too large to store";
     29 TopicAuthorizationFailed TOPIC_AUTHORIZATION_FAILED Fatal "not authorized for the topic";
     30 GroupAuthorizationFailed GROUP_AUTHORIZATION_FAILED Fatal "not authorized for the group";
     31 ClusterAuthorizationFailed CLUSTER_AUTHORIZATION_FAILED Fatal "not authorized for the cluster";
-    32 InvalidTimestamp INVALID_TIMESTAMP Fatal "the timestamp of a record lies too far from the broker's time";
+    32 InvalidTimestamp INVALID_TIMESTAMP Fatal "the timestamp of a record is too far from the broker's time";
     33 UnsupportedSaslMechanism UNSUPPORTED_SASL_MECHANISM Fatal "the broker does not offer this SASL mechanism";
     34 IllegalSaslState ILLEGAL_SASL_STATE Fatal "this request does not fit the state of the SASL exchange";
     35 UnsupportedVersion UNSUPPORTED_VERSION Fatal "the broker does not know this version of the request";
@@ -140,7 +140,8 @@ error_codes! {
     75 UnknownLeaderEpoch UNKNOWN_LEADER_EPOCH Retriable "the leader epoch is newer than the broker's";
     76 UnsupportedCompressionType UNSUPPORTED_COMPRESSION_TYPE Fatal "the client's version of the request cannot carry this compression";
     77 StaleBrokerEpoch STALE_BROKER_EPOCH Fatal "the broker has registered again since this epoch";
-    78 OffsetNotAvailable OFFSET_NOT_AVAILABLE Retriable "the leader cannot tell the offset yet, since the high watermark still catches up";
+    78 OffsetNotAvailable OFFSET_NOT_AVAILABLE Retriable "the leader cannot report the offset yet, since the high watermark is still \
+        catching up";
     79 MemberIdRequired MEMBER_ID_REQUIRED Fatal "the member must join again with the id that it was given";
     80 PreferredLeaderNotAvailable PREFERRED_LEADER_NOT_AVAILABLE StaleMetadata "the preferred leader is not available";
     81 GroupMaxSizeReached GROUP_MAX_SIZE_REACHED Fatal "the group is full";
@@ -161,14 +162,15 @@ error_codes! {
     96 FeatureUpdateFailed FEATURE_UPDATE_FAILED Fatal "the features could not be updated";
     97 PrincipalDeserializationFailure PRINCIPAL_DESERIALIZATION_FAILURE Fatal "the forwarded principal cannot be decoded";
     98 SnapshotNotFound SNAPSHOT_NOT_FOUND Fatal "there is no such snapshot";
-    99 PositionOutOfRange POSITION_OUT_OF_RANGE Fatal "the position lies outside of the snapshot";
+    99 PositionOutOfRange POSITION_OUT_OF_RANGE Fatal "the position is outside the snapshot";
     100 UnknownTopicId UNKNOWN_TOPIC_ID StaleMetadata "this broker knows no topic with this id";
     101 DuplicateBrokerRegistration DUPLICATE_BROKER_REGISTRATION Fatal "another broker with this id is alive";
     102 BrokerIdNotRegistered BROKER_ID_NOT_REGISTERED Fatal "there is no such broker";
     103 InconsistentTopicId INCONSISTENT_TOPIC_ID StaleMetadata "the topic id in the log is another one";
     104 InconsistentClusterId INCONSISTENT_CLUSTER_ID Fatal "the cluster id is another one";
     105 TransactionalIdNotFound TRANSACTIONAL_ID_NOT_FOUND Fatal "there is no such transactional id";
-    106 FetchSessionTopicIdError FETCH_SESSION_TOPIC_ID_ERROR Retriable "the fetch session began with topic names and went on with ids, or the other way round";
+    106 FetchSessionTopicIdError FETCH_SESSION_TOPIC_ID_ERROR Retriable "the fetch session began with topic names and continued with ids, \
+        or the other way round";
     107 IneligibleReplica INELIGIBLE_REPLICA Fatal "this replica may not join the in-sync replicas";
     108 NewLeaderElected NEW_LEADER_ELECTED Fatal "the change made another broker the leader";
     109 OffsetMovedToTieredStorage OFFSET_MOVED_TO_TIERED_STORAGE Fatal "the offset is only in tiered storage";
@@ -182,7 +184,7 @@ error_codes! {
     117 UnknownSubscriptionId UNKNOWN_SUBSCRIPTION_ID Fatal "the metrics subscription is not the present one";
     118 TelemetryTooLarge TELEMETRY_TOO_LARGE Fatal "the metrics are larger than the broker accepts";
     119 InvalidRegistration INVALID_REGISTRATION Fatal "the controller finds the registration not valid";
-    120 TransactionAbortable TRANSACTION_ABORTABLE Fatal "the transaction must be aborted before going on";
+    120 TransactionAbortable TRANSACTION_ABORTABLE Fatal "the transaction must be aborted before continuing";
     121 InvalidRecordState INVALID_RECORD_STATE Fatal "the record is not in a state that allows this acknowledgement";
     122 ShareSessionNotFound SHARE_SESSION_NOT_FOUND Retriable "there is no such share session";
     123 InvalidShareSessionEpoch INVALID_SHARE_SESSION_EPOCH Retriable "the share session is at another epoch";

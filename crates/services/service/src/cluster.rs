@@ -33,7 +33,7 @@ struct Inner {
 
 /// A caller lacks a right. The text names the ACL that would give it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{principal} lacks the right {operation} on {}{}", resource(*.kind, .name), if *.is_disabled { DISABLED } else { "" })]
+#[error("{principal} lacks the {operation} permission on {}{}", resource(*.kind, .name), if *.is_disabled { DISABLED } else { "" })]
 pub struct Denied {
     /// The caller.
     pub principal: Principal,
@@ -328,7 +328,7 @@ mod tests {
         assert_eq!(require(AclOperation::Describe), Ok(()));
         assert_eq!(
             require(AclOperation::Write).unwrap_err().to_string(),
-            "User:ann lacks the right WRITE on the topic orders"
+            "User:ann lacks the WRITE permission on the topic orders"
         );
         assert!(cluster.is_administrator(&caller("admin")) && !cluster.is_administrator(&caller("ann")));
     }

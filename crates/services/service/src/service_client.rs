@@ -275,7 +275,7 @@ impl ServiceClient {
         let invalid = |problem| io::Error::new(io::ErrorKind::InvalidInput, problem);
         let first = self.urls.split(',').next().unwrap_or_default();
         let Ok(ResourceUrl::Http { is_encrypted, host, target: path }) = first.parse() else {
-            return Err(invalid("http://HOST:PORT or https://HOST:PORT would be right"));
+            return Err(invalid("expected http://HOST:PORT or https://HOST:PORT"));
         };
         if is_encrypted && self.tls.is_none() {
             return Err(invalid("this client has no trust store"));

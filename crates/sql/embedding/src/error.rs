@@ -18,7 +18,7 @@ pub enum LoadError {
         file: &'static str,
     },
     /// The system cannot read a file.
-    #[error("{file} cannot be read: {error}; check the disk, and the rights of the server's user")]
+    #[error("{file} cannot be read: {error}; check the disk, and the file permissions of the server's user")]
     Unreadable {
         /// Its path in the folder.
         file: &'static str,

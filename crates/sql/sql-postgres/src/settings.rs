@@ -157,10 +157,10 @@ impl Settings {
         match &*name {
             "timezone" => {
                 self.zone = Zone::named(value)
-                    .ok_or_else(|| invalid("a name such as Europe/Berlin would be right"))?
+                    .ok_or_else(|| invalid("expected a name such as Europe/Berlin"))?
             }
             "statement_timeout" => {
-                let limit = duration(&lower).ok_or_else(|| invalid("a time such as 30s would be right"))?;
+                let limit = duration(&lower).ok_or_else(|| invalid("expected a time such as 30s"))?;
                 self.timeout = (!limit.is_zero()).then_some(limit);
             }
             _ if name == LEGACY.0 && !["", LEGACY.1].contains(&value) => {

@@ -329,7 +329,7 @@ fn set(words: &[&str]) -> Result<Statement> {
         _ => {
             let sign = words.iter().position(|word| ["=", "to"].contains(word));
             let sign =
-                sign.ok_or_else(|| QueryError::new(code::SYNTAX, "SET name = value would be right"))?;
+                sign.ok_or_else(|| QueryError::new(code::SYNTAX, "expected SET name = value"))?;
             (words[..sign].concat(), &words[sign + 1..])
         }
     };
@@ -389,7 +389,7 @@ fn copy(tokens: &[Token]) -> Result<Statement> {
 fn declare(cursor: &str, words: &[&str], tokens: &[Token]) -> Result<Statement> {
     let start = tokens.iter().position(|token| matches!(token, Token::Word(_)) && plain(token) == "for");
     let start =
-        start.ok_or_else(|| QueryError::new(code::SYNTAX, "DECLARE name CURSOR FOR query would be right"))?;
+        start.ok_or_else(|| QueryError::new(code::SYNTAX, "expected DECLARE name CURSOR FOR query"))?;
     let has = |option: &str| words.iter().take_while(|word| **word != "for").any(|word| *word == option);
     if has("binary") {
         return Err(QueryError::new(code::UNSUPPORTED, "binary cursors are not supported"));

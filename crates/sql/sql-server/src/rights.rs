@@ -22,7 +22,7 @@ pub(crate) enum Forbidden {
     #[error(transparent)]
     Denied(#[from] Denied),
     /// The text must not name the topic.
-    #[error("{principal} lacks the right DESCRIBE on the topic of {name}")]
+    #[error("{principal} lacks the DESCRIBE permission on the topic of {name}")]
     Hidden { principal: Principal, name: String },
     #[error("only its owner or an administrator may change {what}: {denied}")]
     NotOwner { what: String, denied: Denied },
@@ -601,15 +601,15 @@ pub(crate) mod tests {
         let refusal = |acls: &[&str], text| check("bob", acls, text).unwrap_err();
         assert_eq!(
             refusal(&[], "SELECT * FROM orders;"),
-            "User:bob lacks the right DESCRIBE on the topic of ORDERS"
+            "User:bob lacks the DESCRIBE permission on the topic of ORDERS"
         );
         assert_eq!(
             refusal(&[], "DESCRIBE `Orders`;"),
-            "User:bob lacks the right DESCRIBE on the topic of Orders"
+            "User:bob lacks the DESCRIBE permission on the topic of Orders"
         );
         assert_eq!(
             refusal(&["bob DESCRIBE TOPIC *"], "SELECT * FROM orders;"),
-            "User:bob lacks the right READ on the topic t-orders"
+            "User:bob lacks the READ permission on the topic t-orders"
         );
     }
 

@@ -329,7 +329,7 @@ impl Backup {
             let _ = self.delete_leftovers(&winner).await;
         }
         BackupError::Refused(format!(
-            "another process has made run {run} of {self} meanwhile, which counts instead of this one; let only one write there"
+            "another process has written run {run} of {self} meanwhile, which is used instead of this one; let only one process write there"
         ))
     }
 

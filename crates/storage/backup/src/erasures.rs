@@ -84,8 +84,8 @@ impl Backup {
             let bytes = self.get(&key).await?.filter(is_whole);
             let Some(request) = bytes.and_then(|bytes| ErasureRequest::decode(bytes, 0).ok()) else {
                 return Err(BackupError::Damaged(format!(
-                    "{self}/{}, an order of ottla forget, is damaged, so a restore would bring erased records back; delete that \
-                     object, and the next run writes it anew",
+                    "{self}/{}, an erasure request of ottla forget, is damaged, so a restore would bring erased records back; delete that \
+                     object, and the next run writes it again",
                     &key[self.prefix.len()..]
                 )));
             };

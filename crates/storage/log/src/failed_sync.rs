@@ -15,7 +15,7 @@ use crate::paths::FAILED_SYNC;
 /// Creates the file in a partition's directory. A failure is ignored.
 pub(crate) fn note(disk: &dyn Disk, dir: &Path) {
     if let Err(error) = disk.open(&dir.join(FAILED_SYNC), OpenMode::Create) {
-        tracing::error!(dir = %dir.display(), %error, "cannot note that a sync has failed; a loss of power may take records");
+        tracing::error!(dir = %dir.display(), %error, "cannot record that a sync has failed; records may be lost in a power failure");
     }
 }
 

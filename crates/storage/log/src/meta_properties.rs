@@ -59,7 +59,7 @@ impl MetaProperties {
     pub fn parse(path: &Path, bytes: &[u8]) -> Result<Self, CheckpointError> {
         let file = File { path: path.to_owned(), properties: Properties::default() };
         let properties = Properties::parse(bytes).map_err(|error| {
-            file.malformed(error.line, "a malformed escape", "four hexadecimal digits behind \\u")
+            file.malformed(error.line, "a malformed escape", "four hexadecimal digits after \\u")
         })?;
         let file = File { properties, ..file };
         let version = file.version()?;
@@ -235,7 +235,7 @@ mod tests {
         );
         check(
             "cluster.id=\\u12\n",
-            "line 1 of meta.properties is \"a malformed escape\", expected four hexadecimal digits behind \\u",
+            "line 1 of meta.properties is \"a malformed escape\", expected four hexadecimal digits after \\u",
         );
     }
 }

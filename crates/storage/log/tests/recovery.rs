@@ -327,7 +327,7 @@ fn failed_write_takes_log_out_of_use() {
     assert!(refused.contains("mounted read-only"), "{refused}");
     rig.sim.set_read_only(false);
     let later = rig.append(&TestBatch::default()).expect_err("out of use");
-    assert!(later.to_string().contains("out of use"), "{later}");
+    assert!(later.to_string().contains("unavailable until it is reopened"), "{later}");
     assert!(rig.log.flush_job().is_err());
     assert!(rig.read_bytes(0, FetchIsolation::LogEnd).is_err());
     assert!(rig.log.close(NOW).is_err());

@@ -52,7 +52,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
     report.check("the controller and drain refuse with the cause", || {
         site.refuses(
             "topics --create --topic eu.wide --replication-factor 3",
-            "where 2 broker(s) take replicas",
+            "where 2 broker(s) can host replicas",
         )?;
         site.refuses(
             "topics --create --topic t --replica-assignment 3 --config ottla.placement=eu-*",
@@ -68,7 +68,7 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         site.sql(
             "CREATE STREAM us (name STRING, amount STRING) WITH (KAFKA_TOPIC='us', VALUE_FORMAT='JSON');",
         )?;
-        refused(site.sql("INSERT INTO us SELECT * FROM orders;"), "must stay in eu-*, but may lie in us-*")?;
+        refused(site.sql("INSERT INTO us SELECT * FROM orders;"), "must stay in eu-*, but may be stored in us-*")?;
         let join =
             "CREATE STREAM pairs AS SELECT * FROM orders JOIN us WITHIN 1 HOUR ON orders.name = us.name;";
         refused(site.sql(join), "no rack may hold records of all these topics")

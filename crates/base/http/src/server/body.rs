@@ -29,7 +29,7 @@ pub enum BodyError {
     #[error("the body did not arrive within {} s", .0.as_secs())]
     Late(Duration),
     /// The connection ended before it, or it was not what HTTP allows.
-    #[error("the body broke off: {0}")]
+    #[error("the body was cut off: {0}")]
     BrokenOff(axum::Error),
 }
 

@@ -57,7 +57,7 @@ impl StoreSettings {
         };
         match keys.0.keys().next() {
             Some(key) => {
-                Err(format!("rsm.config.{key} is no key of {backend} that Ottla knows: mend or remove it"))
+                Err(format!("rsm.config.{key} is not a setting of {backend} that Ottla supports: correct or remove it"))
             }
             None => Ok(Self { prefix, ..settings }),
         }
@@ -121,8 +121,8 @@ impl Keys<'_> {
                 MACHINE_PROVIDERS.join(", ")
             )),
             (None, None, None, _) => Ok(S3Login::Machine),
-            _ => Err("S3 takes only one of these under rsm.config.storage.aws: access.key.id together with secret.access.key, \
-                      credentials.file, or credentials.provider.class"
+            _ => Err("S3 accepts only one of these under rsm.config.storage.aws: access.key.id together with secret.access.key, \
+                credentials.file, or credentials.provider.class"
                 .to_owned()),
         }
     }
@@ -245,7 +245,7 @@ mod tests {
     fn wrong_keys_are_named() {
         for (line, expected) in [
             ("storage.proxy.host=h", "storage.proxy.host is not supported"),
-            ("storage.s3.bucket=b", "storage.s3.bucket is no key of S3Storage"),
+            ("storage.s3.bucket=b", "storage.s3.bucket is not a setting of S3Storage"),
             ("storage.s3.path.style.access.enabled=yes", "must be true or false"),
             ("storage.aws.credentials.file=f", "only one of these"),
             ("storage.backend.class=Hdfs", "must be S3Storage"),

@@ -58,7 +58,7 @@ impl Format for JsonSchemaFormat {
         let format = setting("decimal.format").map_or("", str::trim);
         let format = if format.is_empty() { Ok(DecimalFormat::Base64) } else { format.parse() };
         let decimal_format =
-            format.map_err(|()| "decimal.format is wrong; BASE64 or NUMERIC would be right".to_owned())?;
+            format.map_err(|()| "decimal.format is invalid; expected BASE64 or NUMERIC".to_owned())?;
         let keeps_nulls = is_true(setting, "ignore.default.for.nullables", false)?;
         let options = JsonSchemaOptions {
             has_numbers: decimal_format == DecimalFormat::Numeric,

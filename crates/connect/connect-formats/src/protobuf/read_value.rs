@@ -298,8 +298,8 @@ impl Reader {
     fn check_nanos(&self, nanos: i64) {
         if nanos % 1_000_000 != 0 {
             self.warnings.add("finer-time", |_| {
-                "times lose the digits behind their milliseconds, which are all that Connect keeps of Protobuf's Timestamp and \
-                 TimeOfDay; write exact times as int64 or as text"
+                "times lose the digits beyond their milliseconds, which are all that Connect keeps of Protobuf's Timestamp and TimeOfDay; \
+                 write exact times as int64 or as text"
                     .to_owned()
             });
         }

@@ -191,5 +191,5 @@ fn message_in_two_parts() {
 fn time_finer_than_milliseconds() {
     let text = "import \"google/protobuf/timestamp.proto\"; message A { google.protobuf.Timestamp a = 1; }";
     assert_eq!(read(text, "fail", &[10, 2, 8, 1]).unwrap(), (vec![1000_i64.into()], vec![]));
-    assert!(read(text, "fail", &[10, 4, 8, 1, 16, 1]).unwrap().1[0].contains("behind their milliseconds"));
+    assert!(read(text, "fail", &[10, 4, 8, 1, 16, 1]).unwrap().1[0].contains("beyond their milliseconds"));
 }

@@ -111,6 +111,6 @@ pub(super) const fn is_denial(code: ErrorCode) -> bool {
 /// The error of a task that may not create a topic. It goes on once the topic or the right is there.
 pub(super) fn not_created(topic: &str) -> TaskError {
     TaskError::retriable(format!(
-        "the topic {topic} does not exist, and the connector lacks the right CREATE on it"
+        "the topic {topic} does not exist, and the connector lacks the CREATE permission on it"
     ))
 }

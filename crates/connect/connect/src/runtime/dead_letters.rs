@@ -54,7 +54,7 @@ impl DeadLetters {
         create_topic(&clients.admin()?, new).await.map_err(|error| match error.code() {
             code if is_denial(code) => not_created(&topic),
             code if code.is_retriable() || !matches!(error, ClientError::Api(_)) => kafka_error(code, &error),
-            _ => TaskError::Stop(format!("the topic {topic} for dead letters cannot be created: {error}")),
+            _ => TaskError::Stop(format!("the dead-letter topic {topic} cannot be created: {error}")),
         })?;
         let id = format!("connector-dlq-producer-{}-{}", task.id.connector, task.id.task);
         let producer = clients.producer(&[("acks", "all")], vec![("client.id", id)])?;
@@ -145,6 +145,6 @@ impl DeadLetters {
 fn refused(error: ResidencyError) -> TaskError {
     match error {
         ResidencyError::Client(error) => kafka_error(error.code(), &error),
-        error => TaskError::Stop(format!("dead letters cannot be written: {error}")),
+        error => TaskError::Stop(format!("dead-letter records cannot be written: {error}")),
     }
 }

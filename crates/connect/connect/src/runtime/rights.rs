@@ -334,20 +334,20 @@ mod tests {
     #[test]
     fn creating_names_the_missing_right() {
         let missing =
-            |text| Some(refusal("ann", Some("ann"), text)?.replace("User:ann lacks the right ", ""));
+            |text| Some(refusal("ann", Some("ann"), text)?.replace("User:ann lacks the ", ""));
         for (text, right) in [
             ("connector.class=Sink topics=orders errors.deadletterqueue.topic.name=ann-1", None),
-            ("connector.class=Sink topics=orders,connect-offsets", Some("READ on the topic connect-offsets")),
+            ("connector.class=Sink topics=orders,connect-offsets", Some("READ permission on the topic connect-offsets")),
             (
                 "connector.class=Sink topics=orders errors.deadletterqueue.topic.name=b",
-                Some("WRITE on the topic b"),
+                Some("WRITE permission on the topic b"),
             ),
             ("connector.class=Source offsets.storage.topic=connect-offsets", None),
             (
                 "connector.class=Source offsets.storage.topic=connect-configs",
-                Some("READ on the topic connect-configs"),
+                Some("READ permission on the topic connect-configs"),
             ),
-            ("connector.class=Source signal.kafka.topic=b", Some("READ on the topic b")),
+            ("connector.class=Source signal.kafka.topic=b", Some("READ permission on the topic b")),
             (
                 "connector.class=y.Z",
                 Some("connector.class=y.Z needs Java, which is for administrators: ALTER on the cluster"),

@@ -199,7 +199,7 @@ async fn subscribe(consumer: &mut Consumer, settings: &Settings) -> Result<(), T
 async fn close(task: &Task, admin: &Admin, consumer: Consumer, instance: &str) {
     let member = consumer.group_metadata().map(|group| group.member_id);
     if let Err(error) = consumer.close(CLOSE_TIMEOUT).await {
-        tracing::warn!(%error, connector = task.id.connector, "the consumer of a sink did not close in order");
+        tracing::warn!(%error, connector = task.id.connector, "the consumer of a sink did not close cleanly");
     }
     if let Ok(member) = member {
         let group = group_of(&task.id.connector).into();

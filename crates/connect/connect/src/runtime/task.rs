@@ -329,7 +329,7 @@ impl Task {
             return;
         }
         let fate = match dead_letters {
-            Some(letters) => format!("went to the dead letters in {letters}"),
+            Some(letters) => format!("went to the dead-letter topic {letters}"),
             None => "were left out, as errors.tolerance=all allows".to_owned(),
         };
         let text = format!("{topic}: records {fate}, one because of this: {}", failure.cause);
@@ -366,7 +366,7 @@ impl Task {
             tracing::warn!(
                 error,
                 connector = self.id.connector,
-                "a warning stays, although its cause is mended"
+                "a warning is still shown, although its cause is fixed"
             );
         }
         let incidents = self.warnings.take_incidents().into_iter();

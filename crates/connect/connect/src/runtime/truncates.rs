@@ -129,11 +129,11 @@ impl Obstacle {
         let cause = match self {
             Self::Transform => "a transform drops that event, so consumers keep the old rows",
             Self::Compaction => {
-                "its topic is compacted and takes no event without a key, so the old rows stay"
+                "its topic is compacted and accepts no event without a key, so the old rows stay"
             }
             Self::Partitions => UNORDERED,
         };
-        let remedy = "empty the copies and read the table again with ottla connector snapshot; DELETE has no such problem";
+        let remedy = "empty the target tables and read the table again with ottla connector snapshot; DELETE has no such problem";
         warnings.incident(
             format!("truncate:{table}"),
             format!("{table} was emptied by TRUNCATE, but {cause}: {remedy}"),

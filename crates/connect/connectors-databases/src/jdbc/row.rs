@@ -157,7 +157,7 @@ fn matches<'a>(
             }
             (None, Some(_)) if is_undecided(settings, field) => {
                 let text = format!(
-                    "{name} gets the column '{}' with its first value, which tells the kind of its shapes",
+                    "{name} gets the column '{}' with its first value, which determines the kind of its shapes",
                     field.name
                 );
                 notes.push(Note::condition("field", &field.name, text));

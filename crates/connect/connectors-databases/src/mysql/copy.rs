@@ -76,8 +76,8 @@ impl BinlogSource {
     /// A snapshot tells the rows that exist, and not those that are gone.
     fn report_gap(&self, sentence: &str) {
         let text = format!(
-            "{}. All captured tables were read again, but their topics keep rows that the server does not have any more: to remove \
-             these from copies, empty the copies and reset the connector's offsets",
+            "{}. All captured tables were read again, but their topics keep rows that the server does not have any more: to remove these \
+             from target tables, empty the target tables and reset the connector's offsets",
             cause(sentence)
         );
         self.settings.warnings.incident("gap", text);
@@ -111,7 +111,7 @@ impl BinlogSource {
         let position = Position { is_snapshot: false, ..self.facts.counted(position, &self.settings) };
         let opened = match self.facts.loss(&position, &self.settings) {
             _ if self.settings.snapshot == SnapshotMode::InitialOnly => {
-                Err(OpenError::Lost("the first snapshot broke off".to_owned()))
+                Err(OpenError::Lost("the first snapshot was interrupted".to_owned()))
             }
             Some(loss) => Err(OpenError::Lost(loss)),
             None => Log::open(&self.settings, &self.facts, &position, self.done(&position)?.as_ref()).await,
@@ -299,7 +299,7 @@ async fn select(
             [NO_SUCH_DATABASE, NO_SUCH_TABLE, UNKNOWN_COLUMN, REBUILT].iter().any(|code| error.is(*code));
         if has_changed && !settings.snapshot_queries.contains_key(&name) {
             let cause =
-                format!("{name} was altered or dropped during the snapshot, which begins anew: {error}");
+                format!("{name} was altered or dropped during the snapshot, which is restarted: {error}");
             return TaskError::retriable(cause);
         }
         refused(error, settings)

@@ -53,13 +53,13 @@ pub(super) fn server(settings: &Settings, facts: &ServerFacts, filter: &LogFilte
         warnings.condition(key, text);
     }
     if captured.is_empty() {
-        let text = "no table is captured: check database.include.list, table.include.list, which takes DATABASE.TABLE, and the \
-                    user's right to SELECT";
+        let text = "no table is captured: check database.include.list, table.include.list, which expects DATABASE.TABLE, and the user's \
+            SELECT privilege";
         warnings.condition(NO_TABLES, text);
     }
     if settings.snapshot == SnapshotMode::Always {
-        let text = "with snapshot.mode=always, rows that are deleted while the task does not run have no events, and stay in copies: \
-                    snapshot.mode=when_needed goes on where the task stopped";
+        let text = "with snapshot.mode=always, rows that are deleted while the task does not run have no events, and stay in target \
+            tables: snapshot.mode=when_needed continues where the task stopped";
         warnings.condition("snapshot.mode", text);
     }
 }
@@ -68,7 +68,7 @@ pub(super) fn server(settings: &Settings, facts: &ServerFacts, filter: &LogFilte
 pub(super) fn repetitions(settings: &Settings, table: &SnapshotTable, start: &Position) {
     let has_versions = matches!(&*table.definition.engine, "INNODB" | "ROCKSDB" | "TOKUDB");
     let cause = match settings.locking {
-        _ if start.has_copied => "a snapshot broke off and began anew",
+        _ if start.has_copied => "a snapshot was interrupted and restarted",
         _ if settings.snapshot == SnapshotMode::InitialOnly => return,
         LockingMode::Extended => return,
         _ if !has_versions => {
@@ -79,7 +79,8 @@ pub(super) fn repetitions(settings: &Settings, table: &SnapshotTable, start: &Po
     };
     let name = format!("{}.{}", table.name.0, table.name.1);
     let text = format!(
-        "{name} has no key, and its topic may have rows twice, since {cause}: give it a primary key, empty its copies, and read it again"
+        "{name} has no key, and its topic may have duplicate rows, since {cause}: give it a primary key, empty its target tables, and \
+         read it again"
     );
     settings.warnings.incident(format!("repeated:{name}"), text);
 }
@@ -124,7 +125,7 @@ pub(super) fn table(
             let keys = keys.filter(|_| !logs_cascades && !settings.events.anew.is_on())?;
             Some(format!(
                 "has foreign keys with CASCADE or SET NULL ({keys}), and the log lacks the rows that they change, so these have no \
-                 events: let the application change those rows itself, or give copies the same foreign keys"
+                 events: let the application change those rows itself, or give the target tables the same foreign keys"
             ))
         }),
         ("engine", &|Definition { engine, .. }| {

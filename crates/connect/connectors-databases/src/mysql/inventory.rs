@@ -243,8 +243,8 @@ impl Inventory {
             }
             Effect::Written => {
                 self.empty.remove(name);
-                let problem = "was changed by a statement that the log has in place of the rows, so no event has that change \
-                               or those of its triggers; all sessions need binlog_format=ROW, and open ones must connect anew";
+                let problem = "was changed by a statement that was logged as a statement instead of rows, so there are no events for that \
+                    change or for those of its triggers; all sessions need binlog_format=ROW, and open sessions must reconnect";
                 self.report("statement", name, problem, Remedy::Refill);
             }
             Effect::RowsMoved(words) => {
@@ -268,7 +268,7 @@ impl Inventory {
             migration(effect, old.as_deref()).filter(|migration| self.can_migrate(name, migration));
         let mut rewritten = |clause: &str| {
             let problem =
-                format!("was changed by ALTER TABLE ({clause}), and no event tells what its rows have now");
+                format!("was changed by ALTER TABLE ({clause}), and there are no events for the new values of its rows");
             let Some(migration) = migration.clone() else {
                 return self.report("alter", name, &problem, Remedy::Read);
             };
@@ -352,9 +352,9 @@ impl Inventory {
     /// Tables that are left out can have triggers, and views and functions have no events of their own.
     fn write_other(&self, database: &str) {
         if !super::settings::is_internal(database) {
-            let text = "a session writes to tables that are not captured, and the log has its statements in place of the rows, \
-                        so no event has what their triggers and functions change in captured tables: all sessions need \
-                        binlog_format=ROW, and open ones must connect anew";
+            let text = "a session writes to tables that are not captured, and is logged as statements instead of rows, so there are no \
+                events for what their triggers and functions change in captured tables: all sessions need binlog_format=ROW, and open \
+                sessions must reconnect";
             self.settings.warnings.incident("statement", text);
         }
     }
@@ -387,7 +387,8 @@ impl Inventory {
         }
         if !is_listed && self.settings.wants_database(database) {
             let text = format!(
-                "the database {database} was dropped (DROP DATABASE), and the topics of its tables keep their rows: empty their copies"
+                "the database {database} was dropped (DROP DATABASE), and the topics of its tables keep their rows: empty their target \
+                 tables"
             );
             self.settings.warnings.incident(format!("drop:{database}"), text);
         }
@@ -463,8 +464,8 @@ impl Inventory {
             format!("read the table again with 'ottla connector snapshot {} {name}'", self.settings.name);
         let remedy = match remedy {
             Remedy::Read => read,
-            Remedy::Refill => format!("empty its copies, and {read}"),
-            Remedy::Empty => format!("empty its copies, and if a table has this name again, {read}"),
+            Remedy::Refill => format!("empty its target tables, and {read}"),
+            Remedy::Empty => format!("empty its target tables, and if a table has this name again, {read}"),
         };
         self.settings.warnings.incident(format!("{kind}:{name}"), format!("{name} {problem}: {remedy}"));
     }

@@ -134,8 +134,8 @@ impl Log {
             self.lookahead.handle(*header, event.clone())
         } else {
             let text = format!(
-                "the XA transaction {xid} was committed, but the log lacks its rows, as after a purge or a crash, so any \
-                 captured table may lack changes: empty their copies, and reset the connector's offsets"
+                "the XA transaction {xid} was committed, but the log lacks its rows, as after a purge or a crash, so any captured table \
+                 may lack changes: empty their target tables, and reset the connector's offsets"
             );
             self.settings.warnings.incident("xa", text);
             Some(Release::Event(*header, event.clone()))

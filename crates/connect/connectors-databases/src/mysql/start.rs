@@ -168,7 +168,8 @@ impl ServerFacts {
         ] {
             if !value.eq_ignore_ascii_case(wanted) {
                 return Err(format!(
-                    "the server has {variable}={value}: run SET GLOBAL {variable}={wanted} there, which needs no restart, add it to the server's configuration, and let applications connect anew, since open sessions keep their setting"
+                    "the server has {variable}={value}: run SET GLOBAL {variable}={wanted} there, which needs no restart, add it to the \
+                     server's configuration, and let applications reconnect, since open sessions keep their setting"
                 ));
             }
         }
@@ -204,7 +205,7 @@ impl ServerFacts {
     }
 }
 
-const EMPTY_COPIES: &str = "empty the copies of the tables, and ";
+const EMPTY_COPIES: &str = "empty the target tables, and ";
 
 /// Such a sentence without its remedy.
 pub(super) fn cause(sentence: &str) -> &str {

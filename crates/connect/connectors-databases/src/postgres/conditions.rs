@@ -261,8 +261,8 @@ fn shape(
     {
         let text = match flaw {
             KeyFlaw::Deferrable => {
-                "the key is deferrable, so two rows can have it for a moment, and the deletion of one removes the \
-                                    other from copies: make it NOT DEFERRABLE"
+                "the key is deferrable, so two rows can have it for a moment, and the deletion of one removes the other from target \
+                 tables: make it NOT DEFERRABLE"
             }
             KeyFlaw::NotUnique => {
                 "the key is an index that is partial or allows NULL, so rows can replace each other: add a primary key"

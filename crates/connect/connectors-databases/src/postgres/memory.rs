@@ -549,7 +549,7 @@ impl Shape {
         let is_dropped = |old: &&Column| self.columns.iter().all(|column| column.0 != old.0);
         let dropped = Vec::from_iter(before.columns.iter().filter(is_dropped).map(|(_, name, ..)| name));
         if let Some(first) = dropped.first().filter(|_| settings.events.anew.is_on()) {
-            let what = format!("has lost the column {first}, whose values copies still have");
+            let what = format!("has lost the column {first}, whose values the target tables still have");
             gap(
                 "altered",
                 Harm::Outdated,

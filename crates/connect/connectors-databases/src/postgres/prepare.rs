@@ -226,7 +226,7 @@ impl PostgresSource {
             anew.report_loss(loss, &self.settings.warnings);
         } else if let Some(loss) = &plan.loss {
             let text = format!(
-                "{loss}. The tables are read again, but rows that are gone from them stay in topics and copies: compare them"
+                "{loss}. The tables are read again, but rows that are gone from them stay in topics and target tables: compare them"
             );
             warn_of_all(survey, &self.settings, "loss", &text);
         }
@@ -245,7 +245,8 @@ impl PostgresSource {
             for table in survey.to_read(&self.settings).iter().filter(|table| table.facts.key.is_empty()) {
                 let name = table.full_name();
                 let text = format!(
-                    "{name} has no key, and its topic may have rows twice, since the snapshot broke off and began anew: add a primary key"
+                    "{name} has no key, and its topic may have duplicate rows, since the snapshot was interrupted and restarted: add a \
+                     primary key"
                 );
                 self.settings.warnings.incident(format!("twice:{name}"), text);
             }
@@ -318,7 +319,8 @@ impl PostgresSource {
             && !self.settings.events.anew.starts_in_chunks()
             && !self.queries.query(&waiting).await.is_ok_and(|rows| rows.is_empty())
         {
-            let text = "a new snapshot has replaced changes that the slot still had, so rows that these deleted stay in topics and copies: compare them";
+            let text = "a new snapshot has replaced changes that the slot still had, so rows that these deleted stay in topics and target \
+                tables: compare them";
             warn_of_all(survey, &self.settings, "replaced", text);
         }
         Ok(Some(exported))

@@ -203,7 +203,7 @@ pub(super) fn prepare(
     if is_filtered && !may_create(survey, server) {
         let lack = match members.iter().find(|(table, _)| !table.is_owned) {
             Some((table, _)) => format!("does not own {}", table.full_name()),
-            None => "lacks the right CREATE on the database".to_owned(),
+            None => "lacks the CREATE privilege on the database".to_owned(),
         };
         return Err(format!(
             "the role {} cannot create the publication, since it {lack}: choose tables with table.include.list, name an \

@@ -536,7 +536,8 @@ impl Copying {
         }
         scan.fetch(queries).await.map_err(|error| match error {
             _ if error.has_code("42501") => TaskError::Stop(format!(
-                "{name} cannot be read: {error}: give the role {} the right to select all of it, or name the table in table.exclude.list",
+                "{name} cannot be read: {error}: grant the role {} the SELECT privilege on the whole table, or list the table in \
+                 table.exclude.list",
                 settings.address.user
             )),
             _ if settings.snapshot_queries.contains_key(&name) => error.into(),

@@ -99,8 +99,8 @@ pub(super) fn with_remedy(loss: &str) -> String {
 /// The loss of a server whose log is no longer the one that was read.
 pub(super) fn went_back(how: &str) -> String {
     format!(
-        "PostgreSQL's log went back behind the stored position, as after a restore or a failover to a standby that lagged, so \
-         topics may have changes that it has lost ({how})"
+        "PostgreSQL's log was rewound to before the stored position, as after a restore or a failover to a standby that lagged, so topics \
+         may have changes that it has lost ({how})"
     )
 }
 
@@ -222,7 +222,7 @@ impl ServerFacts {
                 "has lost its log, since max_slot_wal_keep_size was reached".to_owned()
             }
             Some(SlotFacts { confirmed: Some(confirmed), .. }) if *confirmed > position => {
-                format!("goes on only at {confirmed}")
+                format!("now starts at {confirmed}")
             }
             Some(_) => return None,
         };
@@ -368,7 +368,7 @@ mod tests {
     fn missing_changes_stop() {
         let gone = "changes since 0/5 are missing, because the slot debezium does not exist any more";
         stops(&server(), Some(&stored(5)), gone);
-        stops(&ServerFacts { slot: slot(6), ..server() }, Some(&stored(5)), "goes on only at 0/6");
+        stops(&ServerFacts { slot: slot(6), ..server() }, Some(&stored(5)), "now starts at 0/6");
         let other = ServerFacts { slot: slot(5), system: "8".to_owned(), ..server() };
         stops(&other, Some(&stored(5)), "another database cluster");
     }

@@ -531,8 +531,8 @@ impl Stream {
         if !table.has_logged_key && matches!(row.old(), Some(Old::Key(_))) {
             let name = table_id(table);
             let text = format!(
-                "{name}: a delete was sent without its row's key, which the replica identity lacks: set that to FULL, empty the \
-                 copies, and run ottla connector snapshot {} {name}",
+                "{name}: a delete was sent without its row's key, which the replica identity lacks: set that to FULL, empty the target \
+                 tables, and run ottla connector snapshot {} {name}",
                 settings.connector
             );
             settings.warnings.incident(format!("unlogged-key:{name}"), text);
@@ -619,8 +619,8 @@ impl Stream {
             for Known { relation, .. } in known.filter(|_| !self.resume.is_done()) {
                 let table = relation.full_name();
                 let text = format!(
-                    "{table} was emptied by TRUNCATE, which skipped.operations leaves out, so topic and copies keep the old rows: \
-                     empty the copies, run ottla connector snapshot {} {table}, and set skipped.operations=none",
+                    "{table} was emptied by TRUNCATE, which skipped.operations leaves out, so topic and target tables keep the old rows: \
+                     empty the target tables, run ottla connector snapshot {} {table}, and set skipped.operations=none",
                     self.settings.connector
                 );
                 self.settings.warnings.incident(format!("truncate:{table}"), text);

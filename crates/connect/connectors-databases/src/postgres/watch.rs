@@ -244,12 +244,12 @@ impl PostgresSource {
                 )
             }
             (Harm::Surplus, ..) if *kind == "gone" => {
-                format!("{cause}: its rows stay in that topic and in copies until you delete them")
+                format!("{cause}: its rows stay in that topic and in target tables until you delete them")
             }
             (Harm::Surplus, ..) => {
-                format!("{cause}: copies may have rows that are gone; empty them, and run {snapshot}")
+                format!("{cause}: target tables may have rows that were deleted; empty them, and run {snapshot}")
             }
-            _ if *kind == "key" => format!("{cause}: create the copies anew, and run {snapshot}"),
+            _ if *kind == "key" => format!("{cause}: recreate the target tables, and run {snapshot}"),
             _ => format!("{cause}: run {snapshot}"),
         };
         // The cause is part of the key, so that a second migration does not replace the warning of the first.

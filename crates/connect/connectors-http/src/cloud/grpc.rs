@@ -143,7 +143,7 @@ impl Channel {
     pub fn new(endpoint: &str, mut options: ChannelOptions) -> Result<Self, String> {
         let authority = endpoint.parse::<Authority>().ok().filter(|_| !endpoint.contains('@'));
         if authority.is_none_or(|authority| authority.host().is_empty() || authority.port_u16().is_none()) {
-            return Err("HOST:PORT would be right, without a protocol or a path".to_owned());
+            return Err("expected HOST:PORT, without a protocol or a path".to_owned());
         }
         let system = || TlsSettings::from_keys(|_| Ok::<_, TlsError>(None))?.client();
         options.tls = match options.is_encrypted {
@@ -346,7 +346,7 @@ impl From<h2::Error> for Status {
     fn from(error: h2::Error) -> Self {
         let hint = match error.reason() {
             Some(Reason::FRAME_SIZE_ERROR | Reason::PROTOCOL_ERROR) => {
-                "; check that the port is one of gRPC, and whether it wants TLS"
+                "; check that the port is one of gRPC, and whether it requires TLS"
             }
             _ => "",
         };

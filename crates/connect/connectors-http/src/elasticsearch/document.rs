@@ -112,7 +112,7 @@ impl Documents {
         let mut document: Json =
             serde_json::from_str(json).map_err(|error| DataError::new(error.to_string()))?;
         let Some(fields) = document.as_object_mut() else {
-            return Err(DataError::new("a data stream takes only documents with fields"));
+            return Err(DataError::new("a data stream accepts only documents with fields"));
         };
         let time = match &self.timestamp {
             TimestampRule::Fields(names) if !names.is_empty() => {
@@ -258,7 +258,7 @@ mod tests {
             true,
             false,
             SchemaAndValue::schemaless(1),
-            &expect!["a data stream takes only documents with fields"],
+            &expect!["a data stream accepts only documents with fields"],
         );
     }
 }

@@ -219,12 +219,12 @@ impl Rules {
 fn key_text(key: &SchemaAndValue) -> Result<String, DataError> {
     let wrong = |problem: &str| {
         DataError::new(format!(
-            "{problem}, and the key identifies the document: key.ignore=true takes topic, partition and offset instead"
+            "{problem}, and the key identifies the document: key.ignore=true uses topic, partition and offset instead"
         ))
     };
     let name = match (&key.value, &key.schema) {
         (Value::Struct(_) | Value::Map(_), _) => {
-            "with fields (the transform ExtractField$Key takes one of them)"
+            "with fields (the transform ExtractField$Key extracts one of them)"
         }
         (_, Some(schema)) => schema.kind().name(),
         _ => "of this type",
@@ -385,14 +385,14 @@ mod tests {
             rules(),
             &record(true, fields()),
             &expect![
-                "a key of this type is neither text nor an integer, and the key identifies the document: key.ignore=true takes topic, partition and offset instead"
+                "a key of this type is neither text nor an integer, and the key identifies the document: key.ignore=true uses topic, partition and offset instead"
             ],
         );
         check(
             rules(),
             &record(Value::Null, fields()),
             &expect![
-                "the record has no key, and the key identifies the document: key.ignore=true takes topic, partition and offset instead"
+                "the record has no key, and the key identifies the document: key.ignore=true uses topic, partition and offset instead"
             ],
         );
     }

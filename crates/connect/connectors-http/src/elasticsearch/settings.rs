@@ -297,7 +297,7 @@ mod tests {
             _ => String::new(),
         };
         assert!(error(&[("batch.size", "0")]).contains("batch.size: Value must be at least 1"));
-        assert!(error(&[("connection.url", "ftp://x")]).starts_with("connection.url is no URL"));
+        assert!(error(&[("connection.url", "ftp://x")]).starts_with("connection.url is not a valid URL"));
         let tls =
             [("elastic.security.protocol", "SSL"), ("elastic.https.ssl.truststore.location", "/missing")];
         assert!(error(&tls).starts_with("elastic.https.ssl.truststore.location: cannot read /missing"));

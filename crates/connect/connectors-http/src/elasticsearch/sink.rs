@@ -113,7 +113,7 @@ impl SearchSink {
                 Ok(None) => {}
                 Err(error) if self.settings.drops_invalid => {
                     let (topic, partition) = &record.original;
-                    warn!(%topic, partition, offset = record.offset, %error, "skipped a record that makes no document");
+                    warn!(%topic, partition, offset = record.offset, %error, "skipped a record that cannot be converted to a document");
                 }
                 Err(error) => refused.push(Refused { index, cause: error.to_string() }),
             }
@@ -224,8 +224,8 @@ impl SearchSink {
             (_, OnRefusal::Ignore) => {}
             (Guard::New(Identity::Offset), _) => {
                 let text = format!(
-                    "{topic}: {index} has documents with the offsets of these records, which are left out. That is right \
-                     after a restart; if the topic was created again, write to another data stream"
+                    "{topic}: {index} already has documents with the offsets of these records, so the records are skipped. This is \
+                     expected after a restart; if the topic was recreated, write to another data stream"
                 );
                 self.warnings.condition(format!("repeated:{topic}"), text);
             }
@@ -250,7 +250,8 @@ impl SearchSink {
         if self.conflicts.is_empty() {
             return self.warnings.end_condition("conflicts");
         }
-        let text = "records are left out for version conflicts. That is right while they come again after a restart, and ends by itself";
+        let text = "records are skipped because of version conflicts. This is expected while records are redelivered after a restart, and \
+            needs no action";
         self.warnings.condition("conflicts", text);
     }
 

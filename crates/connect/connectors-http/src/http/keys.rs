@@ -50,7 +50,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
 /// Variables such as `${env:URL}` have their values only in the task.
 fn url_error(url: &str) -> Option<String> {
     let is_url = url.contains("${") || url.starts_with("http://") || url.starts_with("https://");
-    (!is_url).then(|| "http://HOST:PORT/PATH or https://HOST:PORT/PATH would be right".to_owned())
+    (!is_url).then(|| "expected http://HOST:PORT/PATH or https://HOST:PORT/PATH".to_owned())
 }
 
 fn headers_error(headers: &str) -> Option<String> {

@@ -13,7 +13,7 @@ pub fn client(key: &str, url: &str, options: HttpOptions) -> Result<HttpClient, 
     HttpClient::new(url, options).map_err(|error| {
         TaskError::Stop(match error {
             HttpClientError::Url(_) => format!(
-                "{key} is no URL: http://HOST:PORT/PATH or https://HOST:PORT/PATH would be right, without a user or a password"
+                "{key} is not a valid URL: expected http://HOST:PORT/PATH or https://HOST:PORT/PATH, without a user or a password"
             ),
             HttpClientError::Tls(error) => format!("{key}: {error}"),
         })
@@ -62,7 +62,7 @@ mod tests {
         assert_eq!(shown(url, b"Cannot POST /hooks/T0123456789, abcdefgh"), ": Cannot POST /hooks/…, …");
         let refused = client("http.url", url, HttpOptions::default()).unwrap_err();
         assert!(
-            matches!(refused, TaskError::Stop(cause) if cause.starts_with("http.url is no URL") && !cause.contains("a.example"))
+            matches!(refused, TaskError::Stop(cause) if cause.starts_with("http.url is not a valid URL") && !cause.contains("a.example"))
         );
     }
 }

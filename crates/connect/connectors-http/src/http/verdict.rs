@@ -47,8 +47,8 @@ impl Verdict {
                 again(&format!(", a redirect to {target}, which is not followed: set that address"))
             }
             401 | 407 => again(": check user, password and token"),
-            403 => again(": the user lacks the right to write there"),
-            404 | 405 | 410 => again(": nothing takes records at this address"),
+            403 => again(": the user lacks permission to write there"),
+            404 | 405 | 410 => again(": nothing accepts records at this address"),
             408 | 425 | 429 | 500.. => again(""),
             _ => Self::Refused(format!("{url} refuses the record with status {status}{}", shown(body))),
         }
@@ -105,7 +105,7 @@ mod tests {
             again("302, a redirect to https://login, which is not followed: set that address", 0)
         );
         assert_eq!(verdict(401, "", ""), again("401: check user, password and token", 0));
-        assert_eq!(verdict(404, "", ""), again("404: nothing takes records at this address", 0));
+        assert_eq!(verdict(404, "", ""), again("404: nothing accepts records at this address", 0));
         assert_eq!(verdict(429, "7", " slowly\n"), again("429: slowly", 7));
         assert_eq!(verdict(503, "Thu, 01 Jan 1970 00:01:00 GMT", ""), again("503", 60));
         let refused = "http://x refuses the record with status 422: no id".to_owned();

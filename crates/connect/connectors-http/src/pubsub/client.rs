@@ -63,7 +63,7 @@ impl Client {
         let (project, name) = (values.text("cps.project"), values.text(&key));
         if name.contains('/') || project.contains('/') {
             let cause =
-                format!("cps.project and {key} take names without slashes, not projects/…/{}s/…", kind.word);
+                format!("cps.project and {key} expect names without slashes, not projects/…/{}s/…", kind.word);
             return Err(TaskError::Stop(cause));
         }
         let is_emulator = values.is_true("cps.useEmulator");

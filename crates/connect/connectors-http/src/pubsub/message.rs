@@ -75,7 +75,7 @@ impl MessageForm {
         }
         if attributes.len() > ATTRIBUTES_MAX {
             return Err(format!(
-                "the record gives {} attributes, and Pub/Sub takes {ATTRIBUTES_MAX}; {AS_IT_IS}",
+                "the record has {} attributes, and Pub/Sub accepts at most {ATTRIBUTES_MAX}; {AS_IT_IS}",
                 attributes.len()
             ));
         }
@@ -92,7 +92,7 @@ impl MessageForm {
         let message = PubsubMessage { data, attributes, ordering_key, ..PubsubMessage::default() };
         if message.data.is_empty() && message.attributes.is_empty() {
             let cause =
-                "Pub/Sub takes no message without data and attributes; metadata.publish=true adds attributes";
+                "Pub/Sub accepts no message without data and attributes; metadata.publish=true adds attributes";
             if !record.value.value.is_null() {
                 return Err(cause.to_owned());
             }
@@ -104,7 +104,7 @@ impl MessageForm {
         }
         match message.encoded_len() {
             bytes if bytes > MESSAGE_BYTES_MAX => {
-                Err(format!("the message has {bytes} bytes, and Pub/Sub takes 10 MB"))
+                Err(format!("the message has {bytes} bytes, and Pub/Sub accepts at most 10 MB"))
             }
             _ => Ok(Some(message)),
         }
@@ -182,7 +182,7 @@ fn unfit(name: &str, text: &str) -> Option<&'static str> {
     {
         Some("begins with goog, which Pub/Sub reserves")
     } else {
-        (text.len() > TEXT_BYTES_MAX).then_some("has more than the 1024 bytes that Pub/Sub takes")
+        (text.len() > TEXT_BYTES_MAX).then_some("has more than the 1024 bytes that Pub/Sub accepts")
     }
 }
 
@@ -314,7 +314,7 @@ mod tests {
                 row(vec![("after", Schema::of_fields([]).optional(), Value::Null)]),
                 "the field after is nested",
             ),
-            (of_value(SchemaAndValue::schemaless("")), "Pub/Sub takes no message without"),
+            (of_value(SchemaAndValue::schemaless("")), "Pub/Sub accepts no message without"),
             (Record::default(), "nothing"),
         ] {
             let found = shown(&[], record).0;

@@ -109,7 +109,7 @@ impl QdrantSink {
         };
         let Some(slots) = slots else {
             let cause = format!(
-                "the collection {name} does not exist, and a row without all vectors does not tell its dimensions: create it"
+                "the collection {name} does not exist, and its dimensions cannot be inferred from a row that lacks a vector: create it"
             );
             let upserts = changes.iter().filter(|(_, change)| change.content.is_some());
             refused.extend(upserts.map(|(index, _)| Refused { index: *index, cause: cause.clone() }));
@@ -251,7 +251,7 @@ fn answer(
         (Verdict::Again { cause, after }, _) => Err((cause, after)),
         // Strict mode refuses good points, too, while the collection is full.
         (Verdict::Refused(_), Some(error)) if is_full(&error) => {
-            again(&format!("takes no more points; raise the limit of the collection{error}"))
+            again(&format!("accepts no more points; raise the limit of the collection{error}"))
         }
         (Verdict::Refused(_), Some(error)) => {
             Ok(Answer::Refused(format!("Qdrant answers with status {status}{error}")))
@@ -315,12 +315,12 @@ mod tests {
             (
                 400,
                 r#"{"status":{"error":"Max points count limit of 9 reached!"}}"#,
-                "Err((\"http://x takes no more points",
+                "Err((\"http://x accepts no more points",
             ),
             (
                 400,
                 r#"{"status":{"error":"Resident memory usage is at 91%, exceeding the configured limit of 90%"}}"#,
-                "Err((\"http://x takes no more points",
+                "Err((\"http://x accepts no more points",
             ),
             (413, "<html>", "Ok(Refused("),
             (401, "Invalid API key", "Err((\"http://x refuses the login: check qdrant.api.key"),

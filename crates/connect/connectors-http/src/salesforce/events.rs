@@ -99,7 +99,7 @@ impl EventSource {
         let next = match self.after_gap.as_deref() {
             None => {
                 return Err(TaskError::Stop(format!(
-                    "{cause}: set invalid.replay.id.behaviour=all to go on with the oldest events that it has"
+                    "{cause}: set invalid.replay.id.behaviour=all to continue with the oldest events that it has"
                 )));
             }
             Some("all") => {
@@ -111,7 +111,7 @@ impl EventSource {
                 "new events"
             }
         };
-        self.warnings.incident("gap", format!("{cause}: the topic may lack events, and goes on with {next}"));
+        self.warnings.incident("gap", format!("{cause}: the topic may lack events, and continues with {next}"));
         Ok(())
     }
 

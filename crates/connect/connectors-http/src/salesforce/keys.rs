@@ -109,7 +109,7 @@ fn version_error(version: &str) -> Option<String> {
     let major = version.strip_suffix(".0").and_then(|major| major.parse::<u16>().ok());
     major
         .is_none_or(|major| major < 51)
-        .then(|| "a version from 51.0 on would be right, such as 62.0".to_owned())
+        .then(|| "expected version 51.0 or later, such as 62.0".to_owned())
 }
 
 #[cfg(test)]

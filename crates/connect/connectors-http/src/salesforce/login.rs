@@ -40,7 +40,7 @@ impl Login {
         let instance = values.text(INSTANCE).trim_end_matches('/');
         if instance.strip_prefix("https://").is_none_or(|host| host.contains(['/', '?', '#'])) {
             return Err(TaskError::Stop(format!(
-                "{INSTANCE} takes an address such as https://acme.my.salesforce.com, with https and without a path"
+                "{INSTANCE} expects an address such as https://acme.my.salesforce.com, with https and without a path"
             )));
         }
         let is_signed = match values.optional("salesforce.grant.type") {

@@ -67,8 +67,8 @@ fn start_events(context: TaskContext, kind: EventKind) -> Work<'static, Box<dyn 
 
 fn inspect_events(context: TaskContext, kind: EventKind) -> Work<'static, ()> {
     Box::pin(async move {
-        let text = "this connector has the keys of Confluent's, but its records may differ, and it cannot go on at that one's offsets; \
-                    ottla.runtime=java runs Confluent's own class";
+        let text = "this connector has the same settings as Confluent's, but its records may differ, and it cannot continue from that \
+            connector's offsets; ottla.runtime=java runs Confluent's own class";
         context.warnings.condition("class", text);
         EventSource::start(&context, kind).await.map(drop)
     })

@@ -44,7 +44,7 @@ impl Position {
         let replay_id =
             text.as_str().and_then(|text| BASE64_STANDARD.decode(text).ok()).ok_or_else(|| {
                 TaskError::Stop(format!(
-                    "the offset of {channel} is no replay id in base64: mend or reset the connector's offsets"
+                    "the offset of {channel} is not a replay id in base64: correct or reset the connector's offsets"
                 ))
             })?;
         let since = offset.get(&format!("{channel}:since")).and_then(Value::as_i64);
@@ -107,10 +107,12 @@ pub(super) fn stored(
     match offsets.first().map(|(partition, _)| partition.get(ORG).and_then(Value::as_str)) {
         None => Ok(SourceOffset::default()),
         Some(Some(other)) => Err(TaskError::Stop(format!(
-            "the connector's offsets are for the org {other}, and the login leads to {org_id}: mend the login, or reset the offsets to begin anew"
+            "the connector's offsets are for the org {other}, and the login leads to {org_id}: correct the login, or reset the offsets to \
+             start over"
         ))),
         Some(None) => Err(TaskError::Stop(
-            "the connector has offsets of another class, such as Confluent's own: set ottla.runtime=java to go on with that, or reset the offsets to begin anew"
+            "the connector has offsets of another class, such as Confluent's own: set ottla.runtime=java to continue with that class, or \
+             reset the offsets to start over"
                 .to_owned(),
         )),
     }

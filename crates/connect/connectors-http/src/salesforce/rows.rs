@@ -86,7 +86,7 @@ impl RowSettings {
         let names: Vec<_> = values.list("sobject.names").map(str::to_owned).collect();
         if names.is_empty() || !names.iter().all(|name| is_name(name)) {
             return Err(TaskError::Stop(
-                "sobject.names takes API names with commas between them, such as Account,Invoice__c"
+                "sobject.names expects API names with commas between them, such as Account,Invoice__c"
                     .to_owned(),
             ));
         }

@@ -42,10 +42,10 @@ pub(super) const KEYS: &[ConfigKey] = &[
 /// Variables such as `${env:URL}` have their values only in the task.
 fn url_error(url: &str) -> Option<String> {
     let is_url = url.contains("${") || url.starts_with("http://") || url.starts_with("https://");
-    (!is_url).then(|| "https://HOST/PATH would be right".to_owned())
+    (!is_url).then(|| "expected https://HOST/PATH".to_owned())
 }
 
 fn secret_error(secret: &str) -> Option<String> {
     let is_right = secret.contains("${") || is_secret(secret);
-    (!is_right).then(|| "whsec_ and 24 to 64 bytes in base64 would be right".to_owned())
+    (!is_right).then(|| "expected whsec_ followed by 24 to 64 bytes in base64".to_owned())
 }

@@ -125,7 +125,7 @@ fn decode_value(value: RawBsonRef<'_>, depth: usize) -> Result<Bson<'_>, String>
         RawBsonRef::MinKey => Bson::MinKey,
         RawBsonRef::MaxKey => Bson::MaxKey,
         RawBsonRef::DbPointer(_) => {
-            return Err("it has a DBPointer, which only ottla.runtime=java takes from BSON".to_owned());
+            return Err("it has a DBPointer, which only ottla.runtime=java reads from BSON".to_owned());
         }
     })
 }

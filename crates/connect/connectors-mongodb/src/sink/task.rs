@@ -72,7 +72,7 @@ impl MongoSink {
         match options.write_concern.as_ref().and_then(|concern| concern.w.as_ref()) {
             Some(Acknowledgment::Nodes(0)) => {
                 return Err(TaskError::Stop(format!(
-                    "{CONNECTION}: with w=0 the server tells no errors; set w=majority"
+                    "{CONNECTION}: with w=0 the server reports no errors; set w=majority"
                 )));
             }
             Some(Acknowledgment::Nodes(1)) => {

@@ -199,7 +199,7 @@ impl<'a> Writer<'a> {
 
     fn of_row(&self, filter: Filter<'a>, mut row: Document<'a>) -> Result<Write, String> {
         if matches!(filter, Filter::Id(_)) && field(&row, ID).is_some() {
-            return Err("the row has a column _id beside its key; rename it".to_owned());
+            return Err("the row has a column _id in addition to its key; rename it".to_owned());
         }
         let after = member(&self.record.record.value.value, "after");
         let unavailable = after.map(|(_, after)| self.rules.placeholder.fields(after)).unwrap_or_default();
@@ -351,7 +351,7 @@ fn write(verb: Verb, statement: &Document<'_>, target: Option<Vec<u8>>) -> Resul
 fn check_names(fields: &Document<'_>) -> Result<(), String> {
     match fields.iter().find(|(name, _)| name.starts_with('$')) {
         Some((name, _)) => Err(format!(
-            "MongoDB would take the column {name} for an operator; rename it, or give the table a key"
+            "MongoDB would interpret the column {name} as an operator; rename it, or give the table a key"
         )),
         None => Ok(()),
     }
@@ -365,7 +365,7 @@ impl<'a> Filter<'a> {
         };
         match self {
             Self::Id(Bson::Array(_) | Bson::Regex(..) | Bson::Undefined) => {
-                Err("MongoDB takes no list, pattern or undefined as _id".to_owned())
+                Err("MongoDB accepts no list, pattern or undefined as _id".to_owned())
             }
             Self::Id(id) => {
                 let target = target(&id)?;
@@ -474,7 +474,7 @@ mod tests {
             "null",
             r#"{"op":"d","source":{},"after":null,"before":{"$where":"true"}}"#,
             expect![
-                "MongoDB would take the column $where for an operator; rename it, or give the table a key"
+                "MongoDB would interpret the column $where as an operator; rename it, or give the table a key"
             ],
         );
     }

@@ -35,7 +35,7 @@ pub(super) fn report(settings: &Settings, collections: &[Listed], warnings: &War
         let name = format!("{database}.{collection}");
         if *is_view {
             let text = format!(
-                "{name} is left out, since MongoDB tells no changes of views and time series; add it to collection.exclude.list"
+                "{name} is left out, since MongoDB reports no changes of views and time series; add it to collection.exclude.list"
             );
             warnings.condition(format!("view:{name}"), text);
             continue;

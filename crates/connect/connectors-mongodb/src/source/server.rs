@@ -216,7 +216,7 @@ pub(super) fn documents(batch: &RawBatch) -> Result<VecDeque<RawDocumentBuf>, Er
 pub(super) fn failure(error: &Error) -> TaskError {
     if code(error) == Some(STANDALONE) {
         return TaskError::Stop(
-            "MongoDB tells changes only in a replica set, which may have one member: start mongod with --replSet rs0, and run \
+            "MongoDB reports changes only in a replica set, which may have one member: start mongod with --replSet rs0, and run \
              rs.initiate() once"
                 .to_owned(),
         );

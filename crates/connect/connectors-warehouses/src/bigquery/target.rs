@@ -170,7 +170,7 @@ impl BigQuery {
     ) -> Result<(), TaskError> {
         if table.key.len() > KEY_COLUMNS_MAX {
             return Err(TaskError::Stop(format!(
-                "the key for {} has more than {KEY_COLUMNS_MAX} columns, which BigQuery does not take",
+                "the key for {} has more than {KEY_COLUMNS_MAX} columns, which BigQuery does not accept",
                 table.name
             )));
         }
@@ -248,7 +248,7 @@ impl BigQuery {
         let too_large = batch.rows.iter().zip(&encoded).filter(|(_, row)| row.len() > ROW_BYTES_MAX);
         let refused: Vec<_> = too_large
             .map(|(row, _)| {
-                (row.offset, "the row has more than 10 MB, which BigQuery does not take".to_owned())
+                (row.offset, "the row has more than 10 MB, which BigQuery does not accept".to_owned())
             })
             .collect();
         if !refused.is_empty() {

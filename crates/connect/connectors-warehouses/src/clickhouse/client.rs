@@ -59,7 +59,7 @@ impl Client {
         let host = values.text("hostname");
         if host.contains('/') {
             return Err(TaskError::Stop(
-                "hostname takes only the name of the server: port and ssl say the rest".to_owned(),
+                "hostname accepts only the name of the server: set port and ssl separately".to_owned(),
             ));
         }
         let url =

@@ -195,7 +195,7 @@ impl Catalog {
         let message = json["error"]["message"].as_str().map_or(&*answer.body, str::as_bytes);
         let remedy = match answer.status {
             401 | 419 => "; check iceberg.catalog.token, .credential or .rest.auth.type",
-            403 => "; the login needs this right",
+            403 => "; the login needs this permission",
             _ => remedy,
         };
         let (server, status) = (self.server.name(), answer.status);

@@ -98,7 +98,7 @@ impl Commit<'_> {
                 }
                 let table = &remote.name;
                 return Err(TaskError::retriable(format!(
-                    "another task has written records of {topic}-{partition} to {table}; this one goes on behind them"
+                    "another task has written records of {topic}-{partition} to {table}; this task continues after them"
                 )));
             }
             if let Some(failure) = failure.take().filter(|_| attempt >= ATTEMPTS_MAX) {

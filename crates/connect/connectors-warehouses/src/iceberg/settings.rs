@@ -152,7 +152,7 @@ impl Settings {
             }
         };
         match tables.iter().find(|table| table.split('.').any(str::is_empty)) {
-            Some(table) => Err(format!("'{table}' is no name of a table: NAMESPACE.NAME would be right")),
+            Some(table) => Err(format!("'{table}' is not a table name: expected NAMESPACE.NAME")),
             None => Ok(tables),
         }
     }

@@ -522,7 +522,7 @@ fn tables_of_a_record() {
     };
     let field = ("tables.route-field", "about.kind");
     assert_eq!(tables("a.b.c", &[]), "a_b.c");
-    assert_eq!(tables("a.", &[]), "'a.' is no name of a table: NAMESPACE.NAME would be right");
+    assert_eq!(tables("a.", &[]), "'a.' is not a table name: expected NAMESPACE.NAME");
     assert_eq!(tables("t", &[("tables", "a.x, a.y")]), "a.x a.y");
     assert_eq!(tables("t", &[field, ("tables.dynamic-enabled", "true")]), "shop.cart");
     let expressions = [

@@ -276,18 +276,18 @@ pub(super) fn without_effect(settings: &Settings) -> Vec<String> {
 
 fn zone_error(name: &str) -> Option<String> {
     let is_right = name.is_empty() || name.contains("${") || TimeZone::get(name).is_ok();
-    (!is_right).then(|| "a name such as Europe/Berlin or UTC would be right".to_owned())
+    (!is_right).then(|| "expected a name such as Europe/Berlin or UTC".to_owned())
 }
 
 fn url_error(url: &str) -> Option<String> {
     let is_url =
         url.is_empty() || url.contains("${") || url.starts_with("http://") || url.starts_with("https://");
-    (!is_url).then(|| "http://HOST:PORT or https://HOST:PORT would be right".to_owned())
+    (!is_url).then(|| "expected http://HOST:PORT or https://HOST:PORT".to_owned())
 }
 
 fn level_error(level: &str) -> Option<String> {
     let is_right = level.contains("${") || level.parse().is_ok_and(|level: i64| (-1..=9).contains(&level));
-    (!is_right).then(|| "a number from -1 to 9 would be right".to_owned())
+    (!is_right).then(|| "expected a number from -1 to 9".to_owned())
 }
 
 #[cfg(test)]

@@ -124,7 +124,7 @@ impl FileSettings {
 }
 
 fn wrong(key: &str, value: &str, right: &str) -> TaskError {
-    TaskError::Stop(format!("{key}={value} is wrong; {right} would be right"))
+    TaskError::Stop(format!("{key}={value} is invalid; expected {right}"))
 }
 
 fn zone(values: &KeyValues<'_>) -> Result<TimeZone, TaskError> {

@@ -44,7 +44,7 @@ impl Address {
 
     /// Reads an address. The error never has the address itself, since it may hold a password.
     pub(super) fn read(uri: &str) -> Result<Self, &'static str> {
-        const FORM: &str = "redis://USER:PASSWORD@HOST:PORT/DATABASE would be right";
+        const FORM: &str = "expected redis://USER:PASSWORD@HOST:PORT/DATABASE";
         let (protocol, rest) = uri.trim().split_once("://").ok_or(FORM)?;
         let is_encrypted = match protocol.to_ascii_lowercase().as_str() {
             "redis" => false,
@@ -119,8 +119,8 @@ mod tests {
                 r#"::1 7 false Authority "" "100%" 3 "a""#,
             ),
             ("http://h", "it must begin with redis:// or rediss://"),
-            ("h:6379", "redis://USER:PASSWORD@HOST:PORT/DATABASE would be right"),
-            ("redis://", "redis://USER:PASSWORD@HOST:PORT/DATABASE would be right"),
+            ("h:6379", "expected redis://USER:PASSWORD@HOST:PORT/DATABASE"),
+            ("redis://", "expected redis://USER:PASSWORD@HOST:PORT/DATABASE"),
             ("redis://a,b", "it names several hosts, which only a cluster or sentinels have"),
             ("redis://h:x", "the port is no number"),
             ("redis://h/x", "the database is no number"),

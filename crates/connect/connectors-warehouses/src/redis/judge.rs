@@ -25,7 +25,7 @@ const PASSING: &[(&str, &str)] = &[
     ("MISCONF", ""),
     ("NOAUTH", "set redis.password"),
     ("WRONGPASS", "check redis.username and redis.password"),
-    ("NOPERM", "the user lacks the right to write this key"),
+    ("NOPERM", "the user lacks permission to write this key"),
     ("ERR max number of clients", ""),
     ("ERR unknown command", "this server lacks the module for the command"),
 ];

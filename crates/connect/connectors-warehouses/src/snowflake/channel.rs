@@ -103,7 +103,7 @@ impl Channel {
         // A repeat of rows that have arrived has a stale token. The next start then goes on behind those that are committed.
         let answer = client.stream("POST", &path, &headers, &lines.compressed).await?;
         let answer = answer.map_err(|(_, cause)| {
-            TaskError::retriable(format!("the channel {} takes no rows: {cause}", self.name))
+            TaskError::retriable(format!("the channel {} accepts no rows: {cause}", self.name))
         })?;
         (self.continuation, self.sent) = (continuation(&answer)?, last);
         Ok(())
@@ -140,7 +140,7 @@ pub(super) async fn poll(
             skips.warnings.incident(format!("skipped:{table}:{}", channel.name), &text);
             if !skips.are_tolerated {
                 return Err(TaskError::Stop(format!(
-                    "{text}; SELECT * FROM ERROR_TABLE({table}) shows them, and a restart goes on behind them"
+                    "{text}; SELECT * FROM ERROR_TABLE({table}) shows them, and a restart continues after them"
                 )));
             }
         }

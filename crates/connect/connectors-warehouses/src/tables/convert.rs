@@ -55,7 +55,7 @@ impl Conversion<'_> {
                 (true, _) => Ok(Cell::Null),
                 (false, true) if is_all_null(&column.kind) => Ok(Cell::Absent),
                 (false, true) => Ok(self.flawed(Flaw::Defaulted, Cell::Absent)),
-                (false, false) => Err("it takes no null".to_owned()),
+                (false, false) => Err("it accepts no null".to_owned()),
             };
         }
         let (key_schema, inner) = json::parts(schema);
@@ -151,7 +151,7 @@ impl Conversion<'_> {
             .zip(&cells)
             .find(|(part, cell)| cell.is_null() && !part.is_nullable && !part.has_default)
         {
-            Some((part, _)) => Err(format!("{}: it takes no null", part.name)),
+            Some((part, _)) => Err(format!("{}: it accepts no null", part.name)),
             None => Ok(Cell::Struct(cells)),
         }
     }

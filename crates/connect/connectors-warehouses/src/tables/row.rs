@@ -272,7 +272,7 @@ impl Rules<'_> {
         match table.key.iter().find(|name| table.place(name).is_none()) {
             Some(column) => Err(format!("the record has no value for {column}, which belongs to its key")),
             None if table.columns.is_empty() => {
-                Err(format!("the record has no values of which to make the table {name}"))
+                Err(format!("the record has no values from which to create the table {name}"))
             }
             None => Ok(table),
         }

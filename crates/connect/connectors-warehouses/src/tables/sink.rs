@@ -271,7 +271,7 @@ impl TableCopies for TableSink {
                 Ok(destination) => Ok(destination),
                 Err(Refusal::Task(error)) => Err(error),
                 Err(Refusal::Record(_) | Refusal::Table(_)) => {
-                    Ok(Destination::InPlace("its first record makes no row".to_owned()))
+                    Ok(Destination::InPlace("its first record cannot be converted to a row".to_owned()))
                 }
             }
         })

@@ -474,7 +474,7 @@ fn topic_that_was_created_anew_is_named() {
         .recall(&partition(), bench.committed.as_ref().map(|(offset, note)| (*offset, &**note)));
     bench.task = Some((sink, 0));
     bench.finish();
-    assert!(bench.warnings.incidents()[0].1.contains("created anew"));
+    assert!(bench.warnings.incidents()[0].1.contains("recreated"));
 }
 
 #[test]

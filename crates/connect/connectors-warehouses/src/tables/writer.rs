@@ -169,8 +169,8 @@ impl Writer {
             self.create(&table, record).await?;
             if had_rows {
                 let text = format!(
-                    "{name} was missing and is created anew, so it lacks the earlier rows of {}: have the source read them again \
-                     with ottla connector snapshot, or create a sink with another name",
+                    "{name} was missing and is recreated, so it lacks the earlier rows of {}: have the source read them again with ottla \
+                     connector snapshot, or create a sink with another name",
                     record.original.0
                 );
                 self.warnings.incident(format!("created:{name}"), text);
@@ -247,8 +247,8 @@ impl Writer {
             if lane.resumed_at.is_none_or(|resumed| record.offset < resumed) {
                 let text = format!(
                     "the records of {topic}-{index} before offset {offset} are not written again, since a connector of this name has \
-                     written these offsets to {name}: if the topic was created anew, or to load them once more, give the connector \
-                     another name"
+                     written these offsets to {name}: if the topic was recreated, or to load them once more, give the connector another \
+                     name"
                 );
                 self.warnings.incident(format!("position:{name}:{topic}"), text);
             }
@@ -382,7 +382,8 @@ impl Writer {
                     changed.map(Alteration::column).filter(|_| record.record.value.schema.is_none())
                 {
                     let text = format!(
-                        "{column} of {name} is widened to {kind} for record {}: ottla.table.evolve=false makes dead letters of such values",
+                        "{column} of {name} is widened to {kind} for record {}: with ottla.table.evolve=false, such records become \
+                         dead-letter records",
                         record.offset
                     );
                     self.warnings.condition(format!("widened:{column}:{name}"), text);
@@ -496,7 +497,8 @@ fn report(warnings: &Warnings, table: &str, column: &str, flaw: &Flaw) {
         Flaw::LeftOut(field) => {
             let field = if column.is_empty() { field.clone() } else { format!("{column}.{field}") };
             let text = format!(
-                "{table} has no column for the field {field}, whose values are left out: add one that takes values, or let the sink do so with ottla.table.evolve=true"
+                "{table} has no column for the field {field}, whose values are left out: add one that accepts values, or let the sink do \
+                 so with ottla.table.evolve=true"
             );
             (format!("field:{field}"), text)
         }
@@ -513,7 +515,7 @@ fn report(warnings: &Warnings, table: &str, column: &str, flaw: &Flaw) {
         Flaw::Defaulted => (
             format!("null:{column}"),
             format!(
-                "{column} of {table} takes no null, and has its default or an empty list in place of one"
+                "{column} of {table} accepts no null, so its default or an empty list is written instead"
             ),
         ),
         Flaw::Unavailable => (
@@ -524,7 +526,7 @@ fn report(warnings: &Warnings, table: &str, column: &str, flaw: &Flaw) {
         ),
         Flaw::Guessed => {
             let text = format!(
-                "{column} of {table} gets numbers without a unit, which is guessed: send ISO text, or records with schemas"
+                "{column} of {table} receives numbers without a unit, so the unit is inferred: send ISO text, or records with schemas"
             );
             return warnings.condition(format!("unit:{column}:{table}"), text);
         }

@@ -121,7 +121,7 @@ impl Requests {
         }
         let Some(table) = self.copies.begin(settings, now.millis()) else { return false };
         if let Some(running) = self.copies.running.as_ref().filter(|running| !running.need.cause.is_empty()) {
-            tracing::info!(table, cause = running.need.cause, "the table is copied anew");
+            tracing::info!(table, cause = running.need.cause, "re-snapshotting the table");
         }
         self.tables.push_back(RequestedTable { name: table.into(), ..RequestedTable::default() });
         self.render();
@@ -273,11 +273,11 @@ impl Requests {
             let obstacle = match self.copies.wait(table, need, &events.anew, now.millis()) {
                 _ if need.kind == NeedKind::Announcement => continue,
                 Some(0) => "",
-                Some(_) => "It waits, since ottla.snapshot.anew.per.hour is reached. To copy it now, run",
+                Some(_) => "The re-snapshot is delayed, since ottla.snapshot.anew.per.hour is reached. To start it now, run",
                 None if events.anew.is_for_sinks => {
-                    "The table is not sent again, since consumers would take its rows for new ones. To send it anyway, run"
+                    "The table is not sent again, since consumers would treat its rows as new. To send it anyway, run"
                 }
-                None => "To copy it anew, run",
+                None => "To re-snapshot it, run",
             };
             let state = match need.is_initial() {
                 true => format!("waits for its first snapshot{}", expected_text(estimate(table))),
@@ -296,7 +296,7 @@ impl Requests {
             let progress = progress_text(running.rows, estimate(&running.table), rate);
             let text = match running.need.is_initial() {
                 true => format!("gets its first snapshot, {progress}"),
-                false => format!("is copied anew, {progress}, since {}", running.need.cause),
+                false => format!("is being re-snapshotted, {progress}, since {}", running.need.cause),
             };
             tables.push((events.topic_of(&running.table).to_string(), text));
         }
@@ -393,7 +393,7 @@ mod tests {
         requests.show(&events, "shop", &warnings, Timestamp(0), None);
         assert_eq!(
             warnings.texts(),
-            ["public.t was altered. To copy it anew, run ottla connector snapshot shop public.t"]
+            ["public.t was altered. To re-snapshot it, run ottla connector snapshot shop public.t"]
         );
         requests.need("public.t", Need::new(NeedKind::Order, "a user asks"));
         requests.begin_copy(&events.anew, Timestamp(0));

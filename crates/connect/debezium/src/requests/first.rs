@@ -80,7 +80,7 @@ impl Requests {
         };
         for (name, key) in &plan.tables[place..] {
             if key.is_empty() {
-                let cause = format!("{name} has no key, and the first snapshot broke off");
+                let cause = format!("{name} has no key, and the first snapshot was interrupted");
                 let was_interrupted = *name == plan.tables[place].0;
                 self.copies.add(
                     name,

@@ -252,7 +252,7 @@ fn check_name(name: &str, what: &str) -> Result<(), InvalidSchema> {
     if is_good {
         return Ok(());
     }
-    let rule = "begin with a letter or _ and go on with letters, digits and _";
+    let rule = "begin with a letter or _ and continue with letters, digits and _";
     Err(InvalidSchema::new(format!("the name of the {what} '{name}' must {rule}")))
 }
 

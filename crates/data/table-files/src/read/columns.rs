@@ -300,7 +300,7 @@ impl<'a> Survey<'a> {
         if let Some(cell) = &self.error {
             return Err(self.refuse(
                 cell,
-                &format!("is an error of the spreadsheet; mend the cell, or {}", to_null(cell)),
+                &format!("is a spreadsheet error; correct the cell, or {}", to_null(cell)),
             ));
         }
         // A column of ids may have some with leading zeros, and others that are cut.

@@ -290,7 +290,7 @@ fn record(place: Place, object: &Json, options: &ReadOptions) -> Result<Record, 
     let bytes = value.len() + key.as_ref().map_or(0, String::len);
     if let Some(max) = options.record_bytes_max.filter(|max| bytes > *max) {
         return Err(place.refuse(format!(
-            "the record has {bytes} bytes, and the producer takes {max}; raise max.request.size with --command-config"
+            "the record has {bytes} bytes, and the producer accepts {max}; raise max.request.size with --command-config"
         )));
     }
     Ok(Record { key, value, time: time.transpose()? })

@@ -64,7 +64,7 @@ fn workbook_names_its_sheets_errors_and_cut_numbers() {
     };
     expect![[r##"
         the workbook has several sheets; choose with --sheet Errors or --sheet 'Long ids'
-        row 3: "#DIV/0!" in "b" is an error of the spreadsheet; mend the cell, or --null='#DIV/0!' makes it null
+        row 3: "#DIV/0!" in "b" is a spreadsheet error; correct the cell, or --null='#DIV/0!' makes it null
         row 2: "1.23456789012346E+19" in "id" is a long number whose last digits a spreadsheet has dropped; enter such numbers there as text, or take them as they are with --number id
     "##]].assert_eq(&[None, Some("Errors"), Some("Long ids")].map(error).concat());
 }

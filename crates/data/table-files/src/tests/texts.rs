@@ -112,14 +112,14 @@ fn ambiguous_and_broken_rows_are_refused_by_line() {
             line 3: "1.5" in "a" has a decimal point, but "1,5" in line 2 has a decimal comma; write them alike, or keep the column as text with --text a
             line 4: "01/02/2026" in "b" may have the day first or the month first; say which with --date-order dmy or --date-order mdy
             line 4: "n/a" in "a" is among numbers; --null='n/a' makes it null, --text a keeps the column as text
-            line 2: "#DIV/0!" in "b" is an error of the spreadsheet; mend the cell, or --null='#DIV/0!' makes it null
+            line 2: "#DIV/0!" in "b" is a spreadsheet error; correct the cell, or --null='#DIV/0!' makes it null
             line 2: "1,23457E+15" in "id" is a long number whose last digits a spreadsheet has dropped; enter such numbers there as text, or take them as they are with --number id
             line 3: "€2" in "a" has another currency than the cells above; --text a keeps the column as text
             line 3: "Total" seems to sum up the rows above it; --last-line 2 leaves it out, --last-line 3 sends it
             line 4: the row has 1 of 2 fields; complete it, or end before it with --last-line 3
             line 4: "7" is in column 3, which has no name; put quotes around a field that contains the delimiter, name the column, or name the header with --header-line
             line 2: a quote opens a field, and none closes it
-            line 3: a field goes on after its closing quote; a quote within quotes is written twice
+            line 3: a field continues after its closing quote; a quote within quotes is written twice
             line 1: two columns are called "a"; rename one, or give all names with --header-line 1 --columns a,b,c
             line 1: "1" does not look like the name of a column; name the line that has the names, as with --header-line 1, or give names with --columns a,b,c
             both ',' and ';' split the rows evenly; name one with --delimiter

@@ -117,7 +117,7 @@ pub(super) fn status_response(broker: &Broker) -> MirrorResponse {
         if link.revocations().next().is_some() {
             let changes = listed(link.revocations());
             let remedy = "if they still write, undo the change at the source, or here with ottla acls after the promotion";
-            let cause = "the source has taken rights to write away, so these producers are refused here, too";
+            let cause = "the source has revoked write permissions, so these producers are refused here, too";
             response.add_note(name, &format!("{cause}; {remedy}: {changes}"));
         }
         if let Some(state) = broker.mirrors.states.lock().get(name) {

@@ -58,7 +58,7 @@ pub(super) async fn survey(broker: &Broker, request: &MirrorRequest) -> Result<M
     if settings.copies(Part::Offsets) {
         let (groups, sharing) = source.groups(&settings.group_filter()?).await?;
         survey.findings.push(format!("the committed offsets of {}", count(groups.len(), "group")));
-        survey.warn_of("share groups, which start anew", sharing);
+        survey.warn_of("share groups, whose progress is not copied", sharing);
     }
     if settings.copies(Part::Acls) {
         survey.acls(broker, &source, &settings.acl_filter()?).await?;
@@ -166,7 +166,7 @@ impl Survey {
             lost.extend(own.filter(is_lost).map(|key| format!("{key} of {}", topic.name)));
         }
         self.warn_of(
-            "the source lacks these keys, so they are removed here; to keep them, set them there first",
+            "the source lacks these settings, so they are removed here; to keep them, set them there first",
             lost,
         );
     }
@@ -177,7 +177,7 @@ impl Survey {
             self.findings.push(format!("{} of groups and prefixes", count(rules.0.len(), "rule")));
         }
         self.warnings.extend(error.map(|error| {
-            format!("keys of groups and {PREFIXES} are copied only with DESCRIBE_CONFIGS on the source's cluster and groups: {error:.500}")
+            format!("group settings and {PREFIXES} are copied only with DESCRIBE_CONFIGS on the source's cluster and groups: {error:.500}")
         }));
         Ok(())
     }
@@ -255,10 +255,10 @@ impl Survey {
             false => format!("their configurations, with the source's defaults for {}", listed(inherited)),
         });
         self.warn_of(
-            "the source does not show these keys of topics, so this cluster's defaults apply",
+            "the source does not show these topic settings, so this cluster's defaults apply",
             hidden.into_iter().collect(),
         );
-        self.warn_of("these keys of topics are not copied", left_out.into_iter().collect());
+        self.warn_of("these topic settings are not copied", left_out.into_iter().collect());
         Ok(())
     }
 

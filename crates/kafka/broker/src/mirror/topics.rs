@@ -229,7 +229,7 @@ async fn copy_rules(task: &LinkTask, source: &Source) -> Result<(), String> {
         MirrorRequest { settings: rules.pairs(), ..MirrorRequest::new(Action::SyncRules, &task.name) };
     let response = ask_controller(task, &request).await;
     let warnings = response
-        .map_err(|cause| format!("keys of groups and rules for prefixes are not copied: {cause}"))?
+        .map_err(|cause| format!("group settings and rules for prefixes are not copied: {cause}"))?
         .warnings;
     if warnings.is_empty() { Ok(()) } else { Err(listed(warnings)) }
 }

@@ -133,7 +133,7 @@ pub(super) fn skip_to(
 ) -> Result<(), AppendError> {
     tracing::warn!(
         partition = %log.partition(), log_end = %log.log_end_offset(), offset = %start.next_offset,
-        "the store has more records than this leader, which goes on behind them; later records, if there were any, are lost"
+        "the store has more records than this leader, which continues after them; later records, if there were any, are lost"
     );
     log.start_behind_remote(start, now)?;
     log.assign_epoch_start_offset(EpochEntry { epoch: leader_epoch, start_offset: start.next_offset });

@@ -85,12 +85,12 @@ impl Requests {
             (None, None, Some(_)) => None,
             (None, None, None) | (None, Some(_), Some(_)) if is_unused => None,
             (None, Some(_), Some(_)) => Some(
-                "the store is on another device now and lacks its copies, so its file system is probably not mounted; mount it, or \
-                 if this folder is the right one, restart the broker".to_owned(),
+                "the store is on another device now and lacks the uploaded segments, so its file system is probably not mounted; mount \
+                 it, or if this is the correct folder, restart the broker".to_owned(),
             ),
             (None, _, None) => Some(format!(
-                "the store lacks its marker, so its file system is probably not mounted; mount it, or if this folder is the right \
-                 one, create the directory {}",
+                "the store lacks its marker, so its file system is probably not mounted; mount it, or if this is the correct folder, \
+                 create the directory {}",
                 root.join(MARKER).display()
             )),
         };

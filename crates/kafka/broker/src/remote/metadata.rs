@@ -161,8 +161,8 @@ impl Worker {
         }
         let problem = match topic {
             Some(topic) if id.is_none() => Some(format!(
-                "{METADATA_TOPIC} has {} partitions, but rlmm.config.remote.log.metadata.topic.num.partitions is {count}; set the key \
-                 to the number that the topic was created with",
+                "{METADATA_TOPIC} has {} partitions, but rlmm.config.remote.log.metadata.topic.num.partitions is {count}; change that \
+                 setting to the number that the topic was created with",
                 topic.partitions.len()
             )),
             Some(topic) if self.remote.settings.adapts_replicas && image.cluster().brokers.len() >= 3 => {

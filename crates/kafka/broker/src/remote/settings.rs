@@ -85,7 +85,7 @@ impl RemoteSettings {
                     plugin.values.extract_if(.., |key, _| key.starts_with("storage.") || key == "key.prefix");
                 let store = StoreSettings::from_plugin_keys(&of_store.collect());
                 (
-                    store.map_err(|error| format!("among the keys that begin with {prefix}: {error}"))?,
+                    store.map_err(|error| format!("among the settings that begin with {prefix}: {error}"))?,
                     Format::Aiven,
                 )
             }

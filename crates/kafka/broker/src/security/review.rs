@@ -272,7 +272,7 @@ pub fn security_report(broker: &Broker) -> SecurityReport {
 
     if broker.audit.backlog(&broker.metadata.image()).1 > BACKLOG_AGE_MAX {
         add(
-            "The audit log takes no events".to_owned(),
+            "The audit log cannot record events".to_owned(),
             "Bring the replicas of _ottla_audit back; the node's log has the cause. Events wait until then.",
             true,
         );

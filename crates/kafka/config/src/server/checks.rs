@@ -45,7 +45,7 @@ fn check_company(config: &ServerConfig) -> Result<(), String> {
         ),
         (
             keys.audit_enable && config.keys.general.authorizer_class_name.is_empty(),
-            "ottla.audit.enable needs authorizer.class.name, or any client could change the trail",
+            "ottla.audit.enable needs authorizer.class.name, or any client could change the audit log",
         ),
     ];
     needs.iter().find(|(is_missing, _)| *is_missing).map_or(Ok(()), |(_, problem)| Err((*problem).to_owned()))
@@ -58,7 +58,7 @@ fn check_residency(written: &Written) -> Result<(), String> {
     {
         if let Some(value) = written.get(key).filter(|value| value.origin != Origin::MetadataLog) {
             return Err(format!(
-                "{}: {key} is a key of the whole cluster; remove it here, and run: ottla configs --alter --entity-type brokers \
+                "{}: {key} is a cluster-wide setting; remove it here, and run: ottla configs --alter --entity-type brokers \
                  --entity-default --add-config '{key}=[{}]'",
                 value.origin, value.text
             ));

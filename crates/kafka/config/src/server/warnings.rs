@@ -69,8 +69,8 @@ fn unknown_key(name: &str, origin: &Origin) -> String {
     let base = synonyms::without_listener_prefix(name).unwrap_or(name);
     let known = Definition::BROKER.keys().filter(|key| !key.internal).map(|key| key.name);
     match ottla_spelling::nearest_setting(base, known) {
-        Some(nearest) => format!("{origin}: unknown key {name}, did you mean {nearest}?"),
-        None => format!("{origin}: unknown key {name}"),
+        Some(nearest) => format!("{origin}: unknown setting {name}, did you mean {nearest}?"),
+        None => format!("{origin}: unknown setting {name}"),
     }
 }
 

@@ -97,7 +97,7 @@ impl Controller {
                 }
                 match [PREFIXES, STORE_RACK].into_iter().find(|key| altered.contains_key(*key)) {
                     Some(key) => Err(invalid(format!(
-                        "{key} is a key of the whole cluster; set it with --entity-default."
+                        "{key} is a cluster-wide setting; set it with --entity-default."
                     ))),
                     None => Ok(()),
                 }
@@ -137,7 +137,7 @@ impl Controller {
                 return error;
             }
             let message = format!(
-                "The topic must stay in {region} ({PLACEMENT}), where {brokers} broker(s) take replicas and {unfenced} of them run. \
+                "The topic must stay in {region} ({PLACEMENT}), where {brokers} broker(s) can host replicas and {unfenced} of them run. \
                  It needs {factor} there. Start brokers with such a broker.rack, or choose a lower replication factor."
             );
             ApiError::new(error.code, message)

@@ -41,7 +41,7 @@ impl RegistrationFailure {
     fn remedy(self) -> &'static str {
         match self {
             Self::NoAnswer(ControllerUnavailable::NoneActive) => {
-                ". Start the controllers; if most are lost for good, run `ottla recover --config FILE`"
+                ". Start the controllers; if most are permanently lost, run `ottla recover --config FILE`"
             }
             _ => "",
         }
@@ -96,7 +96,7 @@ mod tests {
         assert_eq!(
             error.to_string(),
             "no controller is active; the broker has tried to register for 60 s \
-             (initial.broker.registration.timeout.ms). Start the controllers; if most are lost for good, run \
+             (initial.broker.registration.timeout.ms). Start the controllers; if most are permanently lost, run \
              `ottla recover --config FILE`"
         );
     }

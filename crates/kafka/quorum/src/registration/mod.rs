@@ -452,8 +452,8 @@ async fn warn_of_missing_controller(controller: &ControllerHandle) -> Infallible
     tokio::time::sleep(LONG_WAIT).await;
     if controller.active().is_none() {
         tracing::warn!(
-            "no controller is active: this node waits until a majority of the controllers runs, or all of them if some have an empty disk. \
-             If most are lost for good, stop this node and run `ottla recover --config FILE`"
+            "no controller is active: this node waits until a majority of the controllers runs, or all of them if some have an empty \
+             disk. If most are permanently lost, stop this node and run `ottla recover --config FILE`"
         );
     }
     std::future::pending().await

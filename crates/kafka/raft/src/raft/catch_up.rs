@@ -134,9 +134,9 @@ impl Raft {
             tracing::warn!(
                 voters = voters.join(","),
                 "this controller began with an empty metadata log or a copy, so it waits for these voters, which may have metadata that \
-                 an election without them would lose; start them, also in a new cluster. If one is gone for good, start an \
-                 empty node in its place, or restart this one with the id in ottla.quorum.absent.voters: both give up what \
-                 only that voter had"
+                 an election without them would lose; start them, also in a new cluster. If one is permanently lost, start an empty node \
+                 in its place, or restart this one with the id in ottla.quorum.absent.voters: either way, metadata that only that voter \
+                 had is lost"
             );
         }
     }

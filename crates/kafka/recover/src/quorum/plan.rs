@@ -305,7 +305,7 @@ impl Planner<'_> {
             }
             match id_list(left(&before.replicas)) {
                 none if none.is_empty() => {
-                    (Verdict::Lost, format!("its only copies were on {}", id_list(&before.replicas)))
+                    (Verdict::Lost, format!("its only replicas were on {}", id_list(&before.replicas)))
                 }
                 stale => (
                     Verdict::MayBeLost,

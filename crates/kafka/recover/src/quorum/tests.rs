@@ -152,7 +152,7 @@ fn survivor_leads_its_last_copies_and_names_each_loss() {
             "may be lost: young-0 offsets 0 and later: this node's metadata lack the partition",
             "may be lost: young-1 offsets 3 and later: this node's metadata lack the partition",
             "lost: orders-1 offsets 3 and later: this replica was out of sync",
-            "lost: orders-3 offsets 0 and later: its only copies were on 2",
+            "lost: orders-3 offsets 0 and later: its only replicas were on 2",
             "lost: orders-4 offsets 3 and later: this replica was out of sync",
         ]
     );

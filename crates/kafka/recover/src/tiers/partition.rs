@@ -91,7 +91,7 @@ impl<'a> Partition<'a> {
             if offsets.end < target {
                 note(Verdict::Lost, offsets.end, Some(target), "the store lacks them");
                 if !self.takes_all {
-                    reason = "they lie below a gap; --all lists them, and consumers must seek over the gap";
+                    reason = "they are before a gap; --all lists them, and consumers must seek over the gap";
                     break;
                 }
             }

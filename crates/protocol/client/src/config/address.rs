@@ -32,7 +32,7 @@ impl fmt::Display for Address {
 
 /// A text that is not an address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no address, host:port or [IPv6]:port would be right")]
+#[error("{0:?} is not an address, expected host:port or [IPv6]:port")]
 pub struct ParseAddressError(String);
 
 /// A protocol prefix, as in `PLAINTEXT://host:port`, is accepted and ignored, as in Kafka's clients.

@@ -115,14 +115,14 @@ impl Key {
             Form::Int(low, high) => check_number(trimmed, low, high, "32"),
             Form::Long(low, high) => check_number(trimmed, low, high, "64"),
             Form::Boolean if is_boolean(trimmed) => Ok(()),
-            Form::Boolean => Err("true or false would be right".to_owned()),
+            Form::Boolean => Err("expected true or false".to_owned()),
             Form::OneOf(values, ignoring_case) => {
                 let fits = |allowed: &&&str| {
                     if ignoring_case { allowed.eq_ignore_ascii_case(trimmed) } else { **allowed == trimmed }
                 };
                 match values.iter().find(fits) {
                     Some(_) => Ok(()),
-                    None => Err(format!("one of {} would be right", values.join(", "))),
+                    None => Err(format!("expected one of {}", values.join(", "))),
                 }
             }
             Form::Classes(role) => self.check_classes(trimmed, role),
@@ -139,7 +139,7 @@ impl Key {
         match role {
             _ if foreign.is_empty() => Ok(()),
             ClassRole::OnRecords => Err(format!(
-                "Java classes cannot run here, and records would pass without {}; leave the key out if they may",
+                "Java classes cannot run here, and records would pass without {}; remove this setting if that is acceptable",
                 foreign.join(", ")
             )),
             ClassRole::Beside => {
@@ -160,10 +160,10 @@ fn is_boolean(text: &str) -> bool {
 
 fn check_number(text: &str, low: i64, high: i64, bits: &str) -> Result<(), String> {
     let limits = match (low, high) {
-        (i64::MIN, i64::MAX) => format!("a whole number of {bits} bits would be right"),
-        (low, i64::MAX) => format!("a whole number of at least {low} would be right"),
-        (low, INT_MAX) => format!("a whole number of at least {low}, of {bits} bits, would be right"),
-        (low, high) => format!("a whole number from {low} to {high} would be right"),
+        (i64::MIN, i64::MAX) => format!("expected a whole number of {bits} bits"),
+        (low, i64::MAX) => format!("expected a whole number of at least {low}"),
+        (low, INT_MAX) => format!("expected a whole number of at least {low}, of {bits} bits"),
+        (low, high) => format!("expected a whole number from {low} to {high}"),
     };
     match text.parse::<i64>() {
         Ok(number) if (low..=high).contains(&number) => Ok(()),

@@ -106,7 +106,7 @@ impl ClientConfig {
         if config.default_api_timeout < config.request_timeout {
             if values.is_written("default.api.timeout.ms") {
                 let least = config.request_timeout.as_millis();
-                let expected = format!("at least request.timeout.ms, which is {least}, would be right");
+                let expected = format!("expected at least request.timeout.ms, which is {least}");
                 return Err(values.wrong("default.api.timeout.ms", expected));
             }
             config.default_api_timeout = config.request_timeout;
@@ -187,7 +187,7 @@ fn bootstrap(values: &Values) -> Result<Bootstrap, ConfigError> {
         (false, true) => addresses(values, "bootstrap.controllers").map(Bootstrap::Controllers),
         (true, false) => addresses(values, "bootstrap.servers").map(Bootstrap::Brokers),
         (false, false) => {
-            Err(values.wrong("bootstrap.servers", "a list of host:port, separated by commas, would be right"))
+            Err(values.wrong("bootstrap.servers", "expected a list of host:port, separated by commas"))
         }
     }
 }
@@ -225,12 +225,11 @@ mod tests {
         };
         assert_eq!(
             error("retry.backoff.ms", "-1"),
-            "invalid value -1 for configuration retry.backoff.ms: a whole number of at least 0 would be right"
+            "invalid value -1 for configuration retry.backoff.ms: expected a whole number of at least 0"
         );
         assert_eq!(
             error("bootstrap.servers", "a"),
-            "invalid value a for configuration bootstrap.servers: \"a\" is no address, host:port or [IPv6]:port \
-             would be right"
+            "invalid value a for configuration bootstrap.servers: \"a\" is not an address, expected host:port or [IPv6]:port"
         );
         assert!(error("security.protocol", "TLS").contains("one of PLAINTEXT, SSL"));
         assert!(error("bootstrap.controllers", "b:2").contains("only one of"));
@@ -259,8 +258,8 @@ mod tests {
         assert_eq!(config(&[long]).unwrap().default_api_timeout, Duration::from_secs(90));
         assert_eq!(
             config(&[long, ("default.api.timeout.ms", "80000")]).unwrap_err().to_string(),
-            "invalid value 80000 for configuration default.api.timeout.ms: at least request.timeout.ms, which is \
-             90000, would be right"
+            "invalid value 80000 for configuration default.api.timeout.ms: expected at least request.timeout.ms, which is \
+             90000"
         );
     }
 

@@ -141,13 +141,13 @@ impl Provider {
                 let (key, pattern) = parameter("allowlist.pattern");
                 let pattern = pattern.unwrap_or(".*");
                 let whole_name = Regex::new(&format!("^(?:{pattern})$"));
-                let wrong = |_| ConfigError::new(key, pattern, "a regular expression would be right");
+                let wrong = |_| ConfigError::new(key, pattern, "expected a regular expression");
                 whole_name.map(Self::Environment).map_err(wrong)
             }
             _ if class == KUBERNETES_SECRET => Ok(Self::KubernetesSecret),
             _ => {
                 let expected =
-                    format!("no such provider can be run; {CLASSES}, behind {PACKAGE}, would be right");
+                    format!("this provider is not supported; expected {CLASSES}, prefixed with {PACKAGE}");
                 Err(ConfigError::new(class_key, class, expected))
             }
         }
@@ -177,7 +177,7 @@ impl Provider {
                 Ok(text.into_owned())
             }
             Self::Environment(_) if !path.is_empty() => {
-                Err("variables of the environment have no path, ${PROVIDER:NAME} would be right".to_owned())
+                Err("environment variables have no path, expected ${PROVIDER:NAME}".to_owned())
             }
             Self::Environment(names) if !names.is_match(key).unwrap_or(false) => {
                 Err(format!("allowlist.pattern does not allow {key}"))
@@ -191,7 +191,7 @@ impl Provider {
                     Err("secrets of Kubernetes are read only for the configuration file of a node".to_owned())
                 }
             },
-            Self::Unset => Err(format!("the provider has no class, {CLASSES} would be right")),
+            Self::Unset => Err(format!("the provider has no class, expected {CLASSES}")),
         }
     }
 }
@@ -213,7 +213,7 @@ impl AllowedPaths {
     /// The path after resolving links, if it may be read.
     fn check(&self, path: &str) -> Result<PathBuf, String> {
         if path.is_empty() {
-            return Err("the path is missing, ${PROVIDER:PATH:KEY} would be right".to_owned());
+            return Err("the path is missing, expected ${PROVIDER:PATH:KEY}".to_owned());
         }
         let Some(allowed) = &self.0 else { return Ok(PathBuf::from(path)) };
         let real = Path::new(path).canonicalize().map_err(|error| format!("cannot read {path}: {error}"))?;

@@ -38,7 +38,7 @@ pub(super) fn read(protocol: &str, value: Lookup<'_>) -> Result<Security, Config
 fn login(value: Lookup<'_>) -> Result<Login, ConfigError> {
     let name = value(MECHANISM)?.unwrap_or_else(|| "GSSAPI".to_owned());
     let mechanism: Mechanism = name.parse().map_err(|_| {
-        let expected = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI would be right";
+        let expected = "expected PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI";
         ConfigError::new(MECHANISM, name.clone(), expected)
     })?;
     let wrong = |expected: String| ConfigError::new(JAAS, HIDDEN, expected);

@@ -32,7 +32,7 @@ impl Values {
         let providers = ConfigProviders::new(entries.clone())?;
         for (name, value) in entries.clone() {
             let Some(key) = values.find(name) else {
-                tracing::info!(key = name, "configuration was supplied but is not a known key");
+                tracing::info!(key = name, "configuration was supplied but is not a known setting");
                 continue;
             };
             if key.form == Form::Ignored {

@@ -121,7 +121,7 @@ impl ConsumerConfig {
         let filled = |name| values.text(name).filter(|text| !text.is_empty()).map(KafkaString::from);
         let group_protocol = group_protocol(&values)?;
         if values.text("group.instance.id").is_some_and(str::is_empty) {
-            return Err(values.wrong("group.instance.id", "a name that is not empty would be right"));
+            return Err(values.wrong("group.instance.id", "expected a name that is not empty"));
         }
         let group_id = filled("group.id");
         let group_instance_id = filled("group.instance.id");
@@ -213,7 +213,7 @@ fn heartbeat_interval(values: &Values) -> Result<Duration, ConfigError> {
     let (interval, session) =
         (values.duration("heartbeat.interval.ms"), values.duration("session.timeout.ms"));
     if interval >= session {
-        let expected = format!("less than session.timeout.ms, {}, would be right", session.as_millis());
+        let expected = format!("expected less than session.timeout.ms, which is {}", session.as_millis());
         return Err(values.wrong("heartbeat.interval.ms", expected));
     }
     Ok(interval)
@@ -225,7 +225,7 @@ fn assignors(values: &Values) -> Result<Vec<Box<dyn PartitionAssignor>>, ConfigE
     for name in values.list(KEY) {
         let Some(assignor) = assignor_named(name) else {
             let expected = format!(
-                "{name} is no assignor, range, roundrobin, sticky or cooperative-sticky would be right"
+                "{name} is not an assignor, expected range, roundrobin, sticky or cooperative-sticky"
             );
             return Err(values.wrong(KEY, expected));
         };
@@ -280,12 +280,12 @@ mod tests {
         assert_eq!(
             wrong(&[("interceptor.classes", "com.shop.Audit")]),
             "invalid value com.shop.Audit for configuration interceptor.classes: Java classes cannot run here, and records \
-             would pass without com.shop.Audit; leave the key out if they may"
+             would pass without com.shop.Audit; remove this setting if that is acceptable"
         );
         assert!(wrong(&[("value.deserializer", "com.shop.Decrypt")]).contains("com.shop.Decrypt"));
-        assert!(wrong(&[("heartbeat.interval.ms", "45000")]).contains("less than session.timeout.ms"));
-        assert!(wrong(&[("auto.offset.reset", "smallest")]).contains("earliest, latest, none"));
-        assert!(wrong(&[("partition.assignment.strategy", "fair")]).contains("fair is no assignor"));
+        assert!(wrong(&[("heartbeat.interval.ms", "45000")]).contains("expected less than session.timeout.ms"));
+        assert!(wrong(&[("auto.offset.reset", "smallest")]).contains("expected earliest, latest, none"));
+        assert!(wrong(&[("partition.assignment.strategy", "fair")]).contains("fair is not an assignor"));
         assert!(wrong(&[("partition.assignment.strategy", "range, range")]).contains("twice"));
         assert!(wrong(&[("group.instance.id", "")]).contains("not empty"));
     }

@@ -59,7 +59,7 @@ pub enum ConsumerError {
     },
     /// A batch is corrupt. Seek past it to continue.
     #[error(
-        "cannot read partition {partition} at offset {offset}, if needed seek past it to go on: {reason}"
+        "cannot read partition {partition} at offset {offset}, if needed seek past it to continue: {reason}"
     )]
     Corrupt {
         /// The partition.

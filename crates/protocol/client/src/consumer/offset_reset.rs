@@ -30,7 +30,7 @@ pub struct AutoReset {
 
 /// The accepted values, for error messages.
 pub(super) const EXPECTED: &str =
-    "earliest, latest, none or by_duration:<duration> with a duration such as P3DT6H would be right";
+    "expected earliest, latest, none or by_duration:<duration> with a duration such as P3DT6H";
 
 /// Special timestamps that partition leaders understand.
 const EARLIEST_TIMESTAMP: i64 = -2;

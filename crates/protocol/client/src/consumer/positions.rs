@@ -233,9 +233,9 @@ impl Consumer {
     /// Schedules a retry, unless the error is permanent.
     fn position_failed(&mut self, partition: TopicPartition, error: ClientError) -> Option<ConsumerError> {
         if error.is_retriable() {
-            tracing::debug!(%partition, %error, "could not find out where to go on");
+            tracing::debug!(%partition, %error, "could not determine the offset to continue from");
         } else {
-            tracing::warn!(%partition, %error, "could not find out where to go on");
+            tracing::warn!(%partition, %error, "could not determine the offset to continue from");
         }
         self.client.metadata().request_update();
         let retry_at = Instant::now() + self.config.client.retry_backoff;

@@ -198,6 +198,6 @@ async fn unreachable_cluster_times_out() {
     let error = client(&nodes).metadata().known(soon()).await.unwrap_err();
     assert_eq!(
         error.to_string(),
-        "timed out waiting for the cluster after 20000 ms, at last: the node closed the connection"
+        "timed out waiting for the cluster after 20000 ms, last error: the node closed the connection"
     );
 }

@@ -176,7 +176,7 @@ async fn highest_common_version_is_used() {
     ask(&connection).await.unwrap();
     assert_eq!(nodes.log()[0].version, 7);
     let error = connection.call(&MetadataRequest::default(), Versions::new(8, 9), SECOND).await.unwrap_err();
-    assert_eq!(error.to_string(), "the node has Metadata in versions 0-7, the client wants 8-9");
+    assert_eq!(error.to_string(), "the node supports Metadata in versions 0-7, the client requires 8-9");
 }
 
 #[tokio::test(start_paused = true)]

@@ -153,11 +153,11 @@ impl ProducerConfig {
 
 fn transactional_id(values: &Values) -> Result<Option<String>, ConfigError> {
     if values.boolean("transaction.two.phase.commit.enable") {
-        let expected = "false would be right, two-phase commit is not supported";
+        let expected = "expected false, two-phase commit is not supported";
         return Err(values.wrong("transaction.two.phase.commit.enable", expected));
     }
     match values.text("transactional.id") {
-        Some("") => Err(values.wrong("transactional.id", "a name that is not empty would be right")),
+        Some("") => Err(values.wrong("transactional.id", "expected a name that is not empty")),
         id => Ok(id.map(str::to_owned)),
     }
 }
@@ -189,7 +189,7 @@ fn delivery_timeout(
     }
     if values.is_written("delivery.timeout.ms") {
         let expected = format!(
-            "at least linger.ms + request.timeout.ms, which are {}, would be right",
+            "expected at least linger.ms + request.timeout.ms, which are {}",
             least.as_millis()
         );
         return Err(values.wrong("delivery.timeout.ms", expected));
@@ -205,7 +205,7 @@ fn delivery_timeout(
 fn idempotence(values: &Values, acks: Acks, transactional_id: Option<&str>) -> Result<bool, ConfigError> {
     let is_on = idempotence_alone(values, acks)?;
     if !is_on && transactional_id.is_some() {
-        let expected = "without it, or with idempotence (acks of all, and retries), would be right";
+        let expected = "transactions require idempotence (acks of all, and retries); enable it, or remove this setting";
         return Err(values.wrong("transactional.id", expected));
     }
     Ok(is_on)
@@ -217,19 +217,19 @@ fn idempotence_alone(values: &Values, acks: Acks) -> Result<bool, ConfigError> {
     }
     let is_asked_for = values.is_written("enable.idempotence");
     if values.number("max.in.flight.requests.per.connection") > 5 {
-        let expected = "at most 5 would be right for an idempotent producer";
+        let expected = "expected at most 5 for an idempotent producer";
         return Err(values.wrong("max.in.flight.requests.per.connection", expected));
     }
     let conflicts = [
-        ("retries", values.number("retries") == 0, "1 or more would be right for an idempotent producer"),
-        ("acks", acks != Acks::All, "all would be right for an idempotent producer"),
+        ("retries", values.number("retries") == 0, "expected 1 or more for an idempotent producer"),
+        ("acks", acks != Acks::All, "expected all for an idempotent producer"),
     ];
     for (key, conflicts, expected) in conflicts {
         if conflicts && is_asked_for {
             return Err(values.wrong(key, expected));
         }
         if conflicts {
-            tracing::info!(key, "idempotence is off since this key does not go with it");
+            tracing::info!(key, "idempotence is disabled since this setting conflicts with it");
             return Ok(false);
         }
     }
@@ -244,7 +244,7 @@ fn partitioner(values: &Values) -> Result<Option<Arc<dyn Partitioner>>, ConfigEr
         }
         Some(_) => {
             let expected =
-                "org.apache.kafka.clients.producer.RoundRobinPartitioner or nothing would be right";
+                "expected org.apache.kafka.clients.producer.RoundRobinPartitioner or no value";
             Err(values.wrong("partitioner.class", expected))
         }
     }
@@ -291,12 +291,12 @@ mod tests {
         let error = |entries: &[_]| read(entries).unwrap_err().to_string();
         assert_eq!(
             error(&[("acks", "1"), ("enable.idempotence", "true")]),
-            "invalid value 1 for configuration acks: all would be right for an idempotent producer"
+            "invalid value 1 for configuration acks: expected all for an idempotent producer"
         );
-        assert!(error(&[("max.in.flight.requests.per.connection", "6")]).contains("at most 5"));
+        assert!(error(&[("max.in.flight.requests.per.connection", "6")]).contains("expected at most 5"));
         assert!(
             error(&[("delivery.timeout.ms", "10")])
-                .contains("at least linger.ms + request.timeout.ms, which are 30005")
+                .contains("expected at least linger.ms + request.timeout.ms, which are 30005")
         );
         let raised = read(&[("request.timeout.ms", "200000")]).unwrap();
         assert_eq!(raised.delivery_timeout, Duration::from_millis(200_005));

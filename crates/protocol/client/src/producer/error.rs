@@ -40,7 +40,7 @@ pub enum ProduceError {
         limit: usize,
     },
     /// The record's timestamp is negative.
-    #[error("timestamp {0} of the record is negative, it counts milliseconds from 1970")]
+    #[error("timestamp {0} of the record is negative, expected milliseconds since 1970")]
     NegativeTimestamp(i64),
     /// No buffer memory became free in time.
     #[error("no buffer memory came free within {} ms, {needed} bytes are needed", .after.as_millis())]
@@ -60,7 +60,7 @@ pub enum ProduceError {
     #[error(
         "{records} record(s) for {partition} were not acknowledged within {} ms{}",
         .after.as_millis(),
-        .last.as_ref().map_or(String::new(), |last| format!(", the broker refused them at last: {last}"))
+        .last.as_ref().map_or(String::new(), |last| format!(", the broker's last error was: {last}"))
     )]
     Expired {
         /// The partition of the record.

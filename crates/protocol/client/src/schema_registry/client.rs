@@ -78,7 +78,7 @@ pub enum RegistryError {
     #[error("the schema registry's answer lacks '{0}'")]
     Incomplete(&'static str),
     /// The address is not valid.
-    #[error("schema.registry.url: '{0}' is wrong; http://HOST:PORT would be right")]
+    #[error("schema.registry.url: '{0}' is invalid; expected http://HOST:PORT")]
     Address(String),
     /// A key store or trust store cannot be read.
     #[error("schema.registry.ssl: {0}")]

@@ -93,7 +93,7 @@ impl ShareConsumerConfig {
     ) -> Result<Self, ConfigError> {
         let values = ClientConfig::read(KEYS, entries)?;
         if let Some(key) = REFUSED.into_iter().find(|key| values.is_written(key)) {
-            return Err(values.wrong(key, "share consumers do not have this key, leave it out"));
+            return Err(values.wrong(key, "share consumers do not support this setting, remove it"));
         }
         let group_id = values.text("group.id").unwrap_or_default();
         if group_id.is_empty() {
@@ -133,7 +133,7 @@ mod tests {
         assert!(
             config(&[("group.id", "g"), ("enable.auto.commit", "true")])
                 .unwrap_err()
-                .contains("leave it out")
+                .contains("remove it")
         );
         let explicit = config(&[("group.id", "g"), ("share.acknowledgement.mode", "explicit")]).unwrap();
         assert_eq!(explicit.acknowledgement_mode, AcknowledgementMode::Explicit);

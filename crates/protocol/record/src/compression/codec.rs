@@ -23,12 +23,12 @@ pub enum Codec {
 
 /// An unused codec id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("compression codec {0} is unknown, 0 to 4 would be right")]
+#[error("compression codec {0} is unknown, expected 0 to 4")]
 pub struct UnknownCodec(pub u8);
 
 /// An unknown codec name.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("compression codec {0:?} is unknown, none, gzip, snappy, lz4 or zstd would be right")]
+#[error("compression codec {0:?} is unknown, expected none, gzip, snappy, lz4 or zstd")]
 pub struct UnknownCodecName(pub String);
 
 impl Codec {
@@ -84,7 +84,7 @@ pub struct Compression {
 
 /// A level that the codec does not have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("{codec} has no compression level {level}, {} would be right", self.allowed())]
+#[error("{codec} has no compression level {level}, expected {}", self.allowed())]
 pub struct InvalidLevel {
     /// The codec.
     pub codec: Codec,
@@ -171,6 +171,6 @@ mod tests {
         assert!(Compression::with_level(Codec::Lz4, 17).is_ok());
         assert!(Compression::with_level(Codec::Zstd, 23).is_err());
         let error = Compression::with_level(Codec::Snappy, 1).expect_err("snappy has no levels");
-        assert_eq!(error.to_string(), "snappy has no compression level 1, none would be right");
+        assert_eq!(error.to_string(), "snappy has no compression level 1, expected none");
     }
 }

@@ -51,7 +51,7 @@ impl Decision {
             (Reason::SuperUser, _) => "This is a super user: super.users names it.",
             (Reason::Disabled, _) => "The account is disabled, expired or deleted in the directory.",
             (Reason::Acl, true) => "This ACL allows it.",
-            (Reason::Acl, false) => "This ACL denies it, and counts more than those that allow it.",
+            (Reason::Acl, false) => "This ACL denies it, and takes precedence over ACLs that allow it.",
             (Reason::Doubt, _) if self.acl.as_ref().is_some_and(|acl| acl.principal.starts_with("User:")) => {
                 "This ACL denies it to a former name of the user, or to its name in another letter case."
             }

@@ -19,7 +19,7 @@ enum Step {
 
 /// The text is no path.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no path; data.object.id or entry[0].id would be right")]
+#[error("{0:?} is not a path; expected a path such as data.object.id or entry[0].id")]
 pub struct ParseJsonPathError(String);
 
 impl FromStr for JsonPath {

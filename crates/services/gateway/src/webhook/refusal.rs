@@ -30,7 +30,7 @@ pub enum Refusal {
     #[error("signed {} ago", words(*.0))]
     Old(Duration),
     /// The sender's clock or ours is wrong.
-    #[error("signed {} in the future; is this machine's clock right?", words(*.0))]
+    #[error("signed {} in the future; is this machine's clock correct?", words(*.0))]
     Early(Duration),
     /// The password or token is wrong.
     #[error("another password than the webhook's")]
@@ -51,7 +51,7 @@ pub enum Refusal {
     #[error("the body has more than {0} bytes (--max-bytes)")]
     TooLong(usize),
     /// The topic does not take a record as long as this.
-    #[error("the topic takes no record as long as this; raise its max.message.bytes")]
+    #[error("the topic accepts no record as long as this; raise its max.message.bytes")]
     TooLongForTopic,
     /// The broker refuses the record, as for the topic's contract.
     #[error("the topic refuses it: {0}")]

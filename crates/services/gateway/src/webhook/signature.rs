@@ -47,7 +47,7 @@ pub enum ParseSchemeError {
     #[error(transparent)]
     Template(#[from] ParseTemplateError),
     /// None of the known words.
-    #[error("{0:?} is unknown; {1} would be right")]
+    #[error("{0:?} is unknown; expected {1}")]
     Word(String, &'static str),
 }
 

@@ -16,7 +16,7 @@ pub struct Source {
 
 /// The text names no header.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} names no header; header:NAME or header:NAME[FIELD] would be right")]
+#[error("{0:?} names no header; expected header:NAME or header:NAME[FIELD]")]
 pub struct ParseSourceError(String);
 
 impl FromStr for Source {

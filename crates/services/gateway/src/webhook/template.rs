@@ -118,7 +118,7 @@ mod tests {
             ("{url}", "\"{url}\" has neither {body} nor {form}, so that the signature would fit any body"),
             (
                 "{header:}{body}",
-                "\"header:\" names no header; header:NAME or header:NAME[FIELD] would be right",
+                "\"header:\" names no header; expected header:NAME or header:NAME[FIELD]",
             ),
         ] {
             assert_eq!(text.parse::<Template>().unwrap_err().to_string(), problem);

@@ -27,12 +27,12 @@ impl Filter {
         let mut start = 0;
         if let Some(rest) = text.strip_prefix(SHARE) {
             let (share, filter) =
-                rest.split_once('/').ok_or_else(|| invalid("has no filter behind the name of the share"))?;
+                rest.split_once('/').ok_or_else(|| invalid("has no filter after the name of the share"))?;
             if share.is_empty() || share.contains(['+', '#']) {
                 return Err(invalid("has a share without a name, or with a wildcard in it"));
             }
             if filter.is_empty() {
-                return Err(invalid("has no filter behind the name of the share"));
+                return Err(invalid("has no filter after the name of the share"));
             }
             start = text.len() - filter.len();
         }
@@ -42,7 +42,7 @@ impl Filter {
                 return Err(invalid("has a wildcard beside other text in a level"));
             }
             if level == "#" && levels.peek().is_some() {
-                return Err(invalid("has levels behind `#`"));
+                return Err(invalid("has levels after `#`"));
             }
         }
         Ok(Self { text: text.into(), start })

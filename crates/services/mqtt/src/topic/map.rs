@@ -350,7 +350,7 @@ mod tests {
         let error = "a/#/b:c".parse::<TopicMap>().expect_err("levels behind the wildcard");
         assert_eq!(
             error.to_string(),
-            "the rule \"a/#/b:c\" is wrong: the topic filter \"a/#/b\" has levels behind `#`; \
+            "the rule \"a/#/b:c\" is wrong: the topic filter \"a/#/b\" has levels after `#`; \
              write rules as `MQTT-FILTER:KAFKA-TOPIC`, with `;` between them"
         );
     }

@@ -231,7 +231,7 @@ impl Rights<'_> {
     pub(super) fn hidden(&self, id: &str) -> ApiError {
         let principal = &self.caller.principal;
         let problem = format!(
-            "{principal} lacks the right READ on the topic of a subject that has or references the schema {id}"
+            "{principal} lacks the READ permission on the topic of a subject that has or references the schema {id}"
         );
         ApiError::new(FORBIDDEN, problem)
     }

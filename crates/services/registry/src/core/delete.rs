@@ -38,7 +38,7 @@ impl State {
             return Ok((records, number));
         }
         if version.is_deleted {
-            let hint = "set permanent=true to delete it for good";
+            let hint = "set permanent=true to delete it permanently";
             return Err(ApiError::new(
                 40406,
                 format!("version {number} of subject '{subject}' is soft-deleted; {hint}"),
@@ -67,7 +67,7 @@ impl State {
             return Err(ApiError::new(40405, format!("subject '{subject}' is not soft-deleted; {hint}")));
         }
         if !is_permanent && live.is_empty() {
-            let hint = "set permanent=true to delete it for good";
+            let hint = "set permanent=true to delete it permanently";
             return Err(ApiError::new(40404, format!("subject '{subject}' is soft-deleted; {hint}")));
         }
         for number in if is_permanent { &all } else { &live } {
@@ -121,7 +121,7 @@ impl State {
     /// The context still has versions, soft-deleted ones included, or it is the default context.
     pub fn delete_context(&self, context: &str) -> Result<Vec<Record>, ApiError> {
         if context == DEFAULT_CONTEXT || !self.is_empty_context(context) {
-            let hint = "delete its subjects for good first";
+            let hint = "delete its subjects permanently first";
             return Err(ApiError::new(42211, format!("the context '{context}' is not empty; {hint}")));
         }
         Ok(vec![Record::tombstone(Key::Context(context.to_owned()))])

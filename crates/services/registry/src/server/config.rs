@@ -177,7 +177,7 @@ impl ServerConfig {
                     topic.is_eligible = value.parse().map_err(|_| wrong("use true or false"))?
                 }
                 key if IGNORED.contains(&key) || protection::reads(key) => {}
-                key => tracing::warn!(key, "unknown key of the schema registry"),
+                key => tracing::warn!(key, "unknown setting of the schema registry"),
             }
         }
         protection::protect_port(&mut config, &entries, encrypted)?;

@@ -57,8 +57,8 @@ pub(super) fn refuse_logins(entries: &Entries<'_>) -> Result<(), ServerConfigErr
         key => key.starts_with("confluent.schema.registry.auth"),
     };
     let Some((key, value)) = entries.iter().find(asks_for_login) else { return Ok(()) };
-    let expected = "a standalone registry has no logins: remove the key, and protect the port by ssl.client.authentication=REQUIRED, \
-                    or use the registry of a node, which takes the users of Kafka";
+    let expected = "a standalone registry has no logins: remove this setting, and protect the port by ssl.client.authentication=REQUIRED, \
+        or use the registry of a node, which authenticates Kafka's users";
     Err(ServerConfigError::new(key, value, expected))
 }
 

@@ -78,7 +78,8 @@ impl Binder<'_> {
             self.within(Level::of_clause(left.scope.clone(), "FOR SYSTEM_TIME"), |binder| binder.expr(time))?;
         let since = if is_call || self.is_proctime(&time.expr, &left.plan) {
             self.context.notices.add(format!(
-                "AS OF proctime() takes the version that {name} had when each record was written, so older records find none; a plain JOIN takes the current one"
+                "AS OF proctime() uses the version that {name} had when each record was written, so older records find none; a plain JOIN \
+                 uses the current one"
             ));
             value_of(&rows.columns, "_time")?
         } else {
@@ -131,7 +132,7 @@ impl Binder<'_> {
         }) {
             return Err(QueryError::new(
                 code::INVALID,
-                "FOR SYSTEM_TIME AS OF needs a source with a PRIMARY KEY, and equalities on exactly that key; ASOF JOIN takes any",
+                "FOR SYSTEM_TIME AS OF needs a source with a PRIMARY KEY, and equalities on exactly that key; ASOF JOIN accepts any",
             ));
         }
 

@@ -45,7 +45,7 @@ impl Binder<'_> {
 
     pub(super) fn check_depth(&self, more: usize) -> Result<()> {
         let message =
-            || format!("an expression may have {DEPTH_MAX} operators in a row; IN takes longer lists");
+            || format!("an expression may have {DEPTH_MAX} operators in a row; IN accepts longer lists");
         (self.depth + more <= DEPTH_MAX).then_some(()).ok_or_else(|| QueryError::new(code::LIMIT, message()))
     }
 

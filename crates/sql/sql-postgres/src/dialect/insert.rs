@@ -58,7 +58,7 @@ impl Binder<'_> {
         let (Some(query), None, None) = (&insert.source, &insert.on, &insert.returning) else {
             return Err(QueryError::new(
                 code::UNSUPPORTED,
-                "INSERT takes VALUES or a query, and no ON CONFLICT or RETURNING; a row always replaces the one with its PRIMARY KEY",
+                "INSERT accepts VALUES or a query, and no ON CONFLICT or RETURNING; a row always replaces the one with its PRIMARY KEY",
             ));
         };
 

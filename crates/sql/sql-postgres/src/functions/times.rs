@@ -157,7 +157,7 @@ fn zone_named(name: &str) -> Result<Zone> {
         }
         last.as_ref().map(|(_, zone)| zone.clone()).ok_or_else(|| {
             let message =
-                format!("time zone \"{name}\" not recognized; a name such as Europe/Berlin would be right");
+                format!("time zone \"{name}\" not recognized; expected a name such as Europe/Berlin");
             QueryError::new(code::INVALID_SETTING, message)
         })
     })

@@ -390,8 +390,8 @@ impl<'a> Connection<'a> {
         for (field, kind) in fields {
             if self.field_kinds.get(field).unwrap_or_else(|| *first.entry(field).or_insert(kind)) != kind {
                 let message = format!(
-                    "the type of {field} has changed, since a record needs a wider one; let the client read the types anew and ask \
-                     again (in DuckDB: CALL pg_clear_cache())"
+                    "the type of {field} has changed, since a record needs a wider one; let the client reload the types and repeat the \
+                     query (in DuckDB: CALL pg_clear_cache())"
                 );
                 return Err(QueryError::new(code::UNSUPPORTED, message));
             }

@@ -271,7 +271,7 @@ pub(super) fn failure(topic: &str, error: &ClientError) -> QueryError {
     match error.code() {
         ErrorCode::TopicAuthorizationFailed => QueryError::new(
             code::DENIED,
-            format!("permission denied for the topic {topic}: the user lacks the right READ on it"),
+            format!("permission denied for the topic {topic}: the user lacks the READ permission on it"),
         ),
         ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => {
             QueryError::new(code::NO_TABLE, format!("the topic {topic} does not exist"))

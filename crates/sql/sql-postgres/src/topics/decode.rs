@@ -387,7 +387,7 @@ impl Decoder {
             )
         });
         notices.count(&mut self.incomplete, || {
-            format!("the table of {topic} has lost a column, which counts as null")
+            format!("the table of {topic} has lost a column, which is read as null")
         });
 
         let mut arrays = Vec::new();

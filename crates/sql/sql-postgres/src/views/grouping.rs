@@ -128,7 +128,7 @@ fn planned_call(
         name if func.supports_within_group_clause() && params.order_by.iter().any(|key| !key.asc) => {
             return Err(refusal(
                 format_args!("{name} with DESC"),
-                "take the other fraction in ascending order",
+                "use the complementary fraction in ascending order",
             ));
         }
         name => {

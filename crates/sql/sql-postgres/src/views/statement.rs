@@ -225,14 +225,15 @@ impl ViewStatement {
     pub(crate) const fn cancelled(&self) -> &'static str {
         match self {
             Self::Create(_) => {
-                "canceling the wait, but the view may still be built and replace an earlier one; SHOW MATERIALIZED VIEWS tells, and DROP or CREATE OR REPLACE ends that"
+                "canceling the wait, but the view may still be built and replace an earlier one; SHOW MATERIALIZED VIEWS shows its state, \
+                 and DROP or CREATE OR REPLACE stops the build"
             }
             Self::Relation(_) => {
                 "canceling the wait, but the statement may have taken effect, an INSERT also in part"
             }
             Self::Index(_) => "canceling the wait, but the server continues; pg_indexes lists the indexes",
             _ => {
-                "canceling the wait, but the server goes on; SHOW MATERIALIZED VIEWS has the state of each view"
+                "canceling the wait, but the server continues; SHOW MATERIALIZED VIEWS has the state of each view"
             }
         }
     }

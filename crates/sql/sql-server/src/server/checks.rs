@@ -15,7 +15,7 @@ fn format_warning(properties: &Properties) -> Option<String> {
     let other = names().find(|name| ["KEY_FORMAT", "VALUE_FORMAT"].contains(name))?;
     let last = names().rfind(|name| [other, "FORMAT"].contains(name))?;
     names().any(|name| name == "FORMAT").then(|| {
-        format!("FORMAT and {other} set the same format, and the later one, {last}, counts: use KEY_FORMAT and VALUE_FORMAT")
+        format!("FORMAT and {other} set the same format, and the later one, {last}, applies: use KEY_FORMAT and VALUE_FORMAT")
     })
 }
 
@@ -64,7 +64,7 @@ pub(super) fn result_warnings(create: &CreateAs, result: &Source) -> Vec<String>
     // In a view, a null is a text, as in PostgreSQL.
     for untyped in selected(&create.query).filter(|item| create.kind.is_some() && has_no_type(item)) {
         warnings.push(format!(
-            "{untyped} does not tell the type of its column, which gets STRING: use a cast, as in CAST(NULL AS INT)"
+            "{untyped} does not determine the type of its column, which gets STRING: use a cast, as in CAST(NULL AS INT)"
         ));
     }
     warnings.extend(option_warning(&create.query));
@@ -158,7 +158,7 @@ mod tests {
         for (text, expected) in [
             (
                 "CREATE STREAM s (n INT) WITH (KAFKA_TOPIC='s', KEY_FORMAT='AVRO', FORMAT='JSON');",
-                "the later one, FORMAT, counts",
+                "the later one, FORMAT, applies",
             ),
             (
                 "CREATE STREAM s (n INT) WITH (KAFKA_TOPIC='s', FORMAT='JSON', WINDOW_TYPE='SESSION');",

@@ -191,7 +191,7 @@ fn default_threads() -> usize {
 }
 
 fn warn_ignored(key: &str) {
-    tracing::warn!(key, "this key of ksqlDB has no effect");
+    tracing::warn!(key, "this ksqlDB setting has no effect");
 }
 
 /// Sets one key of the model server. An error says which values are valid.

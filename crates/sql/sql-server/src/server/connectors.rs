@@ -47,9 +47,9 @@ pub(super) async fn run(
         Some(ConnectAddress::Node(peer, ..)) => ServiceClient::of_peer(peer, caller),
         Some(ConnectAddress::Url(url)) => ServiceClient::new(url),
         Some(ConnectAddress::Closed) => {
-            let message = "ottla.connect.listener is for this machine alone, but other machines reach ottla.sql.listener, \
-                           so SQL takes no statements about connectors; use ottla connector on the node's machine, \
-                           put both listeners on loopback or neither, or set authorizer.class.name";
+            let message = "ottla.connect.listener is for this machine alone, but other machines reach ottla.sql.listener, so SQL accepts \
+                no statements about connectors; use ottla connector on the node's machine, put both listeners on loopback or neither, or \
+                set authorizer.class.name";
             return Err(ApiError::new(40001, message));
         }
         None => {

@@ -78,7 +78,7 @@ pub(super) async fn check_versions(admin: &Admin, table: &Source) -> Option<Stri
         Ok::<_, ClientError>(time.map(|time| {
             format!(
                 "compaction may have removed versions of {name} that were replaced before {time}: rows as of an earlier time may get an \
-                 older version, or none. For those, create the table anew with a longer HISTORY"
+                 older version, or none. For those, recreate the table with a longer HISTORY"
             )
         }))
     };

@@ -138,7 +138,7 @@ fn materialized(engine: &Engine, query: &Pull) -> Result<Option<Materialized>, A
     let Some((id, maker)) = maker else { return Ok(None) };
     if !maker.owner.meets(&maker.needs) {
         let message = format!(
-            "the query that fills {} has stopped, since its owner has lost a right; SHOW QUERIES tells the owner which",
+            "the query that fills {} has stopped, since its owner has lost a permission; SHOW QUERIES shows the owner which one",
             query.source.name
         );
         return Err(ApiError::new(50300, message));

@@ -50,12 +50,12 @@ pub(super) async fn check_state(engine: &Engine, region: &Region) -> Option<Stri
     let cause = format!("the query keeps records that must stay in {region} on the disk of each SQL server");
     if engine.clients.context().cluster.node().is_none() {
         return Some(format!(
-            "{cause}, and cannot tell where a standalone server is; run them only in that region"
+            "{cause}, and cannot determine where a standalone server is; run them only in that region"
         ));
     }
     let nodes = match nodes_with_sql(engine.admin()).await {
         Ok(nodes) => nodes,
-        Err(error) => return Some(format!("{cause}, and cannot tell where they are: {error}")),
+        Err(error) => return Some(format!("{cause}, and cannot determine where they are: {error}")),
     };
     let outside = nodes.iter().filter(|node| !region.allows(node.rack.as_deref()));
     let outside: Vec<String> =

@@ -71,7 +71,7 @@ pub(super) async fn add_columns(
     };
     let Guessed { mut key, mut value } = guess.columns(create.kind == SourceKind::Table);
     if key.is_empty() && value.is_empty() {
-        return refused(&format!("the topic {topic} has no records in {} to guess them from", format.name()));
+        return refused(&format!("the topic {topic} has no records in {} to infer them from", format.name()));
     }
     if !create.columns.is_empty() {
         key.clear();

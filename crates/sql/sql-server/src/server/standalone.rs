@@ -28,8 +28,8 @@ const LOGIN_KEYS: [&str; 5] = [
     "websocket.servlet.initializor.classes",
 ];
 
-const NO_LOGIN: &str = "a standalone server has no logins: remove the key and admit callers by \
-                        ssl.client.authentication=REQUIRED or by a proxy, or use the SQL server of a node";
+const NO_LOGIN: &str = "a standalone server has no logins: remove this setting and admit callers by ssl.client.authentication=REQUIRED or \
+    by a proxy, or use the SQL server of a node";
 
 const ADDRESS: &str = "use http://HOST:PORT or https://HOST:PORT";
 
@@ -120,8 +120,8 @@ fn open_port(keys: &BTreeMap<&str, &str>, context: &mut ServiceContext) -> Resul
     }
     if client_auth != ClientAuth::Required && Callers::of(listener) == Callers::Network {
         tracing::warn!(
-            "other machines can call {listener} without a login, with all rights that this server has in Kafka; \
-             listeners=http://127.0.0.1:PORT ends that, or https:// with ssl.client.authentication=REQUIRED"
+            "other machines can call {listener} without a login, with all permissions that this server has in Kafka; \
+             listeners=http://127.0.0.1:PORT prevents that, as does https:// with ssl.client.authentication=REQUIRED"
         );
     }
     Ok(listener.to_owned())

@@ -195,8 +195,8 @@ fn validate_create_model(
             }
             if let Some(id) = embeddings::query_with_other_vectors(engine, &definition) {
                 valid.warnings.push(format!(
-                    "{id} goes on with the new model, whose vectors cannot be compared with those that it has written: if there are any, \
-                     create it and its tables anew"
+                    "{id} continues with the new model, whose vectors cannot be compared with those that it has written: if there are \
+                     any, recreate the query and its tables"
                 ));
             }
             Ok(Some(valid))

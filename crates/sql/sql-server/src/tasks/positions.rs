@@ -307,14 +307,14 @@ fn is_beside_journal(of_group: &Position, of_journal: Option<&Position>) -> bool
 
 fn keeps_old_rows(partition: &TopicPartition) -> Problem {
     Problem::new(format!(
-        "{partition} of a table was created anew, and the query keeps the old rows until new records replace them. To lose them, TERMINATE \
-         the query, DROP its result, and create it again"
+        "{partition} of a table was recreated, and the query keeps the old rows until new records replace them. To discard them, \
+         TERMINATE the query, DROP its result, and create it again"
     ))
 }
 
 pub(super) fn lost_at_end(partition: &TopicPartition, end: i64, position: i64) -> Problem {
     Problem::new(format!(
-        "{partition} no longer has the offsets {end} to {} that the query has read. Its results keep their rows, and it goes on at {end}",
+        "{partition} no longer has the offsets {end} to {} that the query has read. Its results keep their rows, and it continues at {end}",
         position - 1
     ))
 }

@@ -113,8 +113,9 @@ impl QueryTopics {
             return Ok(());
         }
         Err(RunError::Waiting(format!(
-            "the topic {topic} has {count} partitions, but the query keeps its state by the {expected} that it had. With that number the \
-             query goes on. Or TERMINATE it, DROP its result, and create it again after SET 'auto.offset.reset'='earliest'"
+            "the topic {topic} has {count} partitions, but the query keeps its state for the {expected} that it had. The query continues \
+             once the topic has that number again. Alternatively, TERMINATE it, DROP its result, and create it again after SET \
+             'auto.offset.reset'='earliest'"
         )))
     }
 
@@ -228,12 +229,12 @@ async fn missing(job: &Job, topic: &str) -> String {
         }
         command.extend(configs.iter().map(|(key, value)| format!(" --config '{key}={value}'")));
         return format!(
-            "{cause}. The query keeps its state, and goes on once the topic is restored or created: `{command}`"
+            "{cause}. The query keeps its state, and continues once the topic is restored or created: `{command}`"
         );
     }
     match job.plan.input_topics().contains(&topic) {
         true => {
-            format!("{cause}. The query keeps its state, and goes on once the topic is restored or created")
+            format!("{cause}. The query keeps its state, and continues once the topic is restored or created")
         }
         false => format!(
             "{cause}, and the query's state with it. Restore the topic, or TERMINATE the query and create it again"

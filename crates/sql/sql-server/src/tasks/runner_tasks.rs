@@ -319,7 +319,7 @@ impl RunnerTasks {
         if !is_whole {
             let topic = &self.job.sink.topic;
             self.log(&Problem::new(format!(
-                "the topic {topic} was created anew, and gets only the rows from now on"
+                "the topic {topic} was recreated, and gets only the rows from now on"
             )))
             .await?;
             self.has_changes = true;
@@ -380,8 +380,8 @@ impl RunnerTasks {
         if to > from {
             self.views.entry(partition.partition).and_modify(|task| task.progress.has_gap = true);
             let message = format!(
-                "the offsets {from} to {} of {partition} were deleted before the query had read them. Its results lack their rows, and \
-                 it goes on at {to}",
+                "the offsets {from} to {} of {partition} were deleted before the query had read them. Its results lack their rows, and it \
+                 continues at {to}",
                 to - 1
             );
             self.log(&Problem::new(message)).await?;

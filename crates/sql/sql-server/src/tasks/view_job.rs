@@ -15,7 +15,7 @@ use super::runner_tasks::epochs::Handover;
 use super::view_host::Requests;
 
 /// How the errors begin that another attempt does not mend.
-pub(crate) const STUCK: &str = "the view cannot go on: ";
+pub(crate) const STUCK: &str = "the view cannot continue: ";
 
 /// The records of one poll.
 pub(super) const RECORDS_MAX: usize = 8192;

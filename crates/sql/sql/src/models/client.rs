@@ -135,7 +135,7 @@ impl Models {
             return Ok(());
         }
         for call in calls.iter().filter(|call| self.uses(call, &new.name)) {
-            apis::check(new, &call.task).map_err(|why| format!("{query} could not go on: {why}"))?;
+            apis::check(new, &call.task).map_err(|why| format!("{query} could not continue: {why}"))?;
             if call.task == ModelTask::Embed && old.vector_space() != new.vector_space() {
                 return Err(format!(
                     "{query} writes vectors of {}, which cannot be compared with those of other weights: give the new model another name, \
@@ -391,7 +391,7 @@ impl Models {
         }
         let now = ottla_io::now_ms();
         let why = format!(
-            "it has used {used} tokens today, and TOKENS_PER_DAY is {tokens}; it goes on at midnight UTC"
+            "it has used {used} tokens today, and TOKENS_PER_DAY is {tokens}; it continues at midnight UTC"
         );
         Err(server.pause_for(Duration::from_millis(until_midnight(now) as u64), why))
     }

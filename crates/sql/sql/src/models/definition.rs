@@ -138,7 +138,7 @@ impl Definition {
         })?;
         let known = Provider::ALL.into_iter().find(|known| known.name().eq_ignore_ascii_case(&provider));
         let provider = known.ok_or_else(|| {
-            let hint = "local, openai, anthropic or google would be right; openai also stands for Ollama, vLLM and others with its API";
+            let hint = "expected local, openai, anthropic or google; use openai also for Ollama, vLLM and other servers with the OpenAI API";
             StatementError::new(at(properties, "PROVIDER"), format!("the provider {provider} is unknown: {hint}"))
         })?;
         let model = text("MODEL")?;
@@ -382,7 +382,7 @@ pub(super) mod tests {
         for (with, remedy) in [
             ("MODEL='m'", "PROVIDER='local', 'onnx', 'openai', 'anthropic' or 'google'"),
             ("PROVIDER='openai'", "needs MODEL"),
-            ("PROVIDER='ollama', MODEL='m'", "openai also stands for Ollama"),
+            ("PROVIDER='ollama', MODEL='m'", "openai also for Ollama"),
             ("PROVIDER='google', MODEL='a?b'", "no model called 'a?b'"),
             ("PROVIDER='openai', MODEL=''", "no model called ''"),
             ("PROVIDER='openai', MODEL='m', URL='localhost:11434'", "https://HOST:PORT/PATH"),

@@ -108,7 +108,7 @@ impl Keys {
         }
         if !key.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(format!(
-                "{reference} stands for a text with spaces, line ends or letters like \u{e4}, which is no key"
+                "{reference} resolves to text with spaces, line breaks or characters like \u{e4}, which is not an API key"
             ));
         }
         Ok(key.to_owned())
@@ -147,7 +147,7 @@ mod tests {
         for (reference, reason) in [
             ("${env:NO_SUCH_NAME}".to_owned(), "no variable NO_SUCH_NAME"),
             (format!("${{file:{}}}", path("no")), "has no file no"),
-            (format!("${{file:{}}}", path("two")), "is no key"),
+            (format!("${{file:{}}}", path("two")), "is not an API key"),
             (format!("${{file:{}}}", path("empty")), "it is empty"),
             ("${vault:a}".to_owned(), "no provider of this name"),
         ] {

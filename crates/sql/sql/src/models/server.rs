@@ -383,9 +383,9 @@ impl ModelServer {
     fn refuse_statement(&self, task: &ModelTask, why: &str) -> Unanswered {
         let remedy = match task {
             ModelTask::Extract(_) => {
-                "a typed answer needs a model that takes its JSON Schema: choose another model or a simpler type"
+                "a typed answer needs a model that accepts its JSON Schema: choose another model or a simpler type"
             }
-            ModelTask::Classify(_) => "labels need a chat model that takes a JSON Schema, or a local model",
+            ModelTask::Classify(_) => "labels need a chat model that accepts a JSON Schema, or a local model",
             _ => "it refuses any text: check the properties of the model",
         };
         let unanswered = self.unanswered(&format!("{why}; {remedy}"), Instant::now() + STATEMENT_PAUSE);

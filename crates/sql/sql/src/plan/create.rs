@@ -40,7 +40,8 @@ pub fn create_source(
     };
     let DeclaredColumns { key, value, headers } = declared_columns(catalogue, create)?;
     if create.columns.is_empty() {
-        let message = "the statement has no columns; those of JSON and DEBEZIUM are guessed, and AVRO, PROTOBUF and JSON_SR have them in the schema registry";
+        let message = "the statement has no columns; those of JSON and DEBEZIUM are inferred, and AVRO, PROTOBUF and JSON_SR have them in \
+            the schema registry";
         return error(message.to_owned());
     }
     if create.kind == SourceKind::Table && key.is_empty() {

@@ -6,7 +6,7 @@ use crate::parser::ast::{CreateAs, Query};
 use crate::parser::expression::{Expr, ExprKind, Operator};
 use crate::types::SqlType;
 
-const LEGACY_GUESS: &str = "Release 4a38489d guessed BIGINT, as streams and tables do that are created with stream-types in ottla.legacy";
+const LEGACY_GUESS: &str = "Release 4a38489d inferred BIGINT, as do streams and tables that are created with stream-types in ottla.legacy";
 
 /// Functions whose result is a whole number if their arguments are.
 const KEEP_WHOLE: [&str; 10] = [
@@ -47,7 +47,7 @@ pub fn division_warning(catalogue: &Catalogue, query: &Query) -> Option<String> 
     }
 
     Some(format!(
-        "{} keeps its fraction, since guessed whole numbers are DECIMAL. Cast the column to BIGINT or DOUBLE to choose the kind of \
+        "{} keeps its fraction, since inferred whole numbers are DECIMAL. Cast the column to BIGINT or DOUBLE to choose the kind of \
          division. {LEGACY_GUESS}",
         division?
     ))
@@ -63,7 +63,7 @@ pub fn key_format_warning(catalogue: &Catalogue, create: &CreateAs) -> Option<St
         create.properties.iter().any(|(name, _)| ["KEY_FORMAT", "FORMAT"].contains(&name.text.as_str()))
             || !matches!(sources.first()?.key.format, Format::Kafka | Format::None);
     (!has_format && numbers(key, &sources) == Numbers::Guessed).then(|| format!(
-        "the key {key} is written as JSON, since guessed whole numbers are DECIMAL. Set KEY_FORMAT='JSON' to confirm that, or cast it to \
+        "the key {key} is written as JSON, since inferred whole numbers are DECIMAL. Set KEY_FORMAT='JSON' to confirm that, or cast it to \
          BIGINT for eight bytes. {LEGACY_GUESS}"
     ))
 }

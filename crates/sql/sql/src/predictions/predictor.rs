@@ -169,7 +169,7 @@ impl Predictor {
             read(&file.path).map_err(|why| format!("the model {name} cannot be loaded: {why}"))?;
         if sha256 != file.sha256 {
             return Err(format!(
-                "{} is not the file that the model {name} was created with: put that one back, or take this one by CREATE OR REPLACE MODEL",
+                "{} is not the file that the model {name} was created with: put that one back, or use this one with CREATE OR REPLACE MODEL",
                 file.path
             ));
         }

@@ -542,13 +542,15 @@ fn topics(
     let (next, mut warnings) = (after.run, Vec::new());
     if !made_anew.is_empty() {
         warnings.push(format!(
-            "topics were made anew between runs {run} and {next}, and only timestamps tell when. --run {run} restores the old ones, and --run {next} the new ones. This restores {}",
+            "topics were recreated between runs {run} and {next}, and only timestamps show when. --run {run} restores the old ones, and \
+             --run {next} the new ones. This restores {}",
             listed(made_anew)
         ));
     }
     if !shortened.is_empty() {
         warnings.push(format!(
-            "run {next} has copied partitions anew after their first records were deleted, perhaps later than the time of --until. These are not restored, and --run {run} has them: {}",
+            "run {next} has copied partitions again after their first records were deleted, perhaps later than the time of --until. These \
+             are not restored, and --run {run} has them: {}",
             listed(shortened)
         ));
     }

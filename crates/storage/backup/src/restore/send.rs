@@ -268,7 +268,7 @@ impl Receiver for Leaders<'_> {
                 join_all(by_leader.into_iter().map(|(leader, appends)| self.ask(leader, appends))).await
             {
                 for (append, error) in answer? {
-                    cause = format!("{}-{} takes no records: {error}", append.topic, append.partition);
+                    cause = format!("{}-{} accepts no records: {error}", append.topic, append.partition);
                     appends.push(append);
                 }
             }

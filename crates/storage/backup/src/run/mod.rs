@@ -77,7 +77,7 @@ pub async fn back_up(
     let last = backup.last_run_or_zero().await?;
     if last < options.known_run {
         return Err(BackupError::Unavailable(format!(
-            "the store {backup} lacks the earlier runs, so no run is made; check the URL, and if it is on a share, mount it"
+            "the store {backup} lacks the earlier runs, so no backup is taken; check the URL, and if it is on a share, mount it"
         )));
     }
     let (previous, mut full_runs) = match last {
@@ -443,7 +443,8 @@ impl Run<'_> {
         }
         if !slow_topics.is_empty() {
             let note = format!(
-                "the copy of these topics has taken longer than their delete.retention.ms, so keys that were deleted meanwhile may be back after a restore; raise it, and make a run with --full: {}",
+                "the copy of these topics has taken longer than their delete.retention.ms, so keys that were deleted meanwhile may be \
+                 back after a restore; raise it, and run a backup with --full: {}",
                 listed(slow_topics)
             );
             manifest.notes.push(note.into());
@@ -502,7 +503,7 @@ fn note_changes(previous: &Manifest, manifest: &mut Manifest) {
     }
     if !gone.is_empty() {
         let note = format!(
-            "these topics were deleted, made anew or left out; --run {} restores them: {}",
+            "these topics were deleted, recreated or left out; --run {} restores them: {}",
             previous.run,
             listed(gone)
         );

@@ -286,7 +286,7 @@ pub(super) async fn add_access(admin: &Admin, manifest: &mut Manifest) -> Result
     }
     let (rules, error) = rules_of(admin).await;
     manifest.rules = rules.pairs();
-    error.map_or(Ok(()), |error| refused("keys of groups or the rules for prefixes", error))?;
+    error.map_or(Ok(()), |error| refused("group settings or the rules for prefixes", error))?;
     if !manifest.acls.is_empty() {
         match bindings_of(admin).await {
             Ok(bindings) => manifest.rules.extend(bindings.pairs),

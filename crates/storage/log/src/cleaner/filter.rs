@@ -74,13 +74,13 @@ pub enum FilterError {
     #[error(transparent)]
     Control(#[from] InvalidControlBatch),
     /// Its codec is unknown.
-    #[error("batch cannot be built anew: {0}")]
+    #[error("batch cannot be rebuilt: {0}")]
     Codec(#[from] UnknownCodec),
     /// A record does not fit the new batch.
-    #[error("batch cannot be built anew: {0}")]
+    #[error("batch cannot be rebuilt: {0}")]
     Append(#[from] AppendError),
     /// The new batch cannot be compressed, or is too large.
-    #[error("batch cannot be built anew: {0}")]
+    #[error("batch cannot be rebuilt: {0}")]
     Build(#[from] BuildError),
 }
 

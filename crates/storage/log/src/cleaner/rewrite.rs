@@ -136,7 +136,7 @@ impl Rewrite<'_> {
             // The checksum does not cover the offset.
             let (first, last) = (batch.header().base_offset, batch.last_offset());
             if first < next_offset || last < first || last >= upper_bound {
-                let right = format!("{next_offset} or more, below {upper_bound}, would be right");
+                let right = format!("expected {next_offset} or more, below {upper_bound}");
                 return Err(corrupt(format!("the batch has offsets {first} to {last}; {right}")).into());
             }
             next_offset = last + 1;

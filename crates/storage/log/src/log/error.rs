@@ -98,7 +98,7 @@ impl From<CheckpointError> for StorageError {
 
 /// The log is out of use: a write or sync of its files failed, it was closed, or it was removed from its log directory.
 #[derive(Debug, Clone, thiserror::Error)]
-#[error("log {} is out of use until it is opened anew: {cause}", dir.display())]
+#[error("log {} is unavailable until it is reopened: {cause}", dir.display())]
 pub struct PoisonedError {
     /// Directory of the log.
     pub dir: PathBuf,

@@ -320,7 +320,7 @@ impl Log {
     #[cold]
     fn note_failure(&mut self, error: &StorageError) {
         if self.poison.is_none() && !matches!(error, StorageError::NoRoom(_) | StorageError::NoFiles(_)) {
-            tracing::error!(partition = %self.partition, %error, "log is out of use until it is opened anew");
+            tracing::error!(partition = %self.partition, %error, "log is unavailable until it is reopened");
             self.take_out_of_use(&error.to_string());
         }
     }

@@ -69,7 +69,7 @@ pub fn decode_snapshot(path: &Path, bytes: &[u8]) -> Result<Vec<ProducerStateEnt
     let mut fields = Fields(header);
     let (version, stored, count) = (fields.i16(), fields.i32() as u32, fields.i32());
     if version != VERSION {
-        return Err(corrupt(0, format!("version is {version}, {VERSION} would be right")));
+        return Err(corrupt(0, format!("version is {version}, expected {VERSION}")));
     }
     let computed = crc32c(&bytes[CRC_END..]);
     if stored != computed {

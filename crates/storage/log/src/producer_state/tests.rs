@@ -253,7 +253,7 @@ fn invalid_snapshots_are_rejected() {
         bytes[2..6].copy_from_slice(&crc.to_be_bytes());
     }
     check(|bytes| bytes.clear(), "it ends within its header");
-    check(|bytes| bytes[1] = 2, "version is 2, 1 would be right");
+    check(|bytes| bytes[1] = 2, "version is 2, expected 1");
     check(|bytes| bytes[20] ^= 1, "stored crc is");
     check(|bytes| bytes.truncate(55), "stored crc is");
     check(

@@ -185,13 +185,13 @@ impl Order {
         let (first, last) = (header.base_offset, header.last_offset());
         if first < self.next_offset {
             return Some(format!(
-                "the batch begins at offset {first}, {} or more would be right",
+                "the batch begins at offset {first}, expected {} or more",
                 self.next_offset
             ));
         }
         let last_max = self.last_offset_max();
         if last < first || last > last_max {
-            return Some(format!("the batch has offsets {first} to {last}, up to {last_max} would be right"));
+            return Some(format!("the batch has offsets {first} to {last}, expected at most {last_max}"));
         }
         if is_marker(header) && scanned.batch.is_none() {
             return Some(format!("a transaction marker of {} bytes", header.size_in_bytes()));

@@ -244,7 +244,7 @@ fn index_beyond_its_log_is_reported() {
     index[15] ^= 1;
     rig.write("00000000000000000000.index", &index);
     let error = rig.open(0).translate_offset(Offset(2)).expect_err("disagrees");
-    expect!["index /data/topic-0/00000000000000000000.index is corrupt at position 8: it has offset 2 at position 159 of the log, but magic -47 is unknown, 0, 1 or 2 would be right; recovering its segment rebuilds it"]
+    expect!["index /data/topic-0/00000000000000000000.index is corrupt at position 8: it has offset 2 at position 159 of the log, but magic -47 is unknown, expected 0, 1 or 2; recovering its segment rebuilds it"]
         .assert_eq(&error.to_string());
     index[12] = 0x7f;
     rig.write("00000000000000000000.index", &index);

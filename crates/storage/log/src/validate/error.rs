@@ -51,10 +51,10 @@ pub enum InvalidBatch {
     #[error(transparent)]
     Records(#[from] RecordsError),
     /// A record does not fit the batch that replaces this one.
-    #[error("batch cannot be built anew: {0}")]
+    #[error("batch cannot be rebuilt: {0}")]
     Append(#[from] AppendError),
     /// The batch that replaces this one cannot be built.
-    #[error("batch cannot be built anew: {0}")]
+    #[error("batch cannot be rebuilt: {0}")]
     Build(#[from] BuildError),
 }
 
@@ -107,7 +107,7 @@ pub struct RecordError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RecordErrorCause {
     /// A record of a compacted topic needs a key.
-    #[error("a compacted topic takes no record without a key")]
+    #[error("a compacted topic accepts no record without a key")]
     NoKey,
     /// The timestamp differs too much from the leader's time.
     #[error("timestamp {timestamp} is outside {earliest} to {latest}")]

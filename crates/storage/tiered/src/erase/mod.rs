@@ -199,7 +199,7 @@ impl ErasureView<'_> {
                     Progress::waiting("the remote segments are being deleted")
                 }
                 Tiering::On(_) | Tiering::Unknown => {
-                    Progress::waiting("the leader copies remote segments anew")
+                    Progress::waiting("the leader uploads remote segments again")
                 }
             };
         }

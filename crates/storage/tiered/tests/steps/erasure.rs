@@ -42,7 +42,7 @@ fn segment_that_left_the_disk_is_replaced_in_each_format() {
         assert_eq!(rig.consume(0), (6, None));
         let (old, _) = rig.object(".log");
         rig.order(&[1, 2]);
-        assert_eq!(rig.progress(), "the leader copies remote segments anew");
+        assert_eq!(rig.progress(), "the leader uploads remote segments again");
         run(erase(&rig)).unwrap();
         assert!(rig.progress().contains("ottla.remote.delete.delay.ms"));
         assert_eq!(run(expire(&rig)).unwrap().segments, 1);

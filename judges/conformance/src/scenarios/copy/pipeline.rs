@@ -195,7 +195,7 @@ impl<'a> Pipeline<'a> {
     pub(super) fn is_copying(&self) -> anyhow::Result<bool> {
         let statuses = json!([self.status(SOURCE)?, self.status(SINK)?]).to_string();
         Ok([
-            "is copied anew,",
+            "is being re-snapshotted,",
             "gets a new copy,",
             "is read in chunks",
             "gets its first snapshot",

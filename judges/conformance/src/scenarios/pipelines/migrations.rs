@@ -126,7 +126,7 @@ pub(super) fn run_in_snapshot(pipeline: &mut Pipeline<'_>) -> anyhow::Result<()>
 
     // During a later snapshot, the migration is for the table that is being filled.
     pipeline.ottla(&["connector", "snapshot", NAME, "public.days"])?.ok()?;
-    until_within(PATIENCE, || Ok(pipeline.status()?.contains("is copied anew")))?;
+    until_within(PATIENCE, || Ok(pipeline.status()?.contains("is being re-snapshotted")))?;
     pipeline.source.run(&["drop table feb", "alter table days drop remark"])?;
     pipeline.await_equal(&["days"])?;
     await_columns(pipeline, "days", &["remark"])?;

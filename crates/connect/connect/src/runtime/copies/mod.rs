@@ -458,7 +458,7 @@ impl Writing {
                     sink.discard(table).await?;
                 }
                 copy.state.filling = None;
-                copy.need("its last copy broke off".to_owned(), table.is_some());
+                copy.need("its last snapshot was interrupted".to_owned(), table.is_some());
             }
             None => {
                 if let Some(table) = &table {
@@ -495,8 +495,8 @@ impl Writing {
 
     fn report_surplus(&self, topic: &str, obstacle: &str) {
         let text = format!(
-            "{topic}: the source has copied its table anew, but the sink cannot replace what it has written, since {obstacle}. The \
-             target may have rows that the source does not have, or have rows twice: empty it, and run ottla connector snapshot"
+            "{topic}: the source has re-snapshotted its table, but the sink cannot replace what it has written, since {obstacle}. The \
+             target may have rows that the source does not have, or duplicate rows: empty it, and run ottla connector snapshot"
         );
         self.topics.warnings.incident(format!("surplus:{topic}"), text);
     }
@@ -555,7 +555,7 @@ impl Writing {
         for (topic, cause) in holds.causes() {
             conditions.push((
                 format!("{topic}:waits"),
-                format!("{topic} waits, while other topics go on: {cause}"),
+                format!("{topic} waits, while other topics continue: {cause}"),
             ));
             tables.push((topic.to_owned(), format!("waits: {cause}")));
         }

@@ -39,7 +39,7 @@ pub(super) fn mode(name: &str, class: &str, settings: &Settings) -> Result<Mode,
     let by_key = |is_whole_row_of_key: bool| match is_whole_row_of_key && !changes_keys(settings) {
         true => Ok(Mode::ByKey),
         false => Err(rewind(
-            "an old record could overwrite newer data, and with these settings its key does not tell whether it would",
+            "an old record could overwrite newer data, and with these settings its key does not show whether it would",
         )),
     };
     let mode = match class.rsplit('.').next().unwrap_or(class).trim_end_matches("SinkConnector") {
@@ -77,15 +77,15 @@ pub(super) fn mode(name: &str, class: &str, settings: &Settings) -> Result<Mode,
         "Mongo" | "Qdrant" => by_key(false)?,
         _ => {
             return Err(format!(
-                "this sink writes each offset once and in order, so it takes no older record. If its table only gets new rows, \
-                 create a second connector with topics={letters} for that table; else one with another name for a new table. Then: \
-                 ottla connector dismiss {name}"
+                "this sink writes each offset once and in order, so it accepts no older record. If its table is append-only, create a \
+                 second connector with topics={letters} for that table; otherwise create a connector with another name for a new table. \
+                 Then: ottla connector dismiss {name}"
             ));
         }
     };
     match is(HEADERS, &["true"]) {
         true => Ok(mode),
-        false => Err(rewind(&format!("dead letters name their records only with {HEADERS}=true"))),
+        false => Err(rewind(&format!("dead-letter records identify their original records only with {HEADERS}=true"))),
     }
 }
 

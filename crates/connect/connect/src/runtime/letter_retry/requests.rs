@@ -19,7 +19,7 @@ use crate::runtime::worker::Worker;
 pub(in crate::runtime) async fn retry(worker: &Worker, name: &str) -> Result<Answer, Answer> {
     let (settings, owner) = sink(worker, name)?;
     let refused = |status, cause: &str| {
-        Answer::error(status, &format!("the dead letters of {name} cannot be retried: {cause}"))
+        Answer::error(status, &format!("the dead-letter records of {name} cannot be retried: {cause}"))
     };
     let (config, topic) = (&worker.config, setting(&settings, TOPIC));
     let class = config.plugins.connector(setting(&settings, "connector.class"));
@@ -80,7 +80,7 @@ fn sink(worker: &Worker, name: &str) -> Result<(Settings, Owner), Answer> {
     if setting(&entry.settings, TOPIC).is_empty() {
         return Err(Answer::error(
             400,
-            &format!("{name} keeps no dead letters: only a sink with {TOPIC} does"),
+            &format!("{name} has no dead-letter topic: only a sink with {TOPIC} has one"),
         ));
     }
     Ok((entry.settings.clone(), Owner::read(entry.owner.as_deref())))

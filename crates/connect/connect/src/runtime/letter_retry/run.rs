@@ -36,7 +36,8 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a target may take none of the records that are on their way.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
-const GONE: &str = "its topic no longer has this record; unless a newer one has replaced it, copy the letter to that topic, whose other readers get it too";
+const GONE: &str = "its topic no longer has this record; unless a newer one has replaced it, copy the dead-letter record to that topic, \
+    whose other consumers then receive it too";
 const TRUNCATED: &str = "its table was emptied by TRUNCATE after this record";
 const PARTLY_NEWER: &str = "the sink has written a newer record of this key with other columns, so this one would mix old and new values; \
      have the sink write all records again with stop, reset-offsets, dismiss and resume";
@@ -81,7 +82,7 @@ pub(super) async fn run(task: &Task, mut context: TaskContext, start: Start) -> 
     let committed = final_offsets(task, &admin).await?;
     let dead_letters = DeadLetters::open(task, &settings).await?;
     let dead_letters =
-        dead_letters.ok_or_else(|| TaskError::Stop("the sink no longer keeps dead letters".to_owned()))?;
+        dead_letters.ok_or_else(|| TaskError::Stop("the sink no longer has a dead-letter topic".to_owned()))?;
     let TopicOffsets { id, ranges } =
         TopicOffsets::read(&admin, dead_letters.topic()).await.map_err(failed)?;
     let mut state = state_of(&task.worker, name);

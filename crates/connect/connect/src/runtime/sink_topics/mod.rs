@@ -344,7 +344,7 @@ async fn await_restore(admin: &Admin, partition: &TopicPartition, end: i64) -> R
     match found.filter(|found| found.offset.0 < end) {
         None => Ok(()),
         Some(_) => Err(TaskError::retriable(format!(
-            "{} is being restored, and the sink goes on once it has all its records. If the restore has ended early, run it again",
+            "{} is being restored, and the sink continues once it has all its records. If the restore has ended early, run it again",
             partition.topic
         ))),
     }

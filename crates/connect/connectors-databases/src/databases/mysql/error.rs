@@ -20,7 +20,7 @@ pub enum ConnectionError {
     Server(ServerError),
     /// The server wants to know the password in a way that we do not know.
     #[error(
-        "the server wants the login method {0}: give the user one of mysql_native_password, caching_sha2_password and client_ed25519"
+        "the server requires the login method {0}: give the user one of mysql_native_password, caching_sha2_password and client_ed25519"
     )]
     Login(String),
     /// Bytes that have no place here.

@@ -53,7 +53,7 @@ pub(super) async fn log_in(connection: &mut Connection, address: &Address) -> Re
             }
             other => {
                 let problem =
-                    format!("it wants the login method {other}; use scram-sha-256 or md5 in pg_hba.conf");
+                    format!("it requires the login method {other}; use scram-sha-256 or md5 in pg_hba.conf");
                 return Err(ConnectionError::Protocol(problem));
             }
         }
@@ -70,7 +70,7 @@ fn digest_message(
 ) -> Result<(), ConnectionError> {
     if let algorithm @ 1.. = request.u32("algorithm")? {
         return Err(ConnectionError::Protocol(format!(
-            "it wants the digest {algorithm}; give the user a password with md5 or sha256"
+            "it requires the digest {algorithm}; give the user a password with md5 or sha256"
         )));
     }
     let mut sized = |name| request.u32(name).and_then(|length| request.bytes(name, length as usize));

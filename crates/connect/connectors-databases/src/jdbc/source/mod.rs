@@ -167,8 +167,8 @@ impl JdbcSource {
             _ => return self.warnings.end_condition("tables"),
         };
         let text = format!(
-            "the database has no table {missing}: check the names, the user's rights, and table.types, which must name \
-             VIEW and PARTITIONED TABLE for these to be read"
+            "the database has no table {missing}: check the names, the user's permissions, and table.types, which must name VIEW and \
+             PARTITIONED TABLE for these to be read"
         );
         self.warnings.condition("tables", text);
     }

@@ -57,7 +57,7 @@ impl Reader for Session {
             let rows = self.connection.query(sql).await?;
             let text = rows.first().and_then(|row| str::from_utf8(row.first()?.as_deref()?).ok());
             text.and_then(|text| text.parse().ok())
-                .ok_or_else(|| Failure::other("the server does not tell its time"))
+                .ok_or_else(|| Failure::other("the server does not report its time"))
         })
     }
 

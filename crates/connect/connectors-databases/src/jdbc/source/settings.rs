@@ -63,7 +63,7 @@ impl Settings {
         let query = keys.optional("query").map(str::to_owned);
         let names = names(&keys).map_err(TaskError::Stop)?;
         if query.is_some() && names.are_chosen() {
-            return Err(stop("query", "it takes the place of tables, so that no list of them may be set"));
+            return Err(stop("query", "it is used instead of tables, so no table list may be set"));
         }
         let settings = Self {
             view: View {
@@ -261,7 +261,7 @@ mod tests {
         };
         assert_eq!(
             error(&[("query", "SELECT 1"), ("table.whitelist", "a")]),
-            "query: it takes the place of tables, so that no list of them may be set"
+            "query: it is used instead of tables, so no table list may be set"
         );
         assert_eq!(
             error(&[("mode", "timestamp")]),

@@ -357,7 +357,7 @@ fn length(reader: &mut Reader) -> Result<usize, DecodeError> {
 /// The bytes from `place` on.
 fn behind(bytes: &Bytes, place: usize) -> Result<Bytes, DecodeError> {
     if place > bytes.len() {
-        return Err(error("a part lies behind its end"));
+        return Err(error("a part extends beyond its end"));
     }
     Ok(bytes.slice(place..))
 }

@@ -13,7 +13,7 @@ const GROUP: usize = 9;
 pub(super) fn decimal(reader: &mut Reader, precision: usize, scale: usize) -> Result<String, DecodeError> {
     let Some(whole) = precision.checked_sub(scale) else {
         return Err(
-            reader.error("decimal number", format!("{scale} of {precision} digits are behind the point"))
+            reader.error("decimal number", format!("{scale} of {precision} digits are after the decimal point"))
         );
     };
     let length = bytes_of(whole) + bytes_of(scale);

@@ -58,7 +58,7 @@ pub(super) enum DeadLetterError {
     Residency(#[from] Breach),
     #[error("the records to copy cannot be read: {0}")]
     Read(ErrorCode),
-    #[error("partition {partition} of {topic} does not take them: {error}: {reason}")]
+    #[error("partition {partition} of {topic} does not accept them: {error}: {reason}")]
     Produce { topic: KafkaString, partition: i32, error: ErrorCode, reason: String },
 }
 
@@ -133,7 +133,7 @@ impl DeadLetterWriter {
             *logged_at = Some(now);
             tracing::error!(
                 group = %source.key.group_id, topic = %source.partition.topic().name, partition = source.key.partition, %error,
-                "dead letters cannot be written; their records are kept, and the group will stop behind them"
+                "dead-letter records cannot be written; their records are kept, and the group will stall at them"
             );
         }
     }
@@ -152,7 +152,7 @@ impl DeadLetterWriter {
             tracing::warn!(
                 %group, topic = %source.partition.topic().name, partition = source.key.partition,
                 first = %first.range.first, last = %last.range.last,
-                "the group no longer has a dead-letter topic; waiting records are archived without letters"
+                "the group no longer has a dead-letter topic; waiting records are archived without dead-letter records"
             );
             return Ok(last.range.last);
         }
@@ -206,7 +206,7 @@ impl DeadLetterWriter {
                 tracing::warn!(
                     group = %source.key.group_id, topic = %source.partition.topic().name, partition = source.key.partition,
                     offset = %last, dead_letter_topic = %target.topic, omission, reason,
-                    "a dead letter goes without its record"
+                    "a dead-letter record is written without the content of the original record"
                 );
                 (copies, may_omit_copy) = (Some(Copies::omitted(last, omission)), false);
             }

@@ -175,7 +175,7 @@ impl Controller {
             {
                 let group = &resource.name;
                 return Err(format!(
-                    "The group {group} would get no more dead letters. First remove its key with: ottla configs --alter \
+                    "The group {group} would get no more dead-letter records. First remove its setting with: ottla configs --alter \
                      --entity-type groups --entity-name {group} --delete-config {key}"
                 ));
             }

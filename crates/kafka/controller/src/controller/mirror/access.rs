@@ -160,7 +160,7 @@ impl Controller {
         if !withheld.is_empty() {
             let cause = "these changes of ACLs are not copied, since they could lock the clients of promoted topics out";
             change.warn(&format!(
-                "{cause}; make those that you want here with ottla acls: {}",
+                "{cause}; apply the changes that you need in this cluster with ottla acls: {}",
                 listed(withheld)
             ));
         }
@@ -183,7 +183,7 @@ impl Controller {
             let mechanism = ScramMechanism::from_id(user.mechanism)
                 .filter(|_| !user.name.is_empty() && user.iterations > 0);
             let mechanism =
-                mechanism.ok_or_else(|| refused(format!("the keys of user {} are not valid", user.name)))?;
+                mechanism.ok_or_else(|| refused(format!("the credentials of user {} are not valid", user.name)))?;
             match self.image.scram().credential(mechanism, &user.name) {
                 None => change.records.push(VersionedRecord::new(user.clone(), 0)),
                 Some(_) => change.warn(&format!("user {} exists here and keeps the password", user.name)),

@@ -108,7 +108,7 @@ impl Controller {
     fn start_mirror(&mut self, change: &mut Change<'_>, settings: &Settings) -> Result<(), ApiError> {
         settings.check().map_err(refused)?;
         self.check_supported(change.version, FEATURE, 1).map_err(|reason| {
-            let remedy = "all nodes must run a release of Ottla with mirrors, since others would take writes to mirrored topics";
+            let remedy = "all nodes must run a release of Ottla with mirrors, since others would accept writes to mirrored topics";
             ApiError::new(ErrorCode::UnsupportedVersion, format!("{remedy}: {reason}"))
         })?;
         let (name, former) = (change.name, change.link.settings());

@@ -63,7 +63,7 @@ impl Controller {
         for (rule, value) in copied.changes(source) {
             let entry = Entry::rule(rule, value);
             if entry.key.len() > TEXT_BYTES_MAX {
-                change.warn("the keys of a group are not copied, since its name is too long");
+                change.warn("the settings of a group are not copied, since its name is too long");
             } else if let Rule::Group { name, key } = rule {
                 let group = ConfigResource::new(ConfigResourceType::Group, name.as_str());
                 let (changes, entries) = resources.entry(group).or_default();
@@ -108,7 +108,7 @@ impl Controller {
                 break;
             }
             let what = match resource.resource_type {
-                ConfigResourceType::Group => format!("the keys of group {} are", resource.name),
+                ConfigResourceType::Group => format!("the settings of group {} are", resource.name),
                 _ => format!("{} is", changes.last().map_or(PREFIXES, |change| &change.name)),
             };
             match self.alter(&Alteration { resource, changes, is_new: false, via: Via::Broker }, &inherited) {

@@ -220,7 +220,7 @@ fn keys_of_groups_follow_the_source() {
     assert_eq!(cluster.last, []);
     let refused = cluster.sync_rules(&[(reset, "never")]);
     assert!(
-        refused.starts_with("the keys of group g are not copied") && refused.ends_with(" earliest"),
+        refused.starts_with("the settings of group g are not copied") && refused.ends_with(" earliest"),
         "{refused}"
     );
     assert_eq!(cluster.sync_rules(&[]), "");

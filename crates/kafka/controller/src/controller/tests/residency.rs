@@ -112,11 +112,11 @@ fn new_topic_gets_only_brokers_of_its_region() {
     let cluster = &mut cluster();
     create(cluster, topic("t", 8, 2), Some("eu-*")).unwrap();
     assert_eq!(brokers_of(cluster, "t"), [1, 2]);
-    assert_refused(create(cluster, topic("u", 1, 3), Some("eu-*")), "where 2 broker(s) take replicas");
+    assert_refused(create(cluster, topic("u", 1, 3), Some("eu-*")), "where 2 broker(s) can host replicas");
     assert_refused(create(cluster, topic("u", 1, 1), Some("ap-*")), "where 0 broker(s)");
     assert_refused(create(cluster, assigned("u", &[&[1, 3]]), Some("eu-*")), "broker 3 has rack us-1");
     assert_refused(create(cluster, assigned("u", &[&[4]]), Some("*")), "broker 4 has no rack");
-    assert_refused(create(cluster, topic("u", 1, 1), Some("*-1")), "no pattern of racks");
+    assert_refused(create(cluster, topic("u", 1, 1), Some("*-1")), "not a rack pattern");
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn rule_for_a_prefix_holds_for_old_and_new_topics() {
         set(cluster, &ConfigResource::ALL_BROKERS, PREFIXES, Some("eu.:us-*")),
         "No rack could hold",
     );
-    assert_refused(set(cluster, &ConfigResource::ALL_BROKERS, PREFIXES, Some("eu.*")), "is no rule");
+    assert_refused(set(cluster, &ConfigResource::ALL_BROKERS, PREFIXES, Some("eu.*")), "is not a rule");
     assert_refused(set(cluster, &ConfigResource::broker(1), PREFIXES, Some("a:b")), "--entity-default");
 }
 

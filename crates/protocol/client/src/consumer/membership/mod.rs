@@ -61,8 +61,8 @@ impl MemberSettings {
         tracing::warn!(
             group = %self.group_id,
             max_poll_interval_ms = self.max_poll_interval.as_millis() as u64,
-            "the time between two polls was longer than max.poll.interval.ms, leaving the group; make that \
-             longer, or max.poll.records less"
+            "the time between two polls was longer than max.poll.interval.ms, leaving the group; increase that setting, or decrease \
+             max.poll.records"
         );
     }
 }

@@ -74,7 +74,7 @@ async fn expired_records_report_last_error() {
     let options = [("request.timeout.ms", "1000"), ("delivery.timeout.ms", "3000")];
     let producer = producer(&nodes(&brokers), &options);
     let error = producer.send(&to(0, "x")).await.unwrap().done().await.unwrap_err().to_string();
-    let expected = "1 record(s) for t-0 were not acknowledged within 3000 ms, the broker refused them at last: \
+    let expected = "1 record(s) for t-0 were not acknowledged within 3000 ms, the broker's last error was: \
                     KAFKA_STORAGE_ERROR: the broker's disk is full or has failed";
     assert!(error.starts_with(expected), "{error}");
 }

@@ -371,7 +371,7 @@ impl Core {
         if matches!(error, TransactionError::Closed) {
             tracing::debug!(transactional_id = self.transactional_id, "the producer is closed");
         } else {
-            tracing::error!(transactional_id = self.transactional_id, %error, "the producer cannot go on");
+            tracing::error!(transactional_id = self.transactional_id, %error, "the producer cannot continue");
         }
         self.set_state(State::FatalError);
         self.finish_all(&error);

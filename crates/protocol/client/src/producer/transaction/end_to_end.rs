@@ -352,7 +352,7 @@ async fn timed_out_call_can_be_repeated() {
     let error = producer.init_transactions().await.unwrap_err();
     assert_eq!(
         error.to_string(),
-        "init_transactions was not done within 500 ms, it goes on and may be waited for by the same call, at last: \
+        "init_transactions was not done within 500 ms, it is still in progress; repeat the call to wait for it, last error: \
          COORDINATOR_LOAD_IN_PROGRESS: the coordinator is still loading its state"
     );
     assert!(matches!(producer.begin_transaction(), Err(TransactionError::Pending { .. })));

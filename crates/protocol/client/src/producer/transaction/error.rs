@@ -30,7 +30,7 @@ pub enum TransactionError {
     },
     /// `max.block.ms` is over. The operation continues: call it again to wait for it.
     #[error(
-        "{operation} was not done within {} ms, it goes on and may be waited for by the same call{}",
+        "{operation} was not done within {} ms, it is still in progress; repeat the call to wait for it{}",
         .after.as_millis(), at_last(.last.as_deref())
     )]
     TimedOut {
@@ -65,7 +65,7 @@ pub enum TransactionError {
 }
 
 fn at_last(last: Option<&str>) -> String {
-    last.map_or_else(String::new, |last| format!(", at last: {last}"))
+    last.map_or_else(String::new, |last| format!(", last error: {last}"))
 }
 
 /// The first error.

@@ -58,7 +58,8 @@ impl Lineage {
                 lacking.or_else(|| query.needs.writes.iter().find(|topic| !rights.may_erase(topic)));
             let is_seen = catalogue.queries.get(id).is_some_and(|query| rights.sees_query(query));
             let refusal = lacking.map(|topic| match is_seen {
-                true => format!("the query {id} and those after it (needs READ on its sources, and READ and DELETE on its result; you lack a right on {topic})"),
+                true => format!("the query {id} and those after it (needs READ on its sources, and READ and DELETE on its result; you \
+                    lack a permission on {topic})"),
                 false => "a query that you may not see, and those after it (an administrator must run the command)".to_owned(),
             });
             queries.push(Query {

@@ -176,7 +176,7 @@ async fn list(engine: &Engine, rights: &Rights, has_states: bool) -> Value {
                         problems.extend(
                             state
                                 .error(engine, rights, next)
-                                .map(|error| format!("its replacement stands still: {error}")),
+                                .map(|error| format!("its replacement is stalled: {error}")),
                         );
                     }
                     if view.next.is_none()

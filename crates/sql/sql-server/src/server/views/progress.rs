@@ -118,7 +118,7 @@ pub(super) async fn state(engine: &Engine, build: &Build, must_be_new: bool) -> 
     };
     let (ends, committed) = timeout(STATE_TIMEOUT, Box::pin(offsets))
         .await
-        .map_err(|_| ApiError::failed("the brokers do not tell its offsets"))?;
+        .map_err(|_| ApiError::failed("the brokers do not report its offsets"))?;
     let mut state = State {
         health: build.running(engine).map(|job| job.status.health()).unwrap_or_default(),
         ..State::default()
@@ -211,7 +211,7 @@ impl State {
             if is_seen { error } else { "its owner sees why" }.trim_start_matches(STUCK).to_owned()
         });
         error.or_else(|| {
-            self.is_paused.then(|| format!("it is paused; RESUME `{}` in ottla sql lets it go on", build.id))
+            self.is_paused.then(|| format!("it is paused; RESUME `{}` in ottla sql resumes it", build.id))
         })
     }
 
@@ -225,7 +225,7 @@ impl State {
                 .filter(|_| sees_problems)
                 .map_or_else(String::new, |problem| format!(" (the last problem: {problem})"))
         });
-        warnings.extend(self.error(engine, rights, build).map(|error| format!("stands still: {error}")));
+        warnings.extend(self.error(engine, rights, build).map(|error| format!("is stalled: {error}")));
         if self.is_catching_up() {
             warnings.push(format!(
                 "is catching up, with {} records to read; REFRESH MATERIALIZED VIEW waits for that",
@@ -254,7 +254,8 @@ impl State {
             warnings.push("has got late versions of a source with a primary key, which its joins lack; lengthen that source's watermark interval, or omit EMIT ON WINDOW CLOSE".to_owned());
         }
         if self.ahead > 0 {
-            warnings.push(format!("does not advance its watermark by its last {} records, whose times are ahead of the clock; if these times are right, raise the source's max_clock_skew", self.ahead));
+            warnings.push(format!("does not advance its watermark by its last {} records, whose times are ahead of the clock; if these \
+                times are correct, raise the source's max_clock_skew", self.ahead));
         }
         warnings.extend(super::relations::outdated(engine, rights, view));
         if self.has_gap {
@@ -391,12 +392,13 @@ async fn until_stuck(engine: &Engine, rights: &Rights, build: &Build) -> ApiErro
                 40001,
                 match &build.definition().name {
                     name if !rights.may_describe(name) => {
-                        "a view that it reads stands still; its owner sees why".to_owned()
+                        "a view that it reads is stalled; its owner sees why".to_owned()
                     }
                     name if *build.job.turn.lock() == Turn::Later => format!(
-                        "the view {name} goes on as it was, and its replacement stands still: {error}; a further CREATE OR REPLACE takes its place"
+                        "the view {name} continues unchanged, and its replacement is stalled: {error}; a further CREATE OR REPLACE takes \
+                         its place"
                     ),
-                    name => format!("the view {name} exists, but stands still: {error}"),
+                    name => format!("the view {name} exists, but is stalled: {error}"),
                 },
             );
         }

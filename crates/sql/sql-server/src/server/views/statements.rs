@@ -248,7 +248,7 @@ pub(super) async fn create(engine: &Engine, rights: &Rights, body: &Value) -> Re
         warnings.extend(consumer_warnings(old.current.definition(), circuit.definition()));
         let compacted = history::compacted_histories(engine, circuit.definition()).await;
         warnings.extend(compacted.iter().map(|topic| {
-            format!("{name} no longer counts the records that compaction has removed from {topic}")
+            format!("{name} no longer includes the records that compaction has removed from {topic}")
         }));
     }
     if old.is_none() && owner.principal != rights.caller().principal {

@@ -419,5 +419,5 @@ fn remove(path: &Path) -> io::Result<()> {
 }
 
 fn not_written(folder: &Path, error: &io::Error) -> String {
-    format!("cannot write to {}: {error}; check its rights and the free space", folder.display())
+    format!("cannot write to {}: {error}; check its permissions and the free space", folder.display())
 }

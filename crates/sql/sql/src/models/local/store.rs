@@ -102,7 +102,7 @@ impl ModelStore {
         if let Some(pinned) = definition.fingerprint.as_ref().filter(|pinned| **pinned != found) {
             return Err(format!(
                 "the files in {} have the fingerprint {found}, and the model has {pinned}, so their vectors cannot be compared; put the \
-                 model's files there, or take these as a new model by CREATE MODEL without FINGERPRINT",
+                 model's files there, or register these as a new model by CREATE MODEL without FINGERPRINT",
                 folder.display()
             ));
         }
@@ -152,7 +152,7 @@ impl ModelStore {
             bytes.div_ceil(1 << 20),
             self.bytes_max >> 20,
             (bytes + used).div_ceil(MEMORY_FACTOR).next_multiple_of(1 << 20),
-            if used > 0 { "DROP another model" } else { "take a smaller model" },
+            if used > 0 { "DROP another model" } else { "use a smaller model" },
         ))
     }
 }

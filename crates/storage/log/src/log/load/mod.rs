@@ -418,7 +418,7 @@ impl<'a> Loader<'a> {
             }
             tracing::warn!(
                 dir = %self.dir.display(), log_end_offset = %end, %log_start_offset,
-                "the log ends below its start, as when files were removed; it begins anew at its start"
+                "the log ends below its start, as when files were removed; it is reset to its start offset"
             );
             self.checkpoints.discard(&*self.disk, &self.dir)?;
             self.delete_segments_from(0)?;

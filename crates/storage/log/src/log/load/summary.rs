@@ -99,8 +99,8 @@ impl From<SegmentError> for OpenError {
 /// The directory has the log of a deleted topic with the same name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{} belongs to topic id {found}, but the topic has id {expected}; remove the directory, or move it away, if the \
-     topic was deleted and made anew",
+    "{} belongs to topic id {found}, but the topic has id {expected}; remove the directory, or move it away, if the topic was deleted and \
+     recreated",
     path.display()
 )]
 pub struct TopicIdMismatchError {

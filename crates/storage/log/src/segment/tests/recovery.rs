@@ -111,18 +111,18 @@ fn recovery_truncates_at_invalid_batch() {
     check(
         |bytes, third| bytes[third + 16] = 3,
         2,
-        expect!["158: magic 3 is unknown, 0, 1 or 2 would be right"],
+        expect!["158: magic 3 is unknown, expected 0, 1 or 2"],
     );
     check(
         |bytes, third| bytes[third + 7] = 1,
         2,
-        expect!["158: the batch begins at offset 1, 2 or more would be right"],
+        expect!["158: the batch begins at offset 1, expected 2 or more"],
     );
     check(
         |bytes, third| bytes[third] = 0x7f,
         2,
         expect![
-            "158: the batch has offsets 9151314442816847874 to 9151314442816847874, up to 2147483649 would be right"
+            "158: the batch has offsets 9151314442816847874 to 9151314442816847874, expected at most 2147483649"
         ],
     );
     check(
@@ -175,7 +175,7 @@ fn recovery_truncates_at_base_offset_of_next_segment() {
         segment.recover(next, &mut rig.producer_state(), &mut rig.leader_epochs()).expect("recover");
     assert_eq!(recovered.next_offset, Offset(2));
     let why = recovered.stopped.expect("cut").what;
-    assert_eq!(why, "the batch has offsets 5 to 5, up to 4 would be right");
+    assert_eq!(why, "the batch has offsets 5 to 5, expected at most 4");
 }
 
 /// A message of magic 1, as segments written before Kafka 0.11 hold them.

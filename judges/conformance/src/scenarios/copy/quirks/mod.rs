@@ -87,10 +87,10 @@ pub(super) const EXOTIC_COLUMN: &str = "exotic";
 
 /// The table gets a column of one of the exotic types.
 pub(super) const EXOTIC: Quirk =
-    Quirk { name: "exotic type", words: &[EXOTIC_COLUMN, "dead letter"], harms: Some(EXOTIC_COLUMN), ..NONE };
+    Quirk { name: "exotic type", words: &[EXOTIC_COLUMN, "dead-letter"], harms: Some(EXOTIC_COLUMN), ..NONE };
 
 /// Words for a change of the column `extra`. The registry may refuse the new schema, and the copy the new rows.
-const CHANGED_COLUMN: &[&str] = &["extra", "compatible", "dead letter"];
+const CHANGED_COLUMN: &[&str] = &["extra", "compatible", "dead-letter"];
 
 /// All other quirks that this database can have.
 pub(super) fn of(kind: Kind) -> Vec<&'static Quirk> {

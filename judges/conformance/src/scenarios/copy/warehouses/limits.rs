@@ -8,7 +8,7 @@ use super::super::verdict::{Notice, Verdict};
 use super::Warehouse::{self, BigQuery, ClickHouse, Iceberg, Redshift};
 
 /// What a sink says if it has refused whole rows.
-pub(super) const REFUSED: &str = "dead letter";
+pub(super) const REFUSED: &str = "dead-letter";
 
 struct Limit {
     of: &'static [Warehouse],

@@ -46,7 +46,7 @@ fn delete(name: &str) -> Request {
 /// Whether a text of a service says that a right is missing.
 pub(in crate::scenarios::platform) fn names_denial(text: &str) -> bool {
     let text = text.to_ascii_lowercase();
-    ["lacks the right", "authorization_failed", "authorization failed", "not authorized"]
+    [" permission on ", "authorization_failed", "authorization failed", "not authorized"]
         .iter()
         .any(|words| text.contains(words))
 }

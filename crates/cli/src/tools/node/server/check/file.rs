@@ -46,7 +46,7 @@ pub(super) fn resolve(written: &Written, findings: &mut Findings) -> Option<Serv
 /// Adds the keys of the file that are ignored or mean something else.
 pub(super) fn compare(written: &Written, config: &ServerConfig, findings: &mut Findings) {
     for warning in &config.warnings {
-        let is_unknown = warning.contains(": unknown key ") && !warning.ends_with('?');
+        let is_unknown = warning.contains(": unknown setting ") && !warning.ends_with('?');
         let remedy =
             if is_unknown { ": nothing here reads it; leave it for Apache Kafka, or remove it" } else { "" };
         findings.differ(format!("{warning}{remedy}"));

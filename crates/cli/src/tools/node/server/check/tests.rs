@@ -151,7 +151,7 @@ fn ignored_keys_make_a_difference() {
     assert!(findings.stops().is_empty(), "{findings:?}");
     for expected in [
         "metric.reporters has no effect here: ",
-        "unknown key confluent.balancer.enable: nothing here reads it",
+        "unknown setting confluent.balancer.enable: nothing here reads it",
         "queued.max.requests has no effect here: leave it",
         "sasl.server.callback.handler.class has no effect here: clients",
     ] {
