@@ -103,7 +103,7 @@ impl Directory {
                 )));
             }
             if ldap3::parse_filter(format!("(&{filter}(cn=a))")).is_err() {
-                return Err(DirectoryError(format!("{filter} is no filter such as (objectClass=person)")));
+                return Err(DirectoryError(format!("{filter} is not a filter such as (objectClass=person)")));
             }
         }
         Ok(Self {

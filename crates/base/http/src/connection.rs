@@ -120,7 +120,7 @@ pub(crate) fn late(what: &str, limit: Duration) -> io::Error {
 }
 
 fn malformed() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "the answer is no HTTP, or cut off")
+    io::Error::new(io::ErrorKind::InvalidData, "the answer is not HTTP, or cut off")
 }
 
 fn cause_of_close(error: &hyper::Error) -> io::Error {

@@ -133,7 +133,7 @@ fn read(path: &Path) -> Result<Vec<Key>, SecretError> {
     let wrong = |problem: String| SecretError::File { path: path.to_owned(), problem };
     let bytes = std::fs::read(path).map_err(|error| wrong(error.to_string()))?;
     let text = ottla_java::text::decode(&bytes)
-        .map_err(|_| wrong("it is no text; ottla secrets add-key makes one".to_owned()))?;
+        .map_err(|_| wrong("it is not text; ottla secrets add-key makes one".to_owned()))?;
     let lines =
         (1..).zip(text.lines().map(str::trim)).filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
     let key = |(number, line): (usize, &str)| {

@@ -142,7 +142,7 @@ impl PathRules<'_> {
         match is_authority {
             true => Ok(()),
             false => unfit(
-                "it is no authority: it needs version 3 with basicConstraints=CA:TRUE, or a place in the trust store",
+                "it is not an authority: it needs version 3 with basicConstraints=CA:TRUE, or a place in the trust store",
             ),
         }
     }

@@ -52,8 +52,8 @@ pub fn is_absent(value: &Value) -> bool {
 pub fn check_key(key: &Value) -> Result<(), String> {
     let is_binary = |c: char| c == char::REPLACEMENT_CHARACTER || c == '\0';
     if key.as_str().is_some_and(|text| text.contains(is_binary)) {
-        return Err("the record's key is no text: set key.converter to its format, such as \
-                    org.apache.kafka.connect.converters.IntegerConverter for SQL's INT, or LongConverter for BIGINT"
+        return Err("the record's key is not text: set key.converter to its format, such as \
+            org.apache.kafka.connect.converters.IntegerConverter for SQL's INT, or LongConverter for BIGINT"
             .to_owned());
     }
     Ok(())

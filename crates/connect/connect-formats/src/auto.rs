@@ -226,7 +226,7 @@ impl AutoConverter {
         }
         let Some(line) = str::from_utf8(bytes).ok().filter(|line| !line.starts_with('\0')) else {
             return Err(DataError::new(
-                "its bytes are no text, and name no schema of the registry: set value.converter to their format, or to ByteArrayConverter",
+                "its bytes are not text, and name no schema of the registry: set value.converter to their format, or to ByteArrayConverter",
             ));
         };
         let start = line.trim_start_matches('\u{feff}').trim_start();

@@ -84,7 +84,7 @@ const CONNECTOR_ERRORS: &[(&[&str], &str)] = &[
     ),
     (
         &["was expecting (JSON"],
-        "the records are no JSON; for text, set value.converter=org.apache.kafka.connect.storage.StringConverter, and key.converter too",
+        "the records are not JSON; for text, set value.converter=org.apache.kafka.connect.storage.StringConverter, and key.converter too",
     ),
     (
         &["JsonConverter with schemas.enable requires"],

@@ -69,7 +69,7 @@ impl Encoder {
             Bson::Timestamp(seconds, order) => self
                 .fixed(ElementType::Timestamp, [order.to_le_bytes(), seconds.to_le_bytes()].as_flattened()),
             Bson::Decimal(text) => {
-                let problem = |_| format!("'{name}' is no decimal of at most 34 digits; write it as text");
+                let problem = |_| format!("'{name}' is not a decimal of at most 34 digits; write it as text");
                 self.fixed(ElementType::Decimal128, &text.parse::<Decimal128>().map_err(problem)?.bytes())
             }
             Bson::Text(text) => self.text(ElementType::String, text),

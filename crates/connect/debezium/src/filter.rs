@@ -91,7 +91,7 @@ impl TableKeys {
 
 fn expression(text: &str) -> Result<Regex, String> {
     let whole = format!("{START}{text}{END}");
-    Regex::new(&whole).map_err(|error| format!("'{text}' is no regular expression: {error}"))
+    Regex::new(&whole).map_err(|error| format!("'{text}' is not a regular expression: {error}"))
 }
 
 fn any_matches(expressions: &[Regex], name: &str) -> bool {

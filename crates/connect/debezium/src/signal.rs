@@ -51,7 +51,7 @@ impl RawSignal {
     /// Reads the value of a record, whose `data` may be an object or text.
     pub(crate) fn of_record(value: &[u8]) -> Result<Self, String> {
         let value: Value =
-            serde_json::from_slice(value).map_err(|error| format!("it is no JSON: {error}"))?;
+            serde_json::from_slice(value).map_err(|error| format!("it is not JSON: {error}"))?;
         let text = |name: &str| match &value[name] {
             Value::String(text) => text.clone(),
             Value::Null => String::new(),
@@ -68,10 +68,10 @@ impl RawSignal {
     pub(crate) fn read(&self) -> Result<Signal, String> {
         let data = match self.data.trim() {
             "" => Value::Null,
-            text => serde_json::from_str(text).map_err(|error| format!("its data is no JSON: {error}"))?,
+            text => serde_json::from_str(text).map_err(|error| format!("its data is not JSON: {error}"))?,
         };
         if !matches!(data, Value::Null | Value::Object(_)) {
-            return Err("its data is no JSON object".to_owned());
+            return Err("its data is not a JSON object".to_owned());
         }
         match self.kind.trim() {
             "execute-snapshot" => order(&data).map(Signal::Execute),
@@ -136,7 +136,7 @@ fn is_blocking(data: &Value) -> Result<bool, String> {
 }
 
 fn names(data: &Value) -> Result<Vec<String>, String> {
-    let problem = "'data-collections' is no list of names";
+    let problem = "'data-collections' is not a list of names";
     match &data["data-collections"] {
         Value::Null => Ok(Vec::new()),
         Value::Array(names) => {
@@ -178,10 +178,10 @@ mod tests {
     fn wrong_signals_say_what_is_wrong() {
         for (kind, data, problem) in [
             ("snapshot", "", "its type 'snapshot' is none of execute-snapshot"),
-            ("execute-snapshot", "{", "its data is no JSON"),
-            ("execute-snapshot", "[]", "its data is no JSON object"),
+            ("execute-snapshot", "{", "its data is not JSON"),
+            ("execute-snapshot", "[]", "its data is not a JSON object"),
             ("execute-snapshot", "", "names no tables"),
-            ("execute-snapshot", r#"{"data-collections": "a.b"}"#, "no list of names"),
+            ("execute-snapshot", r#"{"data-collections": "a.b"}"#, "not a list of names"),
             (
                 "execute-snapshot",
                 r#"{"data-collections": ["a.b"], "type": "fast"}"#,

@@ -220,7 +220,7 @@ impl<'a> Walk<'a> {
     #[inline(never)]
     fn logical(&mut self, logical: Logical) -> Result<(), Violation> {
         match logical {
-            Logical::Uuid if !is_uuid(self.text()?) => Err(Violation::new("the string is no UUID")),
+            Logical::Uuid if !is_uuid(self.text()?) => Err(Violation::new("the string is not a UUID")),
             Logical::Uuid => Ok(()),
             Logical::TimeMillis => self.time(DAY_MILLIS),
             Logical::TimeMicros => self.time(DAY_MILLIS * 1000),

@@ -113,7 +113,7 @@ fn avro_logical_types_limit_their_values() {
     for (ty, value, expected) in [
         (uuid, sized(b"123e4567-E89b-12d3-a456-426614174000"), ""),
         (uuid, sized(b"123e4567e89b12d3a456426614174000"), ""),
-        (uuid, sized(b"123e4567-e89b-12d3-a456-42661417400g"), "the string is no UUID"),
+        (uuid, sized(b"123e4567-e89b-12d3-a456-42661417400g"), "the string is not a UUID"),
         (time, long(86_400_000), ""),
         (time, long(86_400_001), "the time is not within a day"),
         (r#""long", "logicalType": "time-micros""#, long(86_400_001), ""),

@@ -141,7 +141,7 @@ impl FromStr for BigDecimal {
     fn from_str(text: &str) -> Result<Self, DecimalError> {
         parse(text).ok_or_else(|| {
             let shown: String = text.chars().take(40).collect();
-            DecimalError(format!("{shown:?} is no decimal number of at most {DIGITS_MAX} digits"))
+            DecimalError(format!("{shown:?} is not a decimal number of at most {DIGITS_MAX} digits"))
         })
     }
 }

@@ -15,7 +15,7 @@ pub struct SyntaxError {
 pub enum Problem {
     #[error("the text ends where a value should be")]
     MissingValue,
-    #[error("this is no value: strings need quotes")]
+    #[error("this is not a value: strings need quotes")]
     UnknownWord,
     #[error("a key in quotes should be here")]
     MissingKey,

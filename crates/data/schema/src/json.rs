@@ -232,6 +232,6 @@ mod tests {
             Json::parse(text, Comments::Skipped).map(|value| value.to_string()),
             Ok("[1,2]".to_owned())
         );
-        assert_eq!(compact(text), "line 1, column 1: this is no value: strings need quotes");
+        assert_eq!(compact(text), "line 1, column 1: this is not a value: strings need quotes");
     }
 }

@@ -459,7 +459,7 @@ fn mismatching_data_names_the_field() {
     for (kind, schema, data, expected) in [
         (SchemaType::Avro, avro, r#"{"l":[1,"x"]}"#, "at l.1: x is not a whole number of 32 bits"),
         (SchemaType::Avro, avro, "{}", "the field 'l' is missing"),
-        (SchemaType::Avro, avro, r#"{"l":[],"k":1}"#, "'k' is no field of 'R'"),
+        (SchemaType::Avro, avro, r#"{"l":[],"k":1}"#, "'k' is not a field of 'R'"),
         (
             SchemaType::Protobuf,
             "message M { optional M m = 1; }",

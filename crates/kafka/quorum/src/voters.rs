@@ -31,7 +31,7 @@ pub enum QuorumError {
     NoVoters,
     #[error("kraft.version {0} needs a later release: this one supports 0 and 1")]
     KraftVersion(i16),
-    #[error("ottla.quorum.absent.voters has {0:?}, which is no node id: list ids, such as 2,3")]
+    #[error("ottla.quorum.absent.voters has {0:?}, which is not a node id: list ids, such as 2,3")]
     AbsentVoter(String),
 }
 

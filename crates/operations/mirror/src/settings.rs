@@ -186,7 +186,7 @@ impl Filter {
             // The pattern is compiled alone first, since `a)|(b` is valid within parentheses.
             let whole = JavaRegex::new(pattern).and_then(|_| JavaRegex::new(&format!(r"\A(?:{pattern})\z")));
             whole.map_err(|error| {
-                format!("{pattern} is no regular expression, such as orders.*|payments: {error}")
+                format!("{pattern} is not a regular expression, such as orders.*|payments: {error}")
             })
         };
         let (include, exclude) = (include.map(compile).transpose()?, exclude.map(compile).transpose()?);
@@ -252,7 +252,9 @@ mod tests {
     fn wrong_settings_are_refused() {
         for pattern in ["*orders", "a)|(b"] {
             let wrong = Settings { groups: Some(pattern.to_owned()), ..settings() };
-            assert!(wrong.check().unwrap_err().starts_with(&format!("{pattern} is no regular expression")));
+            assert!(
+                wrong.check().unwrap_err().starts_with(&format!("{pattern} is not a regular expression"))
+            );
         }
         let mut with_provider = settings();
         with_provider.client.insert("config.providers".to_owned(), "file".to_owned());

@@ -106,7 +106,7 @@ impl FromStr for Uuid {
 
 /// A text that is no valid [`Uuid`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is no id: expected 22 characters of URL-safe base64, which are 16 bytes")]
+#[error("`{text}` is not an id: expected 22 characters of URL-safe base64, which are 16 bytes")]
 pub struct ParseUuidError {
     text: String,
 }

@@ -48,7 +48,9 @@ pub enum LoginError {
     #[error("the certificate names no user: {0}")]
     WrongCertificate(String),
     /// The request claims to come from another service, and cannot prove it.
-    #[error("the ticket of another node cannot be checked: check that node's clock and the broker that it uses")]
+    #[error(
+        "the ticket of another node cannot be checked: check that node's clock and the broker that it uses"
+    )]
     WrongTicket,
     /// Too many passwords wait for their check.
     #[error("too many logins at the moment; try again in a few seconds")]

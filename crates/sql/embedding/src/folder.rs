@@ -32,7 +32,7 @@ pub(crate) fn open(folder: &Path, file: &'static str) -> Result<(File, u64), Loa
     // Opening a pipe would wait for its writer.
     let metadata = fs::metadata(&path).map_err(failed)?;
     if !metadata.is_file() {
-        return Err(LoadError::damaged(file, "it is no regular file"));
+        return Err(LoadError::damaged(file, "it is not a regular file"));
     }
     Ok((File::open(path).map_err(failed)?, metadata.len()))
 }
@@ -47,7 +47,7 @@ pub(crate) fn read_json(folder: &Path, file: &'static str) -> Result<Json, LoadE
     check_start(file, &bytes)?;
     let json: Json = serde_json::from_slice(&bytes).map_err(|error| match error.is_eof() {
         true => LoadError::damaged(file, "it is cut off"),
-        false => LoadError::damaged(file, format!("it is no JSON: {error}")),
+        false => LoadError::damaged(file, format!("it is not JSON: {error}")),
     })?;
     let has_right_kind = if file == MODULES { json.is_array() } else { json.is_object() };
     has_right_kind.then_some(json).ok_or_else(|| LoadError::damaged(file, "it has other JSON"))

@@ -137,7 +137,7 @@ impl Pooling {
 
 fn size(file: &'static str, json: &Json, key: &str, max: u64) -> Result<usize, LoadError> {
     let size = json[key].as_u64().filter(|size| (1..=max).contains(size)).map(|size| size as usize);
-    size.ok_or_else(|| LoadError::damaged(file, format!("{key} is no number from 1 to {max}")))
+    size.ok_or_else(|| LoadError::damaged(file, format!("{key} is not a number from 1 to {max}")))
 }
 
 /// Checks the modules. Returns whether the last one normalizes.

@@ -243,7 +243,7 @@ fn damaged_files_are_named_with_the_remedy() {
     }
     check(Folder::new().with(CONFIG, "intermediate_size", 21.into()), WEIGHTS, "the shape [21, 12]");
     check(Folder::new().with(CONFIG, "num_hidden_layers", 3.into()), WEIGHTS, "no tensor encoder.layer.2");
-    check(Folder::new().with(CONFIG, "num_attention_heads", 0.into()), CONFIG, "no number from 1");
+    check(Folder::new().with(CONFIG, "num_attention_heads", 0.into()), CONFIG, "not a number from 1");
     check(Folder::new().with(CONFIG, "num_attention_heads", 5.into()), CONFIG, "does not divide");
     check(Folder::new().with(TOKENIZER, "model/vocab/late", 99.into()), TOKENIZER, "more tokens than");
     check(Folder::new().with(INPUT, "max_seq_length", 2.into()), TOKENIZER, "no room");

@@ -156,8 +156,8 @@ impl Settings {
         };
         match &*name {
             "timezone" => {
-                self.zone = Zone::named(value)
-                    .ok_or_else(|| invalid("expected a name such as Europe/Berlin"))?
+                self.zone =
+                    Zone::named(value).ok_or_else(|| invalid("expected a name such as Europe/Berlin"))?
             }
             "statement_timeout" => {
                 let limit = duration(&lower).ok_or_else(|| invalid("expected a time such as 30s"))?;

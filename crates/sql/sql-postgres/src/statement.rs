@@ -328,8 +328,7 @@ fn set(words: &[&str]) -> Result<Statement> {
         ["role", value @ ..] if value.len() == 1 => ("role".to_owned(), value),
         _ => {
             let sign = words.iter().position(|word| ["=", "to"].contains(word));
-            let sign =
-                sign.ok_or_else(|| QueryError::new(code::SYNTAX, "expected SET name = value"))?;
+            let sign = sign.ok_or_else(|| QueryError::new(code::SYNTAX, "expected SET name = value"))?;
             (words[..sign].concat(), &words[sign + 1..])
         }
     };

@@ -232,7 +232,7 @@ pub(crate) fn from_object<M: Message>(bytes: &[u8]) -> Result<(M, Vec<Pair>), Un
     let checked = bytes.split_last_chunk().filter(|(body, crc)| crc32c(body).to_be_bytes() == **crc);
     let (body, _) = checked.ok_or_else(|| damaged(&"its checksum is wrong"))?;
     let versioned = body.strip_prefix(MAGIC).and_then(<[u8]>::split_first_chunk);
-    let (version, compressed) = versioned.ok_or_else(|| damaged(&"it is no manifest"))?;
+    let (version, compressed) = versioned.ok_or_else(|| damaged(&"it is not a manifest"))?;
     let version = i16::from_be_bytes(*version);
     if version != VERSION {
         return Err(Unreadable::Newer(version));

@@ -97,7 +97,7 @@ impl Manifest {
 
     pub(crate) fn parse(json: &[u8]) -> Result<Self, String> {
         let manifest: Value =
-            serde_json::from_slice(json).map_err(|error| format!("it is no JSON: {error}"))?;
+            serde_json::from_slice(json).map_err(|error| format!("it is not JSON: {error}"))?;
         if manifest["version"] != "1" {
             return Err(format!("its version is {}, and only 1 is known", manifest["version"]));
         }

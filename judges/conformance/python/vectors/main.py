@@ -69,7 +69,7 @@ def bad_records(bed):
         b"null": ([1.5, None], "element 2 of the vector is null"),
         b"nan": (["NaN", 1.5], "element 1 of the vector is NaN"),
         b"huge": ([1e39, 1.5], "too large for 32 bits"),
-        b"text": ("none", "no list of numbers"),
+        b"text": ("none", "not a list of numbers"),
         b"\0\0\0\7": ([1.5, 2], "IntegerConverter"),
     }
     good = [(b"short", {"V": [0.5, 1], "N": 1})] + [(key, {"V": vector, "N": 2}) for key, (vector, _) in bad.items()]

@@ -68,7 +68,10 @@ fn run(bed: &TestBed, report: &mut Report) -> anyhow::Result<()> {
         site.sql(
             "CREATE STREAM us (name STRING, amount STRING) WITH (KAFKA_TOPIC='us', VALUE_FORMAT='JSON');",
         )?;
-        refused(site.sql("INSERT INTO us SELECT * FROM orders;"), "must stay in eu-*, but may be stored in us-*")?;
+        refused(
+            site.sql("INSERT INTO us SELECT * FROM orders;"),
+            "must stay in eu-*, but may be stored in us-*",
+        )?;
         let join =
             "CREATE STREAM pairs AS SELECT * FROM orders JOIN us WITHIN 1 HOUR ON orders.name = us.name;";
         refused(site.sql(join), "no rack may hold records of all these topics")

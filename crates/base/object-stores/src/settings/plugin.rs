@@ -56,9 +56,9 @@ impl StoreSettings {
             }
         };
         match keys.0.keys().next() {
-            Some(key) => {
-                Err(format!("rsm.config.{key} is not a setting of {backend} that Ottla supports: correct or remove it"))
-            }
+            Some(key) => Err(format!(
+                "rsm.config.{key} is not a setting of {backend} that Ottla supports: correct or remove it"
+            )),
             None => Ok(Self { prefix, ..settings }),
         }
     }

@@ -54,8 +54,8 @@ impl StoreSettings {
             }
             _ => {
                 return Err(format!(
-                    "{scheme}:// is no kind of store: use s3://, gs://, az://, file:// or the path of a folder. \
-                     For a server like S3, write s3://bucket/prefix?endpoint=https://host:port"
+                    "{scheme}:// is not a kind of store: use s3://, gs://, az://, file:// or the path of a folder. For a server like S3, \
+                     write s3://bucket/prefix?endpoint=https://host:port"
                 ));
             }
         };
@@ -279,7 +279,7 @@ mod tests {
             ("s3:///a", "the bucket is ''"),
             ("s3:/logs", "a store is a URL"),
             ("s3://logs//a", "must not begin with a slash"),
-            ("https://logs", "no kind of store"),
+            ("https://logs", "not a kind of store"),
             ("file://a/b", "three slashes"),
             ("gs://logs", "GOOGLE_APPLICATION_CREDENTIALS"),
         ] {

@@ -425,7 +425,8 @@ fn class_of(settings: &Settings) -> String {
 }
 
 fn parsed(body: &[u8]) -> std::result::Result<Value, Answer> {
-    serde_json::from_slice(body).map_err(|error| Answer::error(400, &format!("the body is no JSON: {error}")))
+    serde_json::from_slice(body)
+        .map_err(|error| Answer::error(400, &format!("the body is not JSON: {error}")))
 }
 
 fn members(body: &[u8]) -> std::result::Result<serde_json::Map<String, Value>, Answer> {

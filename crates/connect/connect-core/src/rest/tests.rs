@@ -140,7 +140,7 @@ fn connector_is_created_once() {
 fn wrong_requests_get_a_reason() {
     let mut worker = Worker::default();
     for (line, body, status, message) in [
-        ("POST /connectors", "{", 400, "no JSON"),
+        ("POST /connectors", "{", 400, "not JSON"),
         ("POST /connectors", r#"{"name":"a"}"#, 400, "no object"),
         ("PUT /connectors/a/config", "{}", 400, "no connector type"),
         ("PUT /connectors/a/config", r#"{"name":"b"}"#, 400, "doesn't match connector name in the URL (a)"),

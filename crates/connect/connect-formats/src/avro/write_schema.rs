@@ -262,7 +262,7 @@ impl<'a> SchemaWriter<'a> {
         let mut attributes = named("fixed", &name);
         let size = schema.parameter(FIXED_SIZE).unwrap_or_default().to_owned();
         let is_number = !size.is_empty() && size.bytes().all(|digit| digit.is_ascii_digit());
-        let wrong = || DataError::new(format!("the parameter {FIXED_SIZE}={size} is no number"));
+        let wrong = || DataError::new(format!("the parameter {FIXED_SIZE}={size} is not a number"));
         set(&mut attributes, "size", is_number.then(|| Json::Number(size.clone())).ok_or_else(wrong)?);
         Ok(Definition::New(attributes))
     }

@@ -266,7 +266,7 @@ impl Reader {
                 let is_possible = (1..=9999).contains(&year) && (1..=12).contains(&month);
                 let days = if is_possible { calendar_day(year, month, day) } else { 0 };
                 if !is_possible || calendar_date(days) != (year, month, day) {
-                    return Err(DataError::new(format!("{year}-{month:02}-{day:02} is no date")));
+                    return Err(DataError::new(format!("{year}-{month:02}-{day:02} is not a date")));
                 }
                 (days as i32).into()
             }
@@ -279,7 +279,7 @@ impl Reader {
                     && (0..1_000_000_000).contains(&nanos);
                 if !is_time {
                     return Err(DataError::new(format!(
-                        "{hours}:{minutes:02}:{seconds:02} is no time of a day"
+                        "{hours}:{minutes:02}:{seconds:02} is not a time of day"
                     )));
                 }
                 self.check_nanos(nanos);

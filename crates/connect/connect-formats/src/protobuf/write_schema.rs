@@ -40,7 +40,7 @@ pub(super) fn protobuf_schema(options: ProtobufOptions, schema: Option<&Schema>)
 
 fn single(what: &str) -> DataError {
     DataError::new(format!(
-        "a value of the type {what} is no Protobuf message; the transform HoistField puts it into one"
+        "a value of the type {what} is not a Protobuf message; the transform HoistField puts it into one"
     ))
 }
 
@@ -306,7 +306,7 @@ impl SchemaWriter {
             for (key, number) in schema.parameters() {
                 let constant = key.strip_prefix(ENUM).and_then(|rest| rest.strip_prefix('.'));
                 let Some(constant) = constant else { continue };
-                let wrong = |_| DataError::new(format!("the parameter {key}={number} is no number"));
+                let wrong = |_| DataError::new(format!("the parameter {key}={number} is not a number"));
                 let _ =
                     writeln!(text, "{} = {};", self.valid(constant)?, number.parse::<i32>().map_err(wrong)?);
             }

@@ -448,7 +448,7 @@ impl Planner<'_> {
             }
             (Kind::Map(key, value), FieldKind::Message(entry)) if found.is_repeated => {
                 let [first, second] = &*messages.messages[entry].fields else {
-                    return Err(at(DataError::new("the message is no entry of a map")));
+                    return Err(at(DataError::new("the message is not an entry of a map")));
                 };
                 let key = (self.ty(first.kind, key).map_err(at)?, first.has_presence);
                 Type::Map(Box::new([key, (self.ty(second.kind, value).map_err(at)?, second.has_presence)]))

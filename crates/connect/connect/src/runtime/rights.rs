@@ -333,11 +333,13 @@ mod tests {
 
     #[test]
     fn creating_names_the_missing_right() {
-        let missing =
-            |text| Some(refusal("ann", Some("ann"), text)?.replace("User:ann lacks the ", ""));
+        let missing = |text| Some(refusal("ann", Some("ann"), text)?.replace("User:ann lacks the ", ""));
         for (text, right) in [
             ("connector.class=Sink topics=orders errors.deadletterqueue.topic.name=ann-1", None),
-            ("connector.class=Sink topics=orders,connect-offsets", Some("READ permission on the topic connect-offsets")),
+            (
+                "connector.class=Sink topics=orders,connect-offsets",
+                Some("READ permission on the topic connect-offsets"),
+            ),
             (
                 "connector.class=Sink topics=orders errors.deadletterqueue.topic.name=b",
                 Some("WRITE permission on the topic b"),

@@ -173,7 +173,9 @@ impl JdbcSink {
         let keyed = self.keyed(first);
         let mut change = match change::read(&self.settings, &keyed) {
             Ok(Some(change)) => change,
-            Ok(None) | Err(_) => return Ok(Destination::InPlace("its first record cannot be converted to a row".to_owned())),
+            Ok(None) | Err(_) => {
+                return Ok(Destination::InPlace("its first record cannot be converted to a row".to_owned()));
+            }
         };
         self.choose_table(&mut change).await?;
         let (name, has_row) = (change.table.clone(), change.action == Action::Write);

@@ -117,7 +117,7 @@ pub(super) fn check_field(settings: &Settings, field: &Field<'_>) -> Result<(), 
             return Ok(());
         }
         Value::Array(_) => format!("has more than {DIMENSIONS_MAX} numbers"),
-        _ => "is no list of numbers".to_owned(),
+        _ => "is not a list of numbers".to_owned(),
     };
     Err(format!("field '{}' {problem}: send a vector, or take the field out of {VECTOR_FIELDS}", field.name))
 }
@@ -267,7 +267,7 @@ mod tests {
                 "{fields} {value}"
             );
         }
-        assert!(created(&settings("v"), r#"{"V":"a"}"#).starts_with("field 'V' is no list of numbers"));
+        assert!(created(&settings("v"), r#"{"V":"a"}"#).starts_with("field 'V' is not a list of numbers"));
         assert!(created(&settings(""), value).contains("records without schemas"));
     }
 

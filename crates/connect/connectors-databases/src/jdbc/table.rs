@@ -65,10 +65,10 @@ impl TableName {
         let (schema, name) = match parts[..] {
             [name] => (None, name),
             [schema, name] | [_, schema, name] => (Some(schema.to_owned()), name),
-            _ => return Err(format!("'{text}' is no name of a table: it has more than three parts")),
+            _ => return Err(format!("'{text}' is not a table name: it has more than three parts")),
         };
         if name.is_empty() {
-            return Err(format!("'{text}' is no name of a table"));
+            return Err(format!("'{text}' is not a table name"));
         }
         Ok(Self { schema, name: name.to_owned() })
     }
@@ -178,7 +178,7 @@ mod tests {
         assert_eq!(sql("Orders", false).unwrap(), "\"orders\"");
         assert_eq!(sql("Shop.a\"b", true).unwrap(), "\"Shop\".\"a\"\"b\"");
         assert_eq!(sql("db.public.orders", true).unwrap(), "\"public\".\"orders\"");
-        assert_eq!(sql("", true).unwrap_err(), "'' is no name of a table");
+        assert_eq!(sql("", true).unwrap_err(), "'' is not a table name");
         assert!(sql("a.b.c.d", true).is_err());
     }
 

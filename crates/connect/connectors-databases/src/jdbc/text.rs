@@ -118,7 +118,7 @@ fn logical_text(
             bits(bytes, length)
         }
         ("io.debezium.data.Json", Value::String(text)) if *form == Form::Hstore => hstore_of_json(text)
-            .ok_or_else(|| format!("'{text}' is no JSON object of texts for an hstore"))?,
+            .ok_or_else(|| format!("'{text}' is not a JSON object of texts for an hstore"))?,
         ("io.debezium.data.FloatVector" | "io.debezium.data.DoubleVector", Value::Array(numbers))
             if !matches!(form, Form::Array(_)) =>
         {

@@ -162,8 +162,8 @@ pub(super) fn table(
             let table = Table::of_definition([&name.0, &name.1], definition, settings);
             let names = listed(table.events.unmasked())?;
             Some(format!(
-                "has columns that are not masked or truncated, since they are no text or part of the key ({names}): leave them \
-                 out with column.exclude.list, or choose another key with message.key.columns"
+                "has columns that are not masked or truncated, since they are not text or are part of the key ({names}): leave them out \
+                 with column.exclude.list, or choose another key with message.key.columns"
             ))
         }),
     ];

@@ -243,7 +243,7 @@ impl Inventory {
             }
             Effect::Written => {
                 self.empty.remove(name);
-                let problem = "was changed by a statement that was logged as a statement instead of rows, so there are no events for that \
+                let problem = "was changed by a statement that was logged as text instead of rows, so there are no events for that \
                     change or for those of its triggers; all sessions need binlog_format=ROW, and open sessions must reconnect";
                 self.report("statement", name, problem, Remedy::Refill);
             }
@@ -267,8 +267,9 @@ impl Inventory {
         let migration =
             migration(effect, old.as_deref()).filter(|migration| self.can_migrate(name, migration));
         let mut rewritten = |clause: &str| {
-            let problem =
-                format!("was changed by ALTER TABLE ({clause}), and there are no events for the new values of its rows");
+            let problem = format!(
+                "was changed by ALTER TABLE ({clause}), and there are no events for the new values of its rows"
+            );
             let Some(migration) = migration.clone() else {
                 return self.report("alter", name, &problem, Remedy::Read);
             };
@@ -352,7 +353,7 @@ impl Inventory {
     /// Tables that are left out can have triggers, and views and functions have no events of their own.
     fn write_other(&self, database: &str) {
         if !super::settings::is_internal(database) {
-            let text = "a session writes to tables that are not captured, and is logged as statements instead of rows, so there are no \
+            let text = "a session writes to tables that are not captured, and its changes are logged as statements instead of rows, so there are no \
                 events for what their triggers and functions change in captured tables: all sessions need binlog_format=ROW, and open \
                 sessions must reconnect";
             self.settings.warnings.incident("statement", text);

@@ -247,7 +247,9 @@ impl PostgresSource {
                 format!("{cause}: its rows stay in that topic and in target tables until you delete them")
             }
             (Harm::Surplus, ..) => {
-                format!("{cause}: target tables may have rows that were deleted; empty them, and run {snapshot}")
+                format!(
+                    "{cause}: target tables may have rows that were deleted; empty them, and run {snapshot}"
+                )
             }
             _ if *kind == "key" => format!("{cause}: recreate the target tables, and run {snapshot}"),
             _ => format!("{cause}: run {snapshot}"),

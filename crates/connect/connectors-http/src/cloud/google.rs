@@ -116,7 +116,7 @@ impl GoogleLogin {
                 "{key}: {problem}; `gcloud iam service-accounts keys create` writes the key of a service account"
             ))
         };
-        let json: Value = serde_json::from_str(text).map_err(|_| wrong("the key is no JSON"))?;
+        let json: Value = serde_json::from_str(text).map_err(|_| wrong("the key is not JSON"))?;
         let field = |name: &str| match json[name].as_str() {
             Some(value) => Ok(value.to_owned()),
             None => Err(wrong(&format!("the key lacks the field {name}"))),
@@ -344,7 +344,7 @@ mod tests {
             (NO_KEYS, "Google needs a login: set file"),
             (GoogleKeys { file: ("file", Some("x")), ..json("{}") }, "json and file are both set"),
             (GoogleKeys { credentials: "machine", ..json("{}") }, "json and ottla.credentials=machine are"),
-            (json("secret"), "json: the key is no JSON;"),
+            (json("secret"), "json: the key is not JSON;"),
             (json(r#"{"type": "service_account"}"#), "json: the key lacks the field client_email;"),
             (json(r#"{"type": "external_account"}"#), "json: only keys of the types"),
         ] {

@@ -338,7 +338,7 @@ impl Status {
             429 | 502..=504 => Code::Unavailable,
             _ => Code::Unknown,
         };
-        Self::new(code, format!("the answer is no gRPC, but HTTP with status {status}"))
+        Self::new(code, format!("the answer is not gRPC, but HTTP with status {status}"))
     }
 }
 
@@ -519,7 +519,7 @@ mod tests {
     async fn broken_answers_are_errors() {
         let channel = channel(10).await;
         let error = async |method, text| call(&channel, method, text).await.unwrap_err().to_string();
-        assert_eq!(error("/busy", "").await, "UNAVAILABLE: the answer is no gRPC, but HTTP with status 503");
+        assert_eq!(error("/busy", "").await, "UNAVAILABLE: the answer is not gRPC, but HTTP with status 503");
         assert_eq!(error("/unfinished", "a").await, "UNAVAILABLE: the call has ended without a status");
         let long = "RESOURCE_EXHAUSTED: a message of the server has 11 bytes, and the limit is 10";
         assert_eq!(error("/echo", "123456789").await, long);

@@ -48,7 +48,7 @@ impl RsaKey {
     pub(crate) fn from_der(der: &[u8]) -> Result<Self, String> {
         let pair = RsaKeyPair::from_pkcs8(der).or_else(|error| RsaKeyPair::from_der(der).map_err(|_| error));
         let pair = pair.map_err(|_| {
-            "the key is no private RSA key of 2048 to 8192 bits, or is cut off: copy all of it, or make one with `openssl genrsa 2048`"
+            "the key is not a private RSA key of 2048 to 8192 bits, or is cut off: copy all of it, or make one with `openssl genrsa 2048`"
         })?;
         let public: PublicKeyX509Der<'_> =
             pair.public_key().as_der().map_err(|_| "the key has no valid public part: make a new one")?;

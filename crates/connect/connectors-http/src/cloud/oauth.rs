@@ -65,7 +65,7 @@ pub(crate) fn read_key_file(key: &str, path: &str) -> Result<String, TaskError> 
         // Opening a pipe would wait for ever.
         let found = std::fs::metadata(path)?;
         if !found.is_file() || found.len() > KEY_FILE_BYTES_MAX {
-            return Err(io::Error::other("it is no file of at most 1 MiB"));
+            return Err(io::Error::other("it is not a file of at most 1 MiB"));
         }
         let mut bytes = Vec::new();
         File::open(path)?.take(KEY_FILE_BYTES_MAX).read_to_end(&mut bytes)?;
@@ -117,6 +117,6 @@ mod tests {
     fn folder_is_no_key_file() {
         let folder = tempfile::tempdir().unwrap();
         let error = read_key_file("keyfile", folder.path().to_str().unwrap()).unwrap_err();
-        assert!(matches!(error, TaskError::Stop(cause) if cause.contains("no file of at most 1 MiB")));
+        assert!(matches!(error, TaskError::Stop(cause) if cause.contains("not a file of at most 1 MiB")));
     }
 }

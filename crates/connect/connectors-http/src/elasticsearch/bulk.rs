@@ -55,7 +55,7 @@ pub(super) fn requests(operations: &[Operation], count_max: usize, bytes_max: us
 /// The outcomes of operations in their order; an error if the answer is not that of a bulk request.
 pub(super) fn outcomes(answer: &[u8], operations: &[&Operation]) -> Result<Vec<Outcome>, String> {
     let answer: Json =
-        serde_json::from_slice(answer).map_err(|error| format!("its answer is no JSON: {error}"))?;
+        serde_json::from_slice(answer).map_err(|error| format!("its answer is not JSON: {error}"))?;
     if answer["errors"] == false {
         return Ok(vec![Outcome::Done; operations.len()]);
     }
@@ -189,7 +189,7 @@ mod tests {
     #[test]
     fn answers_of_something_else() {
         let one = operation("a", false);
-        assert!(outcomes(b"<html>", &[&one]).unwrap_err().starts_with("its answer is no JSON"));
+        assert!(outcomes(b"<html>", &[&one]).unwrap_err().starts_with("its answer is not JSON"));
         assert_eq!(outcomes(b"{}", &[&one]).unwrap_err(), "its answer has 0 items for 1 documents");
         assert_eq!(outcomes(b"{\"errors\":false}", &[&one]), Ok(vec![Outcome::Done]));
     }

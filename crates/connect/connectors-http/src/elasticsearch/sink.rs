@@ -142,7 +142,7 @@ impl SearchSink {
                 Verdict::Done => {
                     let body = answer.map(|answer| answer.body).unwrap_or_default();
                     let outcomes = outcomes(&body, &chosen).map_err(|cause| {
-                        let cause = format!("{url} is no search engine: {cause}");
+                        let cause = format!("{url} is not a search engine: {cause}");
                         TaskError::Again { cause, after: Default::default() }
                     })?;
                     let again = repeated(&outcomes, &chosen);

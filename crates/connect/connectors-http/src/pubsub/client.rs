@@ -62,8 +62,10 @@ impl Client {
         let key = format!("cps.{}", kind.word);
         let (project, name) = (values.text("cps.project"), values.text(&key));
         if name.contains('/') || project.contains('/') {
-            let cause =
-                format!("cps.project and {key} expect names without slashes, not projects/…/{}s/…", kind.word);
+            let cause = format!(
+                "cps.project and {key} expect names without slashes, not projects/…/{}s/…",
+                kind.word
+            );
             return Err(TaskError::Stop(cause));
         }
         let is_emulator = values.is_true("cps.useEmulator");

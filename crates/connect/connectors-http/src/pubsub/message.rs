@@ -91,8 +91,7 @@ impl MessageForm {
         }
         let message = PubsubMessage { data, attributes, ordering_key, ..PubsubMessage::default() };
         if message.data.is_empty() && message.attributes.is_empty() {
-            let cause =
-                "Pub/Sub accepts no message without data and attributes; metadata.publish=true adds attributes";
+            let cause = "Pub/Sub accepts no message without data and attributes; metadata.publish=true adds attributes";
             if !record.value.value.is_null() {
                 return Err(cause.to_owned());
             }

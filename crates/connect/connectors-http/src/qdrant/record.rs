@@ -253,7 +253,7 @@ fn vector<'a>(members: &[Member<'a>], field: &str) -> Result<(&'a str, Option<Ve
         Value::Array(values) => {
             Ok((name, Some(numbers(values).map_err(|problem| format!("field '{name}': {problem}"))?)))
         }
-        _ => Err(format!("field '{name}' is no list of numbers: send a vector, or check {VECTOR_FIELDS}")),
+        _ => Err(format!("field '{name}' is not a list of numbers: send a vector, or check {VECTOR_FIELDS}")),
     }
 }
 
@@ -331,7 +331,7 @@ mod tests {
             the key would replace the field 'kafka_key'
             the source has not sent the unchanged value of 'a', and the point would lose it
             the record has no field 'v'
-            field 'v' is no list of numbers
+            field 'v' is not a list of numbers
             field 'v'
             the record has no fields
         "#]]

@@ -34,10 +34,10 @@ impl EventSchema {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let avro =
             ottla_schema::Schema::parse(SchemaType::Avro, text, &[]).map_err(|error| error.to_string())?;
-        let ottla_schema::Schema::Avro(types) = &avro else { return Err("it is no Avro".to_owned()) };
+        let ottla_schema::Schema::Avro(types) = &avro else { return Err("it is not Avro".to_owned()) };
         let fields = schema(types, types.root, 0)?.shared();
         if fields.name().is_none() {
-            return Err("it is no record".to_owned());
+            return Err("it is not a record".to_owned());
         }
         Ok(Self { avro, fields })
     }
@@ -46,7 +46,7 @@ impl EventSchema {
     pub(super) fn read(&self, payload: &[u8]) -> Result<Struct, String> {
         let data = self.avro.read(payload).map_err(|error| error.to_string())?;
         let Value::Struct(mut event) = value(&self.fields, data)? else {
-            return Err("it is no record".to_owned());
+            return Err("it is not a record".to_owned());
         };
         for name in BITMAPS {
             if let Some(Value::Struct(header)) = event.get_mut(HEADER)
@@ -165,7 +165,7 @@ fn value(schema: &Arc<Schema>, data: Data<'_>) -> Result<Value, String> {
 fn field_names(event: &Schema, bitmaps: &[Value]) -> Result<Vec<Value>, String> {
     let mut names = Vec::new();
     for bitmap in bitmaps.iter().filter_map(Value::as_str) {
-        let wrong = || format!("{bitmap:.40} is no bitmap of its fields");
+        let wrong = || format!("{bitmap:.40} is not a bitmap of its fields");
         let (prefix, fields, bits) = match bitmap.split_once('-') {
             None => (String::new(), event.fields(), bitmap),
             Some((place, bits)) => {
@@ -243,7 +243,7 @@ pub(super) mod tests {
     #[test]
     fn broken_bitmaps_and_schemas_are_errors() {
         for bitmap in ["0x20", "0xg", "9-0x01", "3-0x01", "Name"] {
-            assert!(change("UPDATE", &[], &[bitmap]).unwrap_err().contains("no bitmap"), "{bitmap}");
+            assert!(change("UPDATE", &[], &[bitmap]).unwrap_err().contains("not a bitmap"), "{bitmap}");
         }
         let endless = r#"{"type": "record", "name": "A", "fields": [{"name": "a", "type": ["null", "A"]}]}"#;
         assert!(EventSchema::parse(endless).unwrap_err().contains("nested"));

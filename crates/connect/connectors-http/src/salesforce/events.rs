@@ -111,7 +111,8 @@ impl EventSource {
                 "new events"
             }
         };
-        self.warnings.incident("gap", format!("{cause}: the topic may lack events, and continues with {next}"));
+        self.warnings
+            .incident("gap", format!("{cause}: the topic may lack events, and continues with {next}"));
         Ok(())
     }
 

@@ -107,9 +107,7 @@ const PLATFORM_EVENT_KEYS: &[ConfigKey] = event_keys![
 
 fn version_error(version: &str) -> Option<String> {
     let major = version.strip_suffix(".0").and_then(|major| major.parse::<u16>().ok());
-    major
-        .is_none_or(|major| major < 51)
-        .then(|| "expected version 51.0 or later, such as 62.0".to_owned())
+    major.is_none_or(|major| major < 51).then(|| "expected version 51.0 or later, such as 62.0".to_owned())
 }
 
 #[cfg(test)]

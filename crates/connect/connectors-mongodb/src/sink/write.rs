@@ -256,7 +256,7 @@ impl<'a> Writer<'a> {
 
 fn part<'a>(name: &str, data: &'a SchemaAndValue) -> Result<Document<'a>, String> {
     document::read(data.schema.as_deref(), &data.value)
-        .map_err(|problem| format!("the {name} is no document: {problem}"))
+        .map_err(|problem| format!("the {name} is not a document: {problem}"))
 }
 
 fn text<'a>(value: &'a Value, name: &str) -> Option<&'a str> {
@@ -266,7 +266,9 @@ fn text<'a>(value: &'a Value, name: &str) -> Option<&'a str> {
 fn operation<'a>(event: &'a Document<'_>) -> Result<&'a str, String> {
     match field(event, "op") {
         Some(Bson::Text(operation)) => Ok(operation),
-        _ => Err(format!("the value has no op, so it is no change event; remove {HANDLER} for this topic")),
+        _ => {
+            Err(format!("the value has no op, so it is not a change event; remove {HANDLER} for this topic"))
+        }
     }
 }
 

@@ -214,7 +214,7 @@ pub(super) fn read_file(
     mut visit: impl FnMut(Datum) -> Result<(), String>,
 ) -> Result<(), String> {
     let text = |error: InvalidData| error.to_string();
-    let mut input = AvroReader::new(file.strip_prefix(MAGIC).ok_or("it is no file of Avro")?);
+    let mut input = AvroReader::new(file.strip_prefix(MAGIC).ok_or("it is not an Avro file")?);
     let mut metadata = HashMap::new();
     while let Some(count) = input.block().map_err(text)? {
         for _ in 0..count {

@@ -67,7 +67,7 @@ pub(super) struct Members<'a>(HashMap<String, &'a RawValue>);
 
 impl<'a> Members<'a> {
     pub(super) fn parse(text: &'a [u8]) -> Result<Self, String> {
-        serde_json::from_slice(text).map(Self).map_err(|error| format!("it is no object of JSON: {error}"))
+        serde_json::from_slice(text).map(Self).map_err(|error| format!("it is not a JSON object: {error}"))
     }
 
     pub(super) fn text(&self, name: &str) -> &'a [u8] {

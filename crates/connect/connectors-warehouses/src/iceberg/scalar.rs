@@ -33,7 +33,7 @@ impl<'a> Scalar<'a> {
             (Cell::Decimal(digits), _) => {
                 Self::Decimal(unscaled(digits).ok_or_else(|| format!("{digits} has more than 38 digits"))?)
             }
-            (Cell::Text(text), Kind::Uuid) => Self::Uuid(uuid(text).ok_or("the text is no UUID")?),
+            (Cell::Text(text), Kind::Uuid) => Self::Uuid(uuid(text).ok_or("the text is not a UUID")?),
             (Cell::Text(text) | Cell::Json(text), _) => Self::Bytes(text.as_bytes()),
             (Cell::Bytes(bytes), Kind::Fixed(length)) if bytes.len() != *length => {
                 return Err(format!("the value has {} bytes, and not {length}", bytes.len()));

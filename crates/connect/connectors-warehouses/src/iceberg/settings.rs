@@ -167,7 +167,7 @@ pub(super) fn field_text(record: &SinkRecord, path: &str) -> Result<Option<Strin
         Some(other) => other
             .as_i64()
             .map(|number| Some(number.to_string()))
-            .ok_or_else(|| format!("{path} is no text and no integer")),
+            .ok_or_else(|| format!("{path} is neither text nor an integer")),
     }
 }
 

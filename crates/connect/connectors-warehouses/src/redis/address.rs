@@ -64,7 +64,7 @@ impl Address {
             return Err(FORM);
         }
         let host = host.trim_start_matches('[').trim_end_matches(']');
-        let mut address = Self::new(host, port.parse().map_err(|_| "the port is no number")?);
+        let mut address = Self::new(host, port.parse().map_err(|_| "the port is not a number")?);
         address.is_encrypted = is_encrypted;
         let (user, password) = login.split_once(':').unwrap_or(("", login));
         let given = |text: &str| Some(percent::decode(text)).filter(|text| !text.is_empty());
@@ -86,7 +86,7 @@ impl Address {
             }
         }
         if !database.is_empty() {
-            address.database = database.parse().map_err(|_| "the database is no number")?;
+            address.database = database.parse().map_err(|_| "the database is not a number")?;
         }
         Ok(address)
     }
@@ -122,8 +122,8 @@ mod tests {
             ("h:6379", "expected redis://USER:PASSWORD@HOST:PORT/DATABASE"),
             ("redis://", "expected redis://USER:PASSWORD@HOST:PORT/DATABASE"),
             ("redis://a,b", "it names several hosts, which only a cluster or sentinels have"),
-            ("redis://h:x", "the port is no number"),
-            ("redis://h/x", "the database is no number"),
+            ("redis://h:x", "the port is not a number"),
+            ("redis://h/x", "the database is not a number"),
         ] {
             assert_eq!(text(uri), expected, "{uri}");
         }

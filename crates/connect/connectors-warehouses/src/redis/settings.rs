@@ -147,7 +147,7 @@ mod tests {
             Err(TaskError::Stop(cause)) => cause,
             _ => String::new(),
         };
-        assert_eq!(error(&[("redis.uri", "redis://:secret@h:x")]), "redis.uri: the port is no number");
+        assert_eq!(error(&[("redis.uri", "redis://:secret@h:x")]), "redis.uri: the port is not a number");
         assert!(error(&[("redis.type", "HEAP")]).contains("redis.type"));
         let tls = [("redis.tls", "true"), ("redis.cacert", "/missing")];
         assert!(error(&tls).starts_with("redis.cacert=/missing"));

@@ -204,8 +204,11 @@ impl Replacing for Redis {
 
             let server = self.info("server", "run_id").await?;
             if server.is_empty() {
-                self.losses.warnings.condition("run_id", "this server shows no run_id, so the sink cannot detect when it restarts: run \
-                    ottla connector snapshot after each restart");
+                self.losses.warnings.condition(
+                    "run_id",
+                    "this server shows no run_id, so the sink cannot detect when it restarts: run \
+                    ottla connector snapshot after each restart",
+                );
             }
             let queries = Vec::from_iter(
                 partitions.iter().map(|(topic, _)| Command::of(&["HGET", &self.losses.key, topic])),

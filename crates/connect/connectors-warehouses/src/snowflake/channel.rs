@@ -165,7 +165,12 @@ fn read_status(name: &str, status: &Value) -> Result<(Option<i64>, u64), TaskErr
     }
     let token = status["last_committed_offset_token"].as_str().filter(|token| !token.is_empty());
     let offset = token.map(|token| {
-        token.parse().map_err(|_| TaskError::Stop(format!("the channel {name} has the token '{token}', which is no offset: give the connector another name")))
+        token.parse().map_err(|_| {
+            TaskError::Stop(format!(
+                "the channel {name} has the token '{token}', which is not an offset: give the \
+            connector another name"
+            ))
+        })
     });
     let errors = ["rows_errors", "rows_error_count"].iter().find_map(|name| status[name].as_u64());
     Ok((offset.transpose()?, errors.unwrap_or_default()))

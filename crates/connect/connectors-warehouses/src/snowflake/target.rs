@@ -158,7 +158,8 @@ impl Feed {
             }
             [only] => refused.push((
                 only.offset,
-                "the row has more than 4 MB when it is compressed, which Snowflake does not accept".to_owned(),
+                "the row has more than 4 MB when it is compressed, which Snowflake does not accept"
+                    .to_owned(),
             )),
             _ => rows
                 .chunks(rows.len().div_ceil(2))

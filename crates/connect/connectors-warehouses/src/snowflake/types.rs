@@ -75,7 +75,7 @@ pub(super) fn check(column: &Column, cell: &Cell) -> Result<(), String> {
         Cell::Bytes(bytes) if bytes.len() > limit() => "there are too many bytes",
         Cell::Json(json) if json.len() > JSON_BYTES_MAX => "the JSON has more than 16 MiB",
         Cell::Json(json) if column.spelling.starts_with("OBJECT") && !json.starts_with('{') => {
-            "the value is no object"
+            "the value is not an object"
         }
         _ => return Ok(()),
     };

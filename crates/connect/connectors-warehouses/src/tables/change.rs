@@ -190,7 +190,7 @@ pub(crate) fn fields<'a>(schema: Option<&'a Schema>, value: &'a Value) -> Result
 /// The fields of a document of MongoDB, which its events have as text.
 fn document(text: &str) -> Result<Vec<Field<'static>>, String> {
     let Value::Map(entries) = document::row(text)? else {
-        return Err("the event's document is no object".to_owned());
+        return Err("the event's document is not an object".to_owned());
     };
     let field = |(name, value): (Value, Value)| {
         Field::added(name.as_str().unwrap_or_default().to_owned(), None, value)

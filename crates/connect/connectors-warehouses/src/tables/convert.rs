@@ -64,7 +64,7 @@ impl Conversion<'_> {
                 match (str::from_utf8(bytes), self.target.abilities().has_raw_text) {
                     (_, true) => Cell::Bytes(bytes.to_vec()),
                     (Ok(text), false) => Cell::Text(text.to_owned()),
-                    (Err(_), false) => return Err("the bytes are no text in UTF-8".to_owned()),
+                    (Err(_), false) => return Err("the bytes are not text in UTF-8".to_owned()),
                 }
             }
             (Type::Text, _) => {
@@ -223,7 +223,9 @@ impl Conversion<'_> {
                 let digits = count.unsigned_abs().checked_ilog10().unwrap_or_default().clamp(8, 17);
                 i128::from(count) * 1000_i128.pow(3 - (digits - 8) / 3)
             }
-            (None, _, Some(text)) => read_timestamp(text).ok_or("the text is no date or time of ISO 8601")?,
+            (None, _, Some(text)) => {
+                read_timestamp(text).ok_or("the text is not a date or time of ISO 8601")?
+            }
             _ => return Err(other_kind(value)),
         };
         let days = i64::try_from(nanos.div_euclid(DAY_NANOS)).ok().filter(|days| DAYS.contains(days));
@@ -245,7 +247,7 @@ impl Conversion<'_> {
                 self.flaw.get_or_insert(Flaw::Guessed);
                 i128::from(count) * if self.is_event { 1000 } else { 1_000_000 }
             }
-            (None, _, Some(text)) => read_time(text).ok_or("the text is no time of day")?,
+            (None, _, Some(text)) => read_time(text).ok_or("the text is not a time of day")?,
             _ => return Err(other_kind(value)),
         };
         if !(0..DAY_NANOS).contains(&nanos) {

@@ -106,7 +106,7 @@ pub(super) fn parts(schema: Option<&Schema>) -> (Option<&Schema>, Option<&Schema
 /// Valid JSON on one line.
 pub(super) fn checked(text: &str) -> Result<String, String> {
     let json =
-        serde_json::from_str::<&RawValue>(text).map_err(|error| format!("the text is no JSON: {error}"))?;
+        serde_json::from_str::<&RawValue>(text).map_err(|error| format!("the text is not JSON: {error}"))?;
     Ok(json.get().replace(['\n', '\r'], " "))
 }
 

@@ -60,7 +60,8 @@ impl TopicTables {
                 .ok_or_else(|| format!("'{pair}' is not TOPIC{separator}TABLE"))?;
             let topic = topic.trim_matches('"');
             let pattern = has_patterns.then(|| Regex::new(&format!("^(?:{topic})$"))).transpose();
-            let pattern = pattern.map_err(|error| format!("'{topic}' is no regular expression: {error}"))?;
+            let pattern =
+                pattern.map_err(|error| format!("'{topic}' is not a regular expression: {error}"))?;
             Ok((topic.to_owned(), pattern, table.to_owned()))
         };
         text.split(',')

@@ -23,10 +23,10 @@ pub(super) fn of_integer(integer: i64, kind: &Type) -> Result<Cell, String> {
 
 /// For a number such as `12.50` or `1e-7`.
 pub(super) fn of_text(text: &str, kind: &Type) -> Result<Cell, String> {
-    let number = || text.trim().parse::<Decimal>().map_err(|_| "the text is no number".to_owned());
+    let number = || text.trim().parse::<Decimal>().map_err(|_| "the text is not a number".to_owned());
     match kind {
         Type::Float32 | Type::Float64 => {
-            text.trim().parse().map(Cell::Float).map_err(|_| "the text is no number".to_owned())
+            text.trim().parse().map(Cell::Float).map_err(|_| "the text is not a number".to_owned())
         }
         Type::Text => Ok(Cell::Text(text.to_owned())),
         _ => of_decimal(number()?, kind),

@@ -367,7 +367,7 @@ fn misfits_name_column_and_type() {
     assert_eq!(bench.finish(), ["n=Integer(7)"]);
     expect_test::expect![[r#"
         the column n of t, of the type int8, cannot hold the value: the number is out of its range
-        the column n of t, of the type int8, cannot hold the value: the text is no number
+        the column n of t, of the type int8, cannot hold the value: the text is not a number
         the column n of t, of the type int8, cannot hold the value: the record has no value for it
         two fields go into the column n: rename one with a transform
         the record has no fields: it needs a struct or a JSON object, so check value.converter"#]]

@@ -273,7 +273,9 @@ impl Requests {
             let obstacle = match self.copies.wait(table, need, &events.anew, now.millis()) {
                 _ if need.kind == NeedKind::Announcement => continue,
                 Some(0) => "",
-                Some(_) => "The re-snapshot is delayed, since ottla.snapshot.anew.per.hour is reached. To start it now, run",
+                Some(_) => {
+                    "The re-snapshot is delayed, since ottla.snapshot.anew.per.hour is reached. To start it now, run"
+                }
                 None if events.anew.is_for_sinks => {
                     "The table is not sent again, since consumers would treat its rows as new. To send it anyway, run"
                 }

@@ -121,7 +121,9 @@ impl<'a> Compiler<'a> {
         let names = value.as_array().unwrap_or_else(|| std::slice::from_ref(value));
         names.iter().try_fold(0, |kinds, name| {
             let found = TYPES.iter().find(|(known, _)| name.as_str() == Some(known));
-            found.map(|(_, bits)| kinds | bits).ok_or_else(|| format!("'type' has {name}, which is no type"))
+            found
+                .map(|(_, bits)| kinds | bits)
+                .ok_or_else(|| format!("'type' has {name}, which is not a type"))
         })
     }
 

@@ -103,7 +103,10 @@ impl Writer<'_> {
                 };
                 let stranger = entries.keys().find(|key| !fields.iter().any(|field| fits(&field.name, key)));
                 if let Some(key) = stranger {
-                    return Err(InvalidData::new(format!("'{key}' is no field of '{}'", named.name.full())));
+                    return Err(InvalidData::new(format!(
+                        "'{key}' is not a field of '{}'",
+                        named.name.full()
+                    )));
                 }
                 for field in fields {
                     let missing = || InvalidData::new(format!("the field '{}' is missing", field.name));
@@ -204,7 +207,8 @@ fn bytes(json: &Json, ty: &Type, form: Form) -> Result<Vec<u8>> {
         };
     }
     let byte = |character: char| {
-        let wrong = |_| InvalidData::new(format!("{character:?} is no byte: characters up to \\u00ff are"));
+        let wrong =
+            |_| InvalidData::new(format!("{character:?} is not a byte: characters up to \\u00ff are"));
         u8::try_from(u32::from(character)).map_err(wrong)
     };
     text(json)?.chars().map(byte).collect()

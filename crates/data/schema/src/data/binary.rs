@@ -86,7 +86,7 @@ impl<'a> AvroReader<'a> {
     pub fn index(&mut self, count: usize, what: &str) -> Result<usize> {
         let index = self.long()?;
         let known = usize::try_from(index).ok().filter(|index| *index < count);
-        known.ok_or_else(|| InvalidData::new(format!("{index} is no number of {what}")))
+        known.ok_or_else(|| InvalidData::new(format!("{index} is not a number of {what}")))
     }
 
     /// The number of values in the next block of an array or a map; none after the last block.

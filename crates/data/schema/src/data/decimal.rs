@@ -6,7 +6,8 @@ use super::{InvalidData, Result};
 
 /// The unscaled value of a number such as `-12.5`. Digits beyond the scale must be zeros.
 pub(super) fn to_digits(number: &str, scale: u32) -> Result<i128> {
-    let wrong = || InvalidData::new(format!("{number} is no number with {scale} digits after the decimal point"));
+    let wrong =
+        || InvalidData::new(format!("{number} is not a number with {scale} digits after the decimal point"));
     Ok(Decimal::parse_exact(number, scale).ok_or_else(wrong)?.digits)
 }
 

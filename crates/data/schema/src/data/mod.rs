@@ -198,12 +198,12 @@ fn integer<T: std::str::FromStr>(json: &Json, what: &str) -> Result<T> {
 /// A floating-point number. NaN and infinities are strings in JSON.
 fn float(json: &Json) -> Result<f64> {
     match json {
-        Json::Number(text) => text.parse().map_err(|_| InvalidData::new(format!("{text} is no number"))),
+        Json::Number(text) => text.parse().map_err(|_| InvalidData::new(format!("{text} is not a number"))),
         Json::String(text) => match text.as_str() {
             "NaN" => Ok(f64::NAN),
             "Infinity" => Ok(f64::INFINITY),
             "-Infinity" => Ok(f64::NEG_INFINITY),
-            other => Err(InvalidData::new(format!("'{other}' is no number"))),
+            other => Err(InvalidData::new(format!("'{other}' is not a number"))),
         },
         other => Err(InvalidData::expected("a number", other)),
     }

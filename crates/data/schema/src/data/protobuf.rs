@@ -119,7 +119,7 @@ impl<'a> Codec<'a> {
             let mut fields = message.all_fields().map(|(field, _)| field);
             let field = fields.find(|field| self.fits(field, key));
             let field = field
-                .ok_or_else(|| InvalidData::new(format!("'{key}' is no field of '{}'", message.name)))?;
+                .ok_or_else(|| InvalidData::new(format!("'{key}' is not a field of '{}'", message.name)))?;
             if *value != Json::Null {
                 self.write_field(field, &scope, value, depth, out).map_err(|error| error.at(key))?;
             }

@@ -23,12 +23,12 @@ pub(super) fn encode(name: &str, json: &Json, form: Form) -> Result<Vec<u8>> {
     match name {
         "google.protobuf.Timestamp" => {
             let text = text()?;
-            let wrong = || InvalidData::new(format!("'{text}' is no time such as 2026-12-21T04:30:00Z"));
+            let wrong = || InvalidData::new(format!("'{text}' is not a time such as 2026-12-21T04:30:00Z"));
             put_time(timestamp(text).ok_or_else(wrong)?, &mut out);
         }
         "google.protobuf.Duration" => {
             let text = text()?;
-            let wrong = || InvalidData::new(format!("'{text}' is no duration such as 1.5s"));
+            let wrong = || InvalidData::new(format!("'{text}' is not a duration such as 1.5s"));
             put_time(duration(text).ok_or_else(wrong)?, &mut out);
         }
         "google.protobuf.StringValue" => put(1, Raw::Bytes(text()?.as_bytes()), &mut out),

@@ -490,7 +490,7 @@ impl<'a> Parser<'a> {
         let value = value.ok().map(|value| if is_negative { -value } else { value });
         let value = value.and_then(|value| i32::try_from(value).ok());
         let value =
-            value.ok_or_else(|| self.lexer.error(format!("'{text}' is no whole number of 32 bits")))?;
+            value.ok_or_else(|| self.lexer.error(format!("'{text}' is not a whole number of 32 bits")))?;
         self.advance()?;
         Ok(value)
     }

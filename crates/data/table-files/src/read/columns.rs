@@ -298,10 +298,9 @@ impl<'a> Survey<'a> {
         let (name, column) = (shown(self.name), argument(self.name));
         let to_null = |cell: &Example| format!("--null={} makes it null", argument(&cell.text));
         if let Some(cell) = &self.error {
-            return Err(self.refuse(
-                cell,
-                &format!("is a spreadsheet error; correct the cell, or {}", to_null(cell)),
-            ));
+            return Err(
+                self.refuse(cell, &format!("is a spreadsheet error; correct the cell, or {}", to_null(cell)))
+            );
         }
         // A column of ids may have some with leading zeros, and others that are cut.
         if let Some(cell) = self.cut.as_ref().filter(|_| self.main_sort().is_some() || self.has_literal) {

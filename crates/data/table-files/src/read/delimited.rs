@@ -162,8 +162,9 @@ impl Delimited {
         }
         while self.delimiter != b' ' && text.skip(b' ')? {}
         if !text.peek()?.is_none_or(is_end) {
-            return Err(start
-                .refuse("a field continues after its closing quote; a quote within quotes is written twice"));
+            return Err(start.refuse(
+                "a field continues after its closing quote; a quote within quotes is written twice",
+            ));
         }
         push(row, field, if needs_quotes(field, self.delimiter) { Kind::Plain } else { self.quoted });
         Ok(())

@@ -27,7 +27,7 @@ pub(super) fn read(mut text: Text, each: &mut dyn FnMut(Place, Json) -> Flow) ->
             return Err(place.refuse("the object that starts here does not end, or has more than 16 MiB"));
         }
         let value = Json::parse(&object, Comments::Refused).map_err(|error| {
-            place.refuse(format!("the object that starts here is no JSON, in its {error}"))
+            place.refuse(format!("the object that starts here is not JSON, in its {error}"))
         })?;
         if each(place, value)?.is_break() {
             return Ok(());

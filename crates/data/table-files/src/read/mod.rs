@@ -215,7 +215,7 @@ impl TableFile {
 fn version(path: &Path) -> Result<Version, ReadError> {
     let metadata = path.metadata()?;
     if !metadata.is_file() {
-        return Err(ReadError::Refused("it is no regular file, and so cannot be read twice".to_owned()));
+        return Err(ReadError::Refused("it is not a regular file, and so cannot be read twice".to_owned()));
     }
     Ok((metadata.len(), metadata.modified().ok()))
 }

@@ -24,7 +24,8 @@ pub(super) fn read(
     progress: &Progress,
     each: &mut dyn FnMut(Place, Json) -> Flow,
 ) -> Result<(), ReadError> {
-    let broken = |error: ParquetError| ReadError::Refused(format!("it is no whole Parquet file: {error}"));
+    let broken =
+        |error: ParquetError| ReadError::Refused(format!("it is not a complete Parquet file: {error}"));
     let file = SerializedFileReader::new(File::open(path)?).map_err(broken)?;
     refuse_unsupported(&file)?;
     let metadata = file.metadata().file_metadata();

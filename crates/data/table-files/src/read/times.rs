@@ -11,10 +11,10 @@ use crate::spelling::DateText;
 pub(super) fn moment(value: &Json, zone: Option<&TimeZone>) -> Result<Timestamp, &'static str> {
     let time = match value {
         Json::Number(number) => {
-            of_number(number).ok_or("is no time in seconds or milliseconds since 1970")?
+            of_number(number).ok_or("is not a time in seconds or milliseconds since 1970")?
         }
         Json::String(text) => text.parse().or_else(|_| of_local(text, zone))?,
-        _ => return Err("is no time"),
+        _ => return Err("is not a time"),
     };
     if time < Timestamp::UNIX_EPOCH {
         Err("is before 1970, where Kafka's timestamps start")
@@ -35,7 +35,7 @@ fn of_number(number: &str) -> Option<Timestamp> {
 }
 
 fn of_local(text: &str, zone: Option<&TimeZone>) -> Result<Timestamp, &'static str> {
-    let date = DateText::parse(text.trim()).ok_or("is no time such as 2026-11-21T10:00:00Z")?;
+    let date = DateText::parse(text.trim()).ok_or("is not a time such as 2026-11-21T10:00:00Z")?;
     let local = match (date.read(DateOrder::DayFirst), date.read(DateOrder::MonthFirst)) {
         (Some(one), Some(other)) if one == other => one,
         _ => return Err("is a text with an unclear order of day and month; write it as 2026-11-21"),

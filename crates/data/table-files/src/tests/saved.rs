@@ -109,7 +109,7 @@ fn half_a_file_is_refused() {
         let error =
             read_bytes(name, &bytes[..bytes.len() / 2], ReadOptions::default()).unwrap_err().to_string();
         assert!(
-            error.contains("no whole Parquet file") || error.contains("workbook cannot be read"),
+            error.contains("not a complete Parquet file") || error.contains("workbook cannot be read"),
             "{error}"
         );
     }

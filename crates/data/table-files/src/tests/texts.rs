@@ -219,7 +219,7 @@ fn json_lists_and_lines() {
         {"a":1}
         {"b":{"c":[]}}
         line 2: the object that starts here does not end, or has more than 16 MiB
-        line 2: the object that starts here is no JSON, in its line 1, column 2: a key in quotes should be here
+        line 2: the object that starts here is not JSON, in its line 1, column 2: a key in quotes should be here
         line 2: the file ends before its list does
         line 1: a row must be an object, such as {"id": 7}
     "#]]
@@ -258,7 +258,7 @@ fn keys_and_times() {
         Some("007") Some(2026-07-14T07:30:00Z)
         line 2: "2026-07-14T09:30:00" in "at" names no time zone; add one, such as --time-zone Europe/Berlin, UTC or local
         line 2: "2026-10-25T02:30:00" in "at" comes twice or never in this time zone, since the clocks change; add its offset, or use one such as --time-zone +01:00
-        line 2: 46217 in "at" is no time in seconds or milliseconds since 1970
+        line 2: 46217 in "at" is not a time in seconds or milliseconds since 1970
         line 2: no value in "at", which --time names
     "#]].assert_eq(&cases.map(|(time, zone)| read(time, zone)).concat());
 }

@@ -118,7 +118,7 @@ async fn check_of_ids_ignores_content() {
     assert_eq!(produce(&rig, &[GOOD, BAD]).await.error_code, 0);
     let response = produce(&rig, &[GOOD, b"\0\0\0\0\x02{}", b"\0\0\0\0\x03{}", b"{}"]).await;
     let other_subject =
-        format!("the value has the schema 2, which is no version of the subject {TOPIC}-value");
+        format!("the value has the schema 2, which is not a version of the subject {TOPIC}-value");
     let expected = [
         (1, other_subject.as_str()),
         (2, "the value has the schema id 3, which the registry does not know"),

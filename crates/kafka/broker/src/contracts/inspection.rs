@@ -53,7 +53,7 @@ impl Failure {
     }
 
     fn of_subject(Registered { id, .. }: &Registered, subject: &str) -> Self {
-        Self::of_id(format!("has the schema {id}, which is no version of the subject {subject}"), true)
+        Self::of_id(format!("has the schema {id}, which is not a version of the subject {subject}"), true)
     }
 }
 

@@ -54,7 +54,7 @@ impl Upgrade {
             return Err(refuse("`group.consumer.migration.policy` does not allow it"));
         }
         if !classic.uses_consumer_protocol() {
-            return Err(refuse("its members are no consumers"));
+            return Err(refuse("its members are not consumers"));
         }
         if classic.members().len() > config.consumer_group_max_size {
             return Err(refuse("it has more members than `group.consumer.max.size` allows"));

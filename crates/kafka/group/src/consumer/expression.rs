@@ -117,7 +117,7 @@ impl<'a> Translator<'a> {
         let number = |text: &str| text.parse().unwrap_or(u32::MAX);
         let (least, most) = (number(least), if most.is_empty() { REPETITIONS_MAX } else { number(most) });
         if least > REPETITIONS_MAX || most > REPETITIONS_MAX || least > most {
-            return Err(format!("`{{{inner}}}` is no number of repetitions up to {REPETITIONS_MAX}"));
+            return Err(format!("`{{{inner}}}` is not a number of repetitions up to {REPETITIONS_MAX}"));
         }
         self.rest.nth(inner.chars().count());
         Ok(Some(format!("{{{inner}}}")))

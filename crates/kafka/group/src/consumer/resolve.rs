@@ -164,7 +164,7 @@ impl ConsumerUpdate<'_> {
 
 fn check_expression(text: &KafkaString) -> Result<(), Refusal> {
     TopicExpression::new(text).map(drop).map_err(|error| {
-        let message = format!("`{text}` is no regular expression for topics: {error}");
+        let message = format!("`{text}` is not a regular expression for topics: {error}");
         Refusal::new(ErrorCode::InvalidRegularExpression, message)
     })
 }

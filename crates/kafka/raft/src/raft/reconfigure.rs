@@ -237,7 +237,7 @@ impl Raft {
         }
         let voters = self.changeable_voters()?;
         if voters.node(voter.id).is_none_or(|known| known.key != voter) {
-            let reason = format!("node {} with that directory is no voter", voter.id);
+            let reason = format!("node {} with that directory is not a voter", voter.id);
             return Err((ErrorCode::VoterNotFound, reason));
         }
         if voters.len() == 1 {

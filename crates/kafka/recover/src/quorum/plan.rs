@@ -132,7 +132,7 @@ fn check(
         let listener =
             config.listeners.controller_listener_names.first().map_or("CONTROLLER", String::as_str);
         format!(
-            "node {id} is no controller. In its file, set process.roles=broker,controller, add {listener}://HOST:PORT to listeners, \
+            "node {id} is not a controller. In its file, set process.roles=broker,controller, add {listener}://HOST:PORT to listeners, \
              remove controller.quorum.voters, and set controller.quorum.bootstrap.servers=HOST:PORT; other nodes need the last two \
              changes, too. Then run this again"
         )
@@ -141,7 +141,7 @@ fn check(
     } else if survivor.key.directory_id.is_none() {
         "the directory has no id yet; start the node once, stop it, and run this again".to_owned()
     } else if let Some(other) = lost.iter().find(|other| !is_other(other)) {
-        format!("--lost has {other}, which is no other node in this node's metadata")
+        format!("--lost has {other}, which is not another node in this node's metadata")
     } else {
         return Ok(version);
     }))

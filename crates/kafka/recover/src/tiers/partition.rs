@@ -177,7 +177,7 @@ impl<'a> Partition<'a> {
 
     /// The offset below which records were deleted on purpose, as far as there is a sign of that, and the sign.
     fn floor(&self, continues: bool) -> (Offset, &'static str) {
-        const DELETED: &str = "the log had given them up; if that was no deletion, add --all";
+        const DELETED: &str = "the log had given them up; if that was not a deletion, add --all";
         let start = Offset(self.log.log_start);
         let listed = || self.listed.iter().filter(|segment| self.is_listed(segment));
         // After the loss of the list, earlier releases raised the start to the first segment that the list or the disk still had.

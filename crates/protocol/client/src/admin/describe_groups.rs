@@ -167,7 +167,9 @@ impl Admin {
         outcome(group.error_code, group.error_message.as_ref())?;
         if !group.protocol_type.is_empty() && &*group.protocol_type != "consumer" {
             let (id, kind) = (&group.group_id, &group.protocol_type);
-            return Err(ClientError::Invalid(format!("group {id} is no group of consumers, but of {kind}")));
+            return Err(ClientError::Invalid(format!(
+                "group {id} is not a group of consumers, but of {kind}"
+            )));
         }
         Ok(GroupDescription {
             group_id: group.group_id,

@@ -283,7 +283,9 @@ mod tests {
              would pass without com.shop.Audit; remove this setting if that is acceptable"
         );
         assert!(wrong(&[("value.deserializer", "com.shop.Decrypt")]).contains("com.shop.Decrypt"));
-        assert!(wrong(&[("heartbeat.interval.ms", "45000")]).contains("expected less than session.timeout.ms"));
+        assert!(
+            wrong(&[("heartbeat.interval.ms", "45000")]).contains("expected less than session.timeout.ms")
+        );
         assert!(wrong(&[("auto.offset.reset", "smallest")]).contains("expected earliest, latest, none"));
         assert!(wrong(&[("partition.assignment.strategy", "fair")]).contains("fair is not an assignor"));
         assert!(wrong(&[("partition.assignment.strategy", "range, range")]).contains("twice"));

@@ -188,10 +188,8 @@ fn delivery_timeout(
         return Ok(timeout);
     }
     if values.is_written("delivery.timeout.ms") {
-        let expected = format!(
-            "expected at least linger.ms + request.timeout.ms, which are {}",
-            least.as_millis()
-        );
+        let expected =
+            format!("expected at least linger.ms + request.timeout.ms, which are {}", least.as_millis());
         return Err(values.wrong("delivery.timeout.ms", expected));
     }
     tracing::warn!(
@@ -205,7 +203,8 @@ fn delivery_timeout(
 fn idempotence(values: &Values, acks: Acks, transactional_id: Option<&str>) -> Result<bool, ConfigError> {
     let is_on = idempotence_alone(values, acks)?;
     if !is_on && transactional_id.is_some() {
-        let expected = "transactions require idempotence (acks of all, and retries); enable it, or remove this setting";
+        let expected =
+            "transactions require idempotence (acks of all, and retries); enable it, or remove this setting";
         return Err(values.wrong("transactional.id", expected));
     }
     Ok(is_on)
@@ -243,8 +242,7 @@ fn partitioner(values: &Values) -> Result<Option<Arc<dyn Partitioner>>, ConfigEr
             Ok(Some(Arc::new(RoundRobin::default())))
         }
         Some(_) => {
-            let expected =
-                "expected org.apache.kafka.clients.producer.RoundRobinPartitioner or no value";
+            let expected = "expected org.apache.kafka.clients.producer.RoundRobinPartitioner or no value";
             Err(values.wrong("partitioner.class", expected))
         }
     }

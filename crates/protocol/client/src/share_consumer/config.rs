@@ -131,9 +131,7 @@ mod tests {
         };
         assert!(config(&[]).unwrap_err().contains("group.id"));
         assert!(
-            config(&[("group.id", "g"), ("enable.auto.commit", "true")])
-                .unwrap_err()
-                .contains("remove it")
+            config(&[("group.id", "g"), ("enable.auto.commit", "true")]).unwrap_err().contains("remove it")
         );
         let explicit = config(&[("group.id", "g"), ("share.acknowledgement.mode", "explicit")]).unwrap();
         assert_eq!(explicit.acknowledgement_mode, AcknowledgementMode::Explicit);

@@ -145,7 +145,7 @@ impl Authorizer {
         let own: HashSet<_> = self.groups.names(user).collect();
         let of_team: HashSet<_> = self.groups.names(team).chain([AccessRule::ALL_USERS]).collect();
         let Some(rules) = self.rules.as_ref().filter(|_| own.contains(team.as_str())) else {
-            return Err(format!("{user} is no member of the team {}", team.name()));
+            return Err(format!("{user} is not a member of the team {}", team.name()));
         };
 
         let is_evaded = |denial: &&AccessRule| {

@@ -107,7 +107,7 @@ fn read_record<'a>((index, fields): (usize, &Fields<'a>)) -> Result<RecordText<'
     }
     let partition = present(fields, "partition").map(|partition| {
         let number = partition.parse().ok().filter(|partition: &i32| *partition >= 0);
-        number.ok_or_else(|| RestError::new(422, format!("{partition} is no partition, in {place}")))
+        number.ok_or_else(|| RestError::new(422, format!("{partition} is not a partition, in {place}")))
     });
     Ok(RecordText {
         key: present(fields, "key"),

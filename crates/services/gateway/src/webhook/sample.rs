@@ -79,7 +79,7 @@ fn sign(
             put(headers, source, "ottla-test");
         }
     }
-    let key = scheme.key.key(secret).ok_or_else(|| Refusal::NoSecret("it is no base64".to_owned()))?;
+    let key = scheme.key.key(secret).ok_or_else(|| Refusal::NoSecret("it is not base64".to_owned()))?;
     let signature = scheme.signature_of(&key, &Request { headers, url, body: body.as_bytes() })?;
     put_text(headers, scheme.signature.name(), &signature);
     Ok(())

@@ -64,7 +64,7 @@ pub enum Place {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SettingsError {
     /// No JSON.
-    #[error("the settings are no JSON: {0}")]
+    #[error("the settings are not JSON: {0}")]
     NoJson(String),
     /// A value is missing or of another type.
     #[error("{0} is missing or wrong")]
@@ -79,7 +79,9 @@ pub enum SettingsError {
     #[error(transparent)]
     Field(#[from] ParseFieldError),
     /// The name cannot be part of a URL.
-    #[error("{0:?} is no name for a webhook; use up to 100 letters, digits, dots, hyphens and underscores")]
+    #[error(
+        "{0:?} is not a valid webhook name; use up to 100 letters, digits, dots, hyphens and underscores"
+    )]
     Name(String),
 }
 
@@ -370,7 +372,7 @@ mod tests {
     #[test]
     fn wrong_settings_say_what_is_wrong() {
         for (json, problem) in [
-            ("", "the settings are no JSON: EOF while parsing a value at line 1 column 0"),
+            ("", "the settings are not JSON: EOF while parsing a value at line 1 column 0"),
             ("[]", "topic is missing or wrong"),
             (r#"{"topic":"a","preset":"later"}"#, "the preset \"later\" is unknown here"),
             (r#"{"topic":"a"}"#, "proof is missing or wrong"),

@@ -116,10 +116,7 @@ mod tests {
             ("{bdy}", "{bdy} is unknown; {body}, {url}, {form} and {header:NAME} are known"),
             ("{body", "\"{body\" has a { without a }"),
             ("{url}", "\"{url}\" has neither {body} nor {form}, so that the signature would fit any body"),
-            (
-                "{header:}{body}",
-                "\"header:\" names no header; expected header:NAME or header:NAME[FIELD]",
-            ),
+            ("{header:}{body}", "\"header:\" names no header; expected header:NAME or header:NAME[FIELD]"),
         ] {
             assert_eq!(text.parse::<Template>().unwrap_err().to_string(), problem);
         }

@@ -98,7 +98,7 @@ impl Request {
         match serde_json::from_slice(&self.body) {
             Ok(Value::Object(object)) => Ok(object),
             Ok(_) => Err(ApiError::bad_request("the body must be a JSON object")),
-            Err(error) => Err(ApiError::bad_request(format!("the body is no JSON: {error}"))),
+            Err(error) => Err(ApiError::bad_request(format!("the body is not JSON: {error}"))),
         }
     }
 }
@@ -116,5 +116,5 @@ pub(super) fn version(text: &str) -> Result<i32, ApiError> {
 
 /// An id in a path.
 pub(super) fn id(text: &str) -> Result<i32, ApiError> {
-    text.parse().map_err(|_| ApiError::new(404, format!("'{text}' is no id: ids are whole numbers")))
+    text.parse().map_err(|_| ApiError::new(404, format!("'{text}' is not an id: ids are whole numbers")))
 }

@@ -98,7 +98,7 @@ impl Key {
     /// The key is no JSON, or of an unknown type.
     pub fn read(bytes: &[u8]) -> Result<Self, Unreadable> {
         let key: Value = serde_json::from_slice(bytes)
-            .map_err(|error| Unreadable(format!("the key is no JSON: {error}")))?;
+            .map_err(|error| Unreadable(format!("the key is not JSON: {error}")))?;
         let text = |name: &str| key.get(name).and_then(Value::as_str);
         let subject = || text("subject").map(|subject| Subject::parse(subject, DEFAULT_CONTEXT));
         let needed = || subject().ok_or_else(|| Unreadable(format!("the key {key} names no subject")));
@@ -156,6 +156,6 @@ mod tests {
             problem(br#"{"keytype":"SCHEMA","subject":"a"}"#),
             Err(r#"the key {"keytype":"SCHEMA","subject":"a"} names no version"#.to_owned())
         );
-        assert!(problem(b"\xff").is_err_and(|error| error.starts_with("the key is no JSON: ")));
+        assert!(problem(b"\xff").is_err_and(|error| error.starts_with("the key is not JSON: ")));
     }
 }

@@ -96,7 +96,7 @@ impl State {
             (Key::Schema { subject, version }, None) => self.remove_schema(&subject, version),
             (Key::Config(subject), Some(value)) => {
                 let config =
-                    value.as_object().ok_or_else(|| Unreadable("a config is no object".to_owned()))?;
+                    value.as_object().ok_or_else(|| Unreadable("a config is not an object".to_owned()))?;
                 let mut config = config.clone();
                 config.shift_remove("subject");
                 self.configs.insert(subject, config);
@@ -135,7 +135,7 @@ impl State {
 
     fn put_schema(&mut self, subject: Subject, number: i32, value: &Value) -> Result<(), Unreadable> {
         let object =
-            value.as_object().ok_or_else(|| Unreadable("a schema's value is no object".to_owned()))?;
+            value.as_object().ok_or_else(|| Unreadable("a schema's value is not an object".to_owned()))?;
         let id = object.get("id").and_then(Value::as_i64).and_then(|id| i32::try_from(id).ok());
         let id = id.ok_or_else(|| Unreadable(format!("version {number} of '{subject}' has no id")))?;
         let content = Content::read(object).map_err(|error| Unreadable(error.message))?;

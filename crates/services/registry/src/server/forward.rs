@@ -120,7 +120,7 @@ impl Change<'_> {
         match self.send(url, ticket.as_deref().filter(|_| !is_unproven)).await {
             // A new leader announces itself a moment after the others know it.
             Ok(reply) if is_unproven && matches!(reply.status, 401 | 403) => {
-                Attempt::NotMade(failed(&"it requires a login, but is no node of this cluster").into())
+                Attempt::NotMade(failed(&"it requires a login, but is not a node of this cluster").into())
             }
             // The caller's own login was right.
             Ok(reply) if reply.status == 401 => Attempt::Final(Err(failed(&reply.body))),

@@ -236,7 +236,7 @@ fn lost_offsets(lost: impl Iterator<Item = LostRecords>) -> Vec<Range<i64>> {
 pub(crate) fn replay(state: &mut State, key: Option<&[u8]>, value: Option<&[u8]>) -> Result<(), Unreadable> {
     let key = Key::read(key.unwrap_or_default())?;
     let value = value.map(serde_json::from_slice).transpose();
-    let value = value.map_err(|error| Unreadable(format!("the value is no JSON: {error}")))?;
+    let value = value.map_err(|error| Unreadable(format!("the value is not JSON: {error}")))?;
     state.replay(Record { key, value })
 }
 
@@ -257,10 +257,10 @@ mod tests {
         let good = br#"{"subject":"s","version":1,"id":1,"schema":"\"int\"","deleted":false}"#;
         assert_eq!(read(Some(&key(1)), good), Ok(()));
         for (key, value, problem) in [
-            (None, &good[..], "the key is no JSON: "),
+            (None, &good[..], "the key is not JSON: "),
             (Some(&b"{}"[..]), good, "the key {} is of no known type"),
-            (Some(&key(2)), &good[..30], "the value is no JSON: "),
-            (Some(&key(2)), b"[]", "a schema's value is no object"),
+            (Some(&key(2)), &good[..30], "the value is not JSON: "),
+            (Some(&key(2)), b"[]", "a schema's value is not an object"),
             (Some(&key(2)), br#"{"schema":"x"}"#, "version 2 of 's' has no id"),
             (Some(&key(2)), br#"{"id":2}"#, "version 2 of 's' has no schema"),
             (Some(&key(2)), br#"{"id":1,"schema":"other"}"#, "version 2 of 's' has the id 1, under which"),

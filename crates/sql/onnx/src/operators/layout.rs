@@ -118,7 +118,7 @@ pub(super) fn transpose(node: &mut Attributes) -> Result<Kernel> {
 
 pub(super) fn permute(x: &Tensor, order: &[usize]) -> Result<Tensor> {
     let complete = order.len() == x.dims.len() && (0..order.len()).all(|axis| order.contains(&axis));
-    require!(complete, "{order:?} is no order of the axes of {:?}", x.dims);
+    require!(complete, "{order:?} is not an order of the axes of {:?}", x.dims);
     let dims = Dims::new(order.iter().map(|&axis| x.dims[axis]))?;
     let old = x.dims.strides();
     let strides = std::array::from_fn(|axis| order.get(axis).map_or(0, |&axis| old[axis]));

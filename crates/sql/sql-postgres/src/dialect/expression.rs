@@ -695,7 +695,7 @@ fn number(digits: &str) -> Result<Typed> {
         return Ok(i32::try_from(whole).map_or_else(|_| Typed::constant(whole), Typed::constant));
     }
     let rough: f64 =
-        digits.parse().map_err(|_| QueryError::new(code::SYNTAX, format!("{digits} is no number")))?;
+        digits.parse().map_err(|_| QueryError::new(code::SYNTAX, format!("{digits} is not a number")))?;
     let has_room = !digits.contains(['e', 'E']) || (1e-10..1e19).contains(&rough.abs());
     match decimal(digits).filter(|_| has_room) {
         Some(exact @ Cell::Decimal(_, scale)) => constant(&exact, &DataType::Decimal128(38, scale as i8)),

@@ -93,7 +93,7 @@ impl Context {
 
         let error = QueryError::new(
             code::INVALID_TEXT,
-            "invalid input syntax for type jsonb: a JSON string or number stands beside a literal that is no JSON; ->> gives its text",
+            "invalid input syntax for type jsonb: a JSON string or number stands beside a literal that is not JSON; ->> gives its text",
         );
         let convert = |value: Typed| {
             if value.data_type == JSONB { self.nested_text(value, error.clone()) } else { Ok(value) }

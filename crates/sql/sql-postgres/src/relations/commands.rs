@@ -75,7 +75,7 @@ impl Planner {
     async fn check_is_no_topic(&self, name: &str) -> Result<()> {
         if self.moment.relation(name).await?.is_none() && self.moment.has_table(name).await? {
             let message = format!(
-                "cannot execute DROP TABLE: {name} is no declared table; SHOW OBJECTS has its kind, and ottla topics deletes a topic"
+                "cannot execute DROP TABLE: {name} is not a declared table; SHOW OBJECTS has its kind, and ottla topics deletes a topic"
             );
             return Err(QueryError::new(code::READ_ONLY, message));
         }

@@ -60,7 +60,8 @@ impl Planner {
         let Some(relation) = self.moment.relation(name).await?.filter(|relation| relation.topic().is_some())
         else {
             let message = format!(
-                "cannot execute INSERT: {name} is no declared source; CREATE SOURCE declares the columns of a topic, and ottla produce writes any records"
+                "cannot execute INSERT: {name} is not a declared source; CREATE SOURCE declares the columns of a topic, and ottla produce \
+                 writes any records"
             );
             return Err(QueryError::new(code::READ_ONLY, message));
         };

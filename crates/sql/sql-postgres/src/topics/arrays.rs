@@ -92,7 +92,10 @@ impl Items {
             let misfit = || {
                 QueryError::new(
                     code::DATA,
-                    format!("{json:.60} is no array of {}; -> reads its items as jsonb", postgres_type(item)),
+                    format!(
+                        "{json:.60} is not an array of {}; -> reads its items as jsonb",
+                        postgres_type(item)
+                    ),
                 )
             };
             lengths.push(add(json).ok_or_else(misfit)?);

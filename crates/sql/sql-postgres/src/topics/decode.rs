@@ -372,7 +372,7 @@ impl Decoder {
     /// Takes the rows so far.
     pub(super) fn finish(&mut self, topic: &str, notices: &Notices) -> Result<RecordBatch> {
         notices.count(&mut self.unreadable, || {
-            format!("values of {topic} are no JSON objects, so their fields are null")
+            format!("values of {topic} are not JSON objects, so their fields are null")
         });
         notices.count(&mut self.unavailable, || {
             format!("change events of {topic} lack large values, which count as null; REPLICA IDENTITY FULL on their table prevents that")

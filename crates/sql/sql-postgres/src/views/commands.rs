@@ -156,7 +156,7 @@ impl Planner {
         let missing = || {
             QueryError::new(
                 code::INVALID,
-                format!("{name} is no materialized view; SHOW MATERIALIZED VIEWS lists them"),
+                format!("{name} is not a materialized view; SHOW MATERIALIZED VIEWS lists them"),
             )
         };
         let view = self.moment.view(name).await?;

@@ -673,7 +673,7 @@ impl Compiler<'_> {
             let missing = || {
                 QueryError::new(
                     code::NO_COLUMN,
-                    format!("the key names {name}, which is no column of the view"),
+                    format!("the key names {name}, which is not a column of the view"),
                 )
             };
             names.iter().position(|own| own == name).ok_or_else(missing)

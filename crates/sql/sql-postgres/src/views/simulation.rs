@@ -268,7 +268,7 @@ impl SimulatedView {
                 .transpose()
                 .map_err(|error| error.to_string())?;
             if self.rows.remove(&key) == value || !keys.insert(key.clone()) {
-                return Err(format!("{value:?} is no net change of {}", String::from_utf8_lossy(&key)));
+                return Err(format!("{value:?} is not a net change of {}", String::from_utf8_lossy(&key)));
             }
             self.rows.extend(value.map(|value| (key, value)));
         }

@@ -115,11 +115,11 @@ async fn fields_become_columns() {
             1 | 2 | 2026-12-22 10:00:00+00 | [{"n": 1}, {"n": 2}] | null | null | a | 1970-01-01 00:00:01+00
             2 | 2.5 | null | null | 2026-12-22 | own | b | 1970-01-01 00:00:02+00
             null | null | null | null | null | null | null | 1970-01-01 00:00:03+00
-            values of shop.stock are no JSON objects, so their fields are null: 1 record, partition 0 at offset 2
+            values of shop.stock are not JSON objects, so their fields are null: 1 record, partition 0 at offset 2
 
             itemId int8 | itemId int8 | _offset int8 | _value text
             2 | 2 | 1 | {"itemId":2,"price":2.5,"day":"2026-12-22","_key":"own"}
-            values of shop.stock are no JSON objects, so their fields are null: 1 record, partition 0 at offset 2
+            values of shop.stock are not JSON objects, so their fields are null: 1 record, partition 0 at offset 2
 
             sum int8
             3

@@ -336,7 +336,7 @@ fn timestamp_column_of_result() {
         ],
         expect![[r#"
             null = {"DAY":"1970-01-02 Z","N":1} @86400000
-            ! a row cannot be written to T: column DAY: its value is no time that a record could have
+            ! a row cannot be written to T: column DAY: its value is not a time that a record could have
         "#]],
     );
 }

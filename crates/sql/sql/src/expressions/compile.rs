@@ -568,7 +568,7 @@ fn call(name: &str, arguments: &[Expr], scope: &Scope, at: usize) -> Result<Comp
         // Units such as `DAYS` have no quotes, so they are parsed as columns.
         ExprKind::Column { source: None, name } if takes_unit && index == 0 => {
             if functions::milliseconds_of(name).is_none() {
-                let message = format!("{name} is no unit of time: {}", functions::UNITS);
+                let message = format!("{name} is not a unit of time: {}", functions::UNITS);
                 return Err(StatementError::new(argument.at(), message));
             }
             Ok(Compiled::constant(Some(SqlType::Varchar), Value::text(name)))
@@ -704,7 +704,7 @@ fn as_time(side: Compiled, other: &Compiled) -> Compiled {
     };
     let sql_type = other.type_or_text();
     Compiled::new(sql_type, move |cells| match side.eval(cells)? {
-        Value::Text(text) => parse(&text).ok_or_else(|| Fault::new(format!("'{text}' is no time"))),
+        Value::Text(text) => parse(&text).ok_or_else(|| Fault::new(format!("'{text}' is not a time"))),
         other => Ok(other),
     })
 }

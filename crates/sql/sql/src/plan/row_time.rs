@@ -69,8 +69,9 @@ impl RowTime {
             },
             _ => None,
         };
-        let wrong =
-            || FormatError(format!("column {}: its value is no time that a record could have", self.column));
+        let wrong = || {
+            FormatError(format!("column {}: its value is not a time that a record could have", self.column))
+        };
         time.filter(|time| *time >= 0).ok_or_else(wrong)
     }
 }

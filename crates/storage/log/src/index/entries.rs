@@ -201,7 +201,7 @@ impl<const N: usize> Entries<N> {
         if opened.file_len % N as u64 == 0 {
             return Ok(());
         }
-        let what = format!("the file's length {} is no multiple of {N}", opened.file_len);
+        let what = format!("the file's length {} is not a multiple of {N}", opened.file_len);
         Err(self.corrupt((opened.file_len / N as u64) as u32, what).into())
     }
 

@@ -188,7 +188,7 @@ fn sanity_checks() {
         assert!(error.contains(what), "{error}");
     };
     write(&disk, FileKind::OffsetIndex, &[0, 0, 0, 1, 0, 0, 0, 9, 1]);
-    fails(offset_index(&disk, 80).sanity_check(), "length 9 is no multiple of 8");
+    fails(offset_index(&disk, 80).sanity_check(), "length 9 is not a multiple of 8");
     write(&disk, FileKind::OffsetIndex, &[0xff, 0, 0, 1, 0, 0, 0, 9]);
     fails(offset_index(&disk, 80).sanity_check(), "is below the base offset 1000");
     let mut entry = [0; 24];

@@ -15,7 +15,12 @@ impl Log {
     ///
     /// If their end offsets differ.
     pub fn take_over_from(&mut self, former: &mut Self, now: Timestamp) -> Result<(), StorageError> {
-        assert_eq!(self.log_end_offset, former.log_end_offset, "{} is no complete copy", self.dir.display());
+        assert_eq!(
+            self.log_end_offset,
+            former.log_end_offset,
+            "{} is not a complete copy",
+            self.dir.display()
+        );
         self.check_usable()?;
         if self.recovery_point < former.durable_point() || former.reached_flush_messages() {
             // Records that were on stable storage must stay so. A log that has left the journal no longer knows how many these are.

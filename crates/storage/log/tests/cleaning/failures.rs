@@ -156,7 +156,7 @@ fn wrong_offset_makes_log_uncleanable() {
     file.write_all_at(&[0; 8], second).unwrap();
     let error = rig.try_clean().unwrap_err();
     assert!(matches!(error, CleanError::Uncleanable(_)), "{error}");
-    assert!(error.to_string().contains("the batch has offsets 0 to 0; 1 or more"), "{error}");
+    assert!(error.to_string().contains("the batch has offsets 0 to 0; expected 1 or more"), "{error}");
 }
 
 #[test]

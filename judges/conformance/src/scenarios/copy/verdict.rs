@@ -10,7 +10,8 @@ use super::table::Table;
 pub(super) type Loss = &'static [&'static str];
 
 /// The database has lost changes that the connector had read.
-pub(super) const LOG_WENT_BACK: Loss = &["went back", "was rewound", "restore", "timeline", "failover", "diverged"];
+pub(super) const LOG_WENT_BACK: Loss =
+    &["went back", "was rewound", "restore", "timeline", "failover", "diverged"];
 
 /// Rows of a snapshot that broke off were sent, and may have been deleted before the next one.
 pub(super) const SNAPSHOT_BROKE_OFF: Loss = &["broke off", "interrupted"];

@@ -189,7 +189,7 @@ fn parsed<'a>(parent: &'a Struct, name: &str) -> Outcome<Option<Document<'a>>> {
             .map(Some)
             .map_err(|problem| Failure::data(format!("{name}: {problem}"))),
         Some(_) => {
-            Err(Failure::data(format!("{name} is no text; use ExtractNewRecordState for changes of tables")))
+            Err(Failure::data(format!("{name} is not text; use ExtractNewRecordState for changes of tables")))
         }
     }
 }

@@ -440,7 +440,7 @@ impl<'a> SourceTable<'a> {
     async fn start(&mut self) -> Result<Box<dyn Source>, TaskError> {
         self.verification.report.lock().rows = 0;
         let StartTask::Source(start) = self.party.built_in.start else {
-            return Err(TaskError::retriable(format!("{} is no source", self.party.name)));
+            return Err(TaskError::retriable(format!("{} is not a source", self.party.name)));
         };
         start(self.party.context.clone()).await.map_err(|error| self.failed(error))
     }

@@ -85,7 +85,9 @@ pub(super) fn mode(name: &str, class: &str, settings: &Settings) -> Result<Mode,
     };
     match is(HEADERS, &["true"]) {
         true => Ok(mode),
-        false => Err(rewind(&format!("dead-letter records identify their original records only with {HEADERS}=true"))),
+        false => Err(rewind(&format!(
+            "dead-letter records identify their original records only with {HEADERS}=true"
+        ))),
     }
 }
 

@@ -81,8 +81,8 @@ pub(super) async fn run(task: &Task, mut context: TaskContext, start: Start) -> 
     let admin = clients.admin()?;
     let committed = final_offsets(task, &admin).await?;
     let dead_letters = DeadLetters::open(task, &settings).await?;
-    let dead_letters =
-        dead_letters.ok_or_else(|| TaskError::Stop("the sink no longer has a dead-letter topic".to_owned()))?;
+    let dead_letters = dead_letters
+        .ok_or_else(|| TaskError::Stop("the sink no longer has a dead-letter topic".to_owned()))?;
     let TopicOffsets { id, ranges } =
         TopicOffsets::read(&admin, dead_letters.topic()).await.map_err(failed)?;
     let mut state = state_of(&task.worker, name);

@@ -92,7 +92,7 @@ pub(super) async fn encrypt(
     address: &Address,
 ) -> Result<Box<dyn Stream>, ConnectionError> {
     let name = ServerName::try_from(address.host.clone());
-    let name = name.map_err(|_| ConnectionError::Tls(format!("'{}' is no host name", address.host)))?;
+    let name = name.map_err(|_| ConnectionError::Tls(format!("'{}' is not a host name", address.host)))?;
     let connector = TlsConnector::from(config(address)?);
     let stream = connector.connect(name, stream).await.map_err(|error| {
         let host = &address.host;

@@ -67,7 +67,7 @@ pub(super) async fn open(address: &Address) -> Result<Box<dyn Stream>, Connectio
     }
     let config = config(address.ssl_mode, &address.tls_files)?;
     let name = ServerName::try_from(address.host.clone());
-    let name = name.map_err(|_| ConnectionError::Tls(format!("'{}' is no host name", address.host)))?;
+    let name = name.map_err(|_| ConnectionError::Tls(format!("'{}' is not a host name", address.host)))?;
     let stream = TlsConnector::from(config).connect(name, socket).await.map_err(|error| {
         let host = &address.host;
         ConnectionError::Tls(format!("{error}; check sslrootcert, and that the certificate names {host}"))

@@ -198,7 +198,7 @@ fn zone(name: &str) -> Result<TimeZone, TaskError> {
     }
     TimeZone::get(name).map_err(|_| {
         TaskError::Stop(format!(
-            "db.timezone: '{name}' is no time zone that this machine knows, such as Europe/Berlin"
+            "db.timezone: '{name}' is not a time zone that this machine knows, such as Europe/Berlin"
         ))
     })
 }

@@ -12,9 +12,8 @@ const GROUP: usize = 9;
 /// Reads a number as text, with all digits behind its point.
 pub(super) fn decimal(reader: &mut Reader, precision: usize, scale: usize) -> Result<String, DecodeError> {
     let Some(whole) = precision.checked_sub(scale) else {
-        return Err(
-            reader.error("decimal number", format!("{scale} of {precision} digits are after the decimal point"))
-        );
+        return Err(reader
+            .error("decimal number", format!("{scale} of {precision} digits are after the decimal point")));
     };
     let length = bytes_of(whole) + bytes_of(scale);
     let mut bytes = reader.bytes("decimal number", length)?.to_vec();

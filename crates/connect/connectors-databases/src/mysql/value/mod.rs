@@ -47,7 +47,7 @@ pub enum ValueError {
     )]
     Nanoseconds,
     /// Times can be negative, or longer than a day.
-    #[error("it is no time of a day; time.precision.mode=adaptive_time_microseconds has all times")]
+    #[error("it is not a time of day; time.precision.mode=adaptive_time_microseconds has all times")]
     Duration,
 }
 

@@ -187,7 +187,7 @@ fn typed(value: Value, shape: &Shape, schema: &Arc<Schema>) -> Result<Value, Str
         (text @ Value::String(_), ..) => text,
         (Value::Int64(number), _, Kind::Float64) => (number as f64).into(),
         (number, _, Kind::Bytes) => {
-            let number = json_of(&number)?.parse().map_err(|_| "a number is no decimal")?;
+            let number = json_of(&number)?.parse().map_err(|_| "a number is not a decimal")?;
             logical::decimal_value(schema, number).map_err(|error| error.to_string())?
         }
         (value, _, Kind::String) => json_of(&value)?.into(),

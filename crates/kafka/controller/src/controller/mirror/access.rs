@@ -182,8 +182,8 @@ impl Controller {
         for user in users {
             let mechanism = ScramMechanism::from_id(user.mechanism)
                 .filter(|_| !user.name.is_empty() && user.iterations > 0);
-            let mechanism =
-                mechanism.ok_or_else(|| refused(format!("the credentials of user {} are not valid", user.name)))?;
+            let mechanism = mechanism
+                .ok_or_else(|| refused(format!("the credentials of user {} are not valid", user.name)))?;
             match self.image.scram().credential(mechanism, &user.name) {
                 None => change.records.push(VersionedRecord::new(user.clone(), 0)),
                 Some(_) => change.warn(&format!("user {} exists here and keeps the password", user.name)),

@@ -84,7 +84,7 @@ impl Controller {
             Action::Throttle | Action::Refresh => {}
             Action::SyncTopics => self.sync_topics(&mut change, &request.topics),
             Action::RestoreTopics if link.is_restore() => self.sync_topics(&mut change, &request.topics),
-            Action::RestoreTopics => return Err(refused(format!("the mirror {name} is no restore"))),
+            Action::RestoreTopics => return Err(refused(format!("the mirror {name} is not a restore"))),
             Action::SyncAcls => self.sync_acls(&mut change, &request.acls)?,
             Action::SyncRules => self.sync_rules(&mut change, &Rules::of_pairs(&request.settings)),
             Action::AddUsers => self.add_users(&mut change, &request.users)?,

@@ -77,7 +77,8 @@ impl Share {
                 let is_from_earlier_version = session.share_groups.is_empty();
                 tokio::spawn(member.resume(is_from_earlier_version));
             } else if !member.may_read_group() {
-                refusal.message = format!("the user needs the Read permission on the group {:.200}", group.name);
+                refusal.message =
+                    format!("the user needs the Read permission on the group {:.200}", group.name);
                 continue;
             } else if member.readable_topics().is_empty() {
                 continue;

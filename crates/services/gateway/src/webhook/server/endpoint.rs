@@ -117,7 +117,7 @@ fn read(place: &Place) -> Result<Vec<String>, String> {
 fn read_file(path: &str) -> std::io::Result<Vec<String>> {
     // Opening a pipe would wait for its other end.
     if !fs::metadata(path)?.is_file() {
-        return Err(std::io::Error::other("it is no file"));
+        return Err(std::io::Error::other("it is not a file"));
     }
     let mut bytes = Vec::new();
     File::open(path)?.take(SECRET_BYTES_MAX).read_to_end(&mut bytes)?;
@@ -156,7 +156,7 @@ mod tests {
                 Place::Variable("NO_SUCH_NAME".to_owned()),
                 "the environment of the node has no variable NO_SUCH_NAME",
             ),
-            (Place::File("/dev/null".to_owned()), "/dev/null cannot be read: it is no file"),
+            (Place::File("/dev/null".to_owned()), "/dev/null cannot be read: it is not a file"),
         ] {
             assert_eq!(secrets(vec![(place, None)]), Err(format!("{prefix}{problem}")));
         }

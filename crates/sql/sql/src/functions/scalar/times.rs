@@ -9,7 +9,7 @@ const DAY_MS: i64 = 86_400_000;
 /// Milliseconds of a unit such as `HOURS`.
 fn unit(value: &Value) -> Result<i64, Fault> {
     let name = value.as_text().unwrap_or_default();
-    milliseconds_of(name).ok_or_else(|| Fault::new(format!("{name} is no unit of time: {UNITS}")))
+    milliseconds_of(name).ok_or_else(|| Fault::new(format!("{name} is not a unit of time: {UNITS}")))
 }
 
 /// The units of time, which have no quotes in SQL.

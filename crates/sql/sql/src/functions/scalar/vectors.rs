@@ -43,5 +43,5 @@ pub(crate) fn metric_of(name: Option<&Value>) -> Result<Metric, Fault> {
     let Some(name) = name else { return Ok(Metric::default()) };
     let name = name.as_text().unwrap_or("null");
     Metric::named(name)
-        .ok_or_else(|| Fault::new(format!("'{name}' is no distance: use 'cosine', 'l2' or 'dot'")))
+        .ok_or_else(|| Fault::new(format!("'{name}' is not a distance: use 'cosine', 'l2' or 'dot'")))
 }

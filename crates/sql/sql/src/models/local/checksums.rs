@@ -27,7 +27,7 @@ pub(super) fn fingerprint(folder: &Path) -> Result<String, LoadError> {
 pub(super) fn of_file(mut digest: impl Digest, path: &Path) -> io::Result<String> {
     // A pipe or a device might never end.
     if !path.metadata()?.is_file() {
-        return Err(io::Error::other("it is no regular file"));
+        return Err(io::Error::other("it is not a regular file"));
     }
     let mut reader = BufReader::with_capacity(1 << 20, File::open(path)?);
     loop {

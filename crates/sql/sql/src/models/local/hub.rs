@@ -134,10 +134,10 @@ impl Hub {
             return Err("HF_ENDPOINT must not have a user or a password; HF_TOKEN gives a token".to_owned());
         }
         if !is_model_name(name) {
-            return Err(format!("'{name}' is no name of a model, which is OWNER/NAME; {WORKING_MODELS}"));
+            return Err(format!("'{name}' is not a model name, which is OWNER/NAME; {WORKING_MODELS}"));
         }
         if !is_revision(wanted) {
-            return Err(format!("'{wanted}' is no branch, tag or commit"));
+            return Err(format!("'{wanted}' is not a branch, tag or commit"));
         }
         let mut session = Session::new(self)?;
         let mut ask = |path: &str| {

@@ -108,11 +108,7 @@ fn recovery_truncates_at_invalid_batch() {
         2,
         expect!["158: the batch has 2147483659 bytes, 79 are there"],
     );
-    check(
-        |bytes, third| bytes[third + 16] = 3,
-        2,
-        expect!["158: magic 3 is unknown, expected 0, 1 or 2"],
-    );
+    check(|bytes, third| bytes[third + 16] = 3, 2, expect!["158: magic 3 is unknown, expected 0, 1 or 2"]);
     check(
         |bytes, third| bytes[third + 7] = 1,
         2,
