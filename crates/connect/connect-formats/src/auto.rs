@@ -75,7 +75,7 @@ impl AutoConverter {
             ("id", Part::Key) => Form::Id,
             (other, _) => {
                 return Err(format!(
-                    "form={other} is wrong; value or text would be right, for values bytes, and for keys fields or id"
+                    "form={other} is invalid; expected value or text, bytes (for values only), or fields or id (for keys only)"
                 ));
             }
         };
@@ -226,7 +226,7 @@ impl AutoConverter {
         }
         let Some(line) = str::from_utf8(bytes).ok().filter(|line| !line.starts_with('\0')) else {
             return Err(DataError::new(
-                "its bytes are no text, and name no schema of the registry: set value.converter to their format, or to ByteArrayConverter",
+                "its bytes are not text, and name no schema of the registry: set value.converter to their format, or to ByteArrayConverter",
             ));
         };
         let start = line.trim_start_matches('\u{feff}').trim_start();

@@ -92,7 +92,7 @@ pub(super) async fn options(key: &str, uri: &str) -> Result<ClientOptions, TaskE
         if let Some(path) =
             tls.ca_file_path.iter().chain(&tls.cert_key_file_path).find(|path| !is_small_file(path))
         {
-            return Err(TaskError::Stop(format!("{key}: {} is no file of at most 1 MiB", path.display())));
+            return Err(TaskError::Stop(format!("{key}: {} is not a file of at most 1 MiB", path.display())));
         }
     }
     options.app_name.get_or_insert_with(|| "ottla".to_owned());
@@ -141,7 +141,7 @@ pub(super) fn failure(error: &Error) -> TaskError {
             }
         }
         ErrorKind::Authentication { message, .. } if code_of_login(error).is_some_and(is_passing) => {
-            TaskError::retriable(format!("MongoDB takes no login at the moment: {message}"))
+            TaskError::retriable(format!("MongoDB accepts no login at the moment: {message}"))
         }
         ErrorKind::Authentication { message, .. } => TaskError::Stop(format!(
             "MongoDB refuses the login; check the user, the password and the database that has the user (authSource): {message}"

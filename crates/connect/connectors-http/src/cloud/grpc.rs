@@ -143,7 +143,7 @@ impl Channel {
     pub fn new(endpoint: &str, mut options: ChannelOptions) -> Result<Self, String> {
         let authority = endpoint.parse::<Authority>().ok().filter(|_| !endpoint.contains('@'));
         if authority.is_none_or(|authority| authority.host().is_empty() || authority.port_u16().is_none()) {
-            return Err("HOST:PORT would be right, without a protocol or a path".to_owned());
+            return Err("expected HOST:PORT, without a protocol or a path".to_owned());
         }
         let system = || TlsSettings::from_keys(|_| Ok::<_, TlsError>(None))?.client();
         options.tls = match options.is_encrypted {
@@ -338,7 +338,7 @@ impl Status {
             429 | 502..=504 => Code::Unavailable,
             _ => Code::Unknown,
         };
-        Self::new(code, format!("the answer is no gRPC, but HTTP with status {status}"))
+        Self::new(code, format!("the answer is not gRPC, but HTTP with status {status}"))
     }
 }
 
@@ -346,7 +346,7 @@ impl From<h2::Error> for Status {
     fn from(error: h2::Error) -> Self {
         let hint = match error.reason() {
             Some(Reason::FRAME_SIZE_ERROR | Reason::PROTOCOL_ERROR) => {
-                "; check that the port is one of gRPC, and whether it wants TLS"
+                "; check that the port is one of gRPC, and whether it requires TLS"
             }
             _ => "",
         };
@@ -519,7 +519,7 @@ mod tests {
     async fn broken_answers_are_errors() {
         let channel = channel(10).await;
         let error = async |method, text| call(&channel, method, text).await.unwrap_err().to_string();
-        assert_eq!(error("/busy", "").await, "UNAVAILABLE: the answer is no gRPC, but HTTP with status 503");
+        assert_eq!(error("/busy", "").await, "UNAVAILABLE: the answer is not gRPC, but HTTP with status 503");
         assert_eq!(error("/unfinished", "a").await, "UNAVAILABLE: the call has ended without a status");
         let long = "RESOURCE_EXHAUSTED: a message of the server has 11 bytes, and the limit is 10";
         assert_eq!(error("/echo", "123456789").await, long);

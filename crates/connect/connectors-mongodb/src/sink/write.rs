@@ -199,7 +199,7 @@ impl<'a> Writer<'a> {
 
     fn of_row(&self, filter: Filter<'a>, mut row: Document<'a>) -> Result<Write, String> {
         if matches!(filter, Filter::Id(_)) && field(&row, ID).is_some() {
-            return Err("the row has a column _id beside its key; rename it".to_owned());
+            return Err("the row has a column _id in addition to its key; rename it".to_owned());
         }
         let after = member(&self.record.record.value.value, "after");
         let unavailable = after.map(|(_, after)| self.rules.placeholder.fields(after)).unwrap_or_default();
@@ -256,7 +256,7 @@ impl<'a> Writer<'a> {
 
 fn part<'a>(name: &str, data: &'a SchemaAndValue) -> Result<Document<'a>, String> {
     document::read(data.schema.as_deref(), &data.value)
-        .map_err(|problem| format!("the {name} is no document: {problem}"))
+        .map_err(|problem| format!("the {name} is not a document: {problem}"))
 }
 
 fn text<'a>(value: &'a Value, name: &str) -> Option<&'a str> {
@@ -266,7 +266,9 @@ fn text<'a>(value: &'a Value, name: &str) -> Option<&'a str> {
 fn operation<'a>(event: &'a Document<'_>) -> Result<&'a str, String> {
     match field(event, "op") {
         Some(Bson::Text(operation)) => Ok(operation),
-        _ => Err(format!("the value has no op, so it is no change event; remove {HANDLER} for this topic")),
+        _ => {
+            Err(format!("the value has no op, so it is not a change event; remove {HANDLER} for this topic"))
+        }
     }
 }
 
@@ -351,7 +353,7 @@ fn write(verb: Verb, statement: &Document<'_>, target: Option<Vec<u8>>) -> Resul
 fn check_names(fields: &Document<'_>) -> Result<(), String> {
     match fields.iter().find(|(name, _)| name.starts_with('$')) {
         Some((name, _)) => Err(format!(
-            "MongoDB would take the column {name} for an operator; rename it, or give the table a key"
+            "MongoDB would interpret the column {name} as an operator; rename it, or give the table a key"
         )),
         None => Ok(()),
     }
@@ -365,7 +367,7 @@ impl<'a> Filter<'a> {
         };
         match self {
             Self::Id(Bson::Array(_) | Bson::Regex(..) | Bson::Undefined) => {
-                Err("MongoDB takes no list, pattern or undefined as _id".to_owned())
+                Err("MongoDB accepts no list, pattern or undefined as _id".to_owned())
             }
             Self::Id(id) => {
                 let target = target(&id)?;
@@ -474,7 +476,7 @@ mod tests {
             "null",
             r#"{"op":"d","source":{},"after":null,"before":{"$where":"true"}}"#,
             expect![
-                "MongoDB would take the column $where for an operator; rename it, or give the table a key"
+                "MongoDB would interpret the column $where as an operator; rename it, or give the table a key"
             ],
         );
     }

@@ -9,7 +9,7 @@ use super::column::Type;
 const DIGITS_MAX: i32 = 1000;
 
 const TOO_LARGE: &str = "the number is out of its range";
-const TOO_FINE: &str = "the number has more digits behind the point";
+const TOO_FINE: &str = "the number has more digits after the decimal point";
 
 pub(super) fn of_integer(integer: i64, kind: &Type) -> Result<Cell, String> {
     match *kind {
@@ -23,10 +23,10 @@ pub(super) fn of_integer(integer: i64, kind: &Type) -> Result<Cell, String> {
 
 /// For a number such as `12.50` or `1e-7`.
 pub(super) fn of_text(text: &str, kind: &Type) -> Result<Cell, String> {
-    let number = || text.trim().parse::<Decimal>().map_err(|_| "the text is no number".to_owned());
+    let number = || text.trim().parse::<Decimal>().map_err(|_| "the text is not a number".to_owned());
     match kind {
         Type::Float32 | Type::Float64 => {
-            text.trim().parse().map(Cell::Float).map_err(|_| "the text is no number".to_owned())
+            text.trim().parse().map(Cell::Float).map_err(|_| "the text is not a number".to_owned())
         }
         Type::Text => Ok(Cell::Text(text.to_owned())),
         _ => of_decimal(number()?, kind),
@@ -54,7 +54,7 @@ pub(super) fn of_decimal(number: Decimal, kind: &Type) -> Result<Cell, String> {
             Ok(i64::try_from(integer).map_or(Cell::Decimal(digits), Cell::Integer))
         }
         Type::Float32 | Type::Float64 | Type::Text => of_text(&plain(number), kind),
-        _ => Err("it takes no numbers".to_owned()),
+        _ => Err("it accepts no numbers".to_owned()),
     }
 }
 

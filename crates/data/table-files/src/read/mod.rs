@@ -215,7 +215,7 @@ impl TableFile {
 fn version(path: &Path) -> Result<Version, ReadError> {
     let metadata = path.metadata()?;
     if !metadata.is_file() {
-        return Err(ReadError::Refused("it is no regular file, and so cannot be read twice".to_owned()));
+        return Err(ReadError::Refused("it is not a regular file, and so cannot be read twice".to_owned()));
     }
     Ok((metadata.len(), metadata.modified().ok()))
 }
@@ -290,7 +290,7 @@ fn record(place: Place, object: &Json, options: &ReadOptions) -> Result<Record, 
     let bytes = value.len() + key.as_ref().map_or(0, String::len);
     if let Some(max) = options.record_bytes_max.filter(|max| bytes > *max) {
         return Err(place.refuse(format!(
-            "the record has {bytes} bytes, and the producer takes {max}; raise max.request.size with --command-config"
+            "the record has {bytes} bytes, and the producer accepts {max}; raise max.request.size with --command-config"
         )));
     }
     Ok(Record { key, value, time: time.transpose()? })

@@ -64,7 +64,7 @@ fn workbook_names_its_sheets_errors_and_cut_numbers() {
     };
     expect![[r##"
         the workbook has several sheets; choose with --sheet Errors or --sheet 'Long ids'
-        row 3: "#DIV/0!" in "b" is an error of the spreadsheet; mend the cell, or --null='#DIV/0!' makes it null
+        row 3: "#DIV/0!" in "b" is a spreadsheet error; correct the cell, or --null='#DIV/0!' makes it null
         row 2: "1.23456789012346E+19" in "id" is a long number whose last digits a spreadsheet has dropped; enter such numbers there as text, or take them as they are with --number id
     "##]].assert_eq(&[None, Some("Errors"), Some("Long ids")].map(error).concat());
 }
@@ -109,7 +109,7 @@ fn half_a_file_is_refused() {
         let error =
             read_bytes(name, &bytes[..bytes.len() / 2], ReadOptions::default()).unwrap_err().to_string();
         assert!(
-            error.contains("no whole Parquet file") || error.contains("workbook cannot be read"),
+            error.contains("not a complete Parquet file") || error.contains("workbook cannot be read"),
             "{error}"
         );
     }

@@ -112,14 +112,14 @@ fn ambiguous_and_broken_rows_are_refused_by_line() {
             line 3: "1.5" in "a" has a decimal point, but "1,5" in line 2 has a decimal comma; write them alike, or keep the column as text with --text a
             line 4: "01/02/2026" in "b" may have the day first or the month first; say which with --date-order dmy or --date-order mdy
             line 4: "n/a" in "a" is among numbers; --null='n/a' makes it null, --text a keeps the column as text
-            line 2: "#DIV/0!" in "b" is an error of the spreadsheet; mend the cell, or --null='#DIV/0!' makes it null
+            line 2: "#DIV/0!" in "b" is a spreadsheet error; correct the cell, or --null='#DIV/0!' makes it null
             line 2: "1,23457E+15" in "id" is a long number whose last digits a spreadsheet has dropped; enter such numbers there as text, or take them as they are with --number id
             line 3: "€2" in "a" has another currency than the cells above; --text a keeps the column as text
             line 3: "Total" seems to sum up the rows above it; --last-line 2 leaves it out, --last-line 3 sends it
             line 4: the row has 1 of 2 fields; complete it, or end before it with --last-line 3
             line 4: "7" is in column 3, which has no name; put quotes around a field that contains the delimiter, name the column, or name the header with --header-line
             line 2: a quote opens a field, and none closes it
-            line 3: a field goes on after its closing quote; a quote within quotes is written twice
+            line 3: a field continues after its closing quote; a quote within quotes is written twice
             line 1: two columns are called "a"; rename one, or give all names with --header-line 1 --columns a,b,c
             line 1: "1" does not look like the name of a column; name the line that has the names, as with --header-line 1, or give names with --columns a,b,c
             both ',' and ';' split the rows evenly; name one with --delimiter
@@ -219,7 +219,7 @@ fn json_lists_and_lines() {
         {"a":1}
         {"b":{"c":[]}}
         line 2: the object that starts here does not end, or has more than 16 MiB
-        line 2: the object that starts here is no JSON, in its line 1, column 2: a key in quotes should be here
+        line 2: the object that starts here is not JSON, in its line 1, column 2: a key in quotes should be here
         line 2: the file ends before its list does
         line 1: a row must be an object, such as {"id": 7}
     "#]]
@@ -258,7 +258,7 @@ fn keys_and_times() {
         Some("007") Some(2026-07-14T07:30:00Z)
         line 2: "2026-07-14T09:30:00" in "at" names no time zone; add one, such as --time-zone Europe/Berlin, UTC or local
         line 2: "2026-10-25T02:30:00" in "at" comes twice or never in this time zone, since the clocks change; add its offset, or use one such as --time-zone +01:00
-        line 2: 46217 in "at" is no time in seconds or milliseconds since 1970
+        line 2: 46217 in "at" is not a time in seconds or milliseconds since 1970
         line 2: no value in "at", which --time names
     "#]].assert_eq(&cases.map(|(time, zone)| read(time, zone)).concat());
 }

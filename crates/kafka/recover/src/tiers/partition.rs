@@ -91,7 +91,7 @@ impl<'a> Partition<'a> {
             if offsets.end < target {
                 note(Verdict::Lost, offsets.end, Some(target), "the store lacks them");
                 if !self.takes_all {
-                    reason = "they lie below a gap; --all lists them, and consumers must seek over the gap";
+                    reason = "they are before a gap; --all lists them, and consumers must seek over the gap";
                     break;
                 }
             }
@@ -177,7 +177,7 @@ impl<'a> Partition<'a> {
 
     /// The offset below which records were deleted on purpose, as far as there is a sign of that, and the sign.
     fn floor(&self, continues: bool) -> (Offset, &'static str) {
-        const DELETED: &str = "the log had given them up; if that was no deletion, add --all";
+        const DELETED: &str = "the log had given them up; if that was not a deletion, add --all";
         let start = Offset(self.log.log_start);
         let listed = || self.listed.iter().filter(|segment| self.is_listed(segment));
         // After the loss of the list, earlier releases raised the start to the first segment that the list or the disk still had.

@@ -145,7 +145,7 @@ impl Authorizer {
         let own: HashSet<_> = self.groups.names(user).collect();
         let of_team: HashSet<_> = self.groups.names(team).chain([AccessRule::ALL_USERS]).collect();
         let Some(rules) = self.rules.as_ref().filter(|_| own.contains(team.as_str())) else {
-            return Err(format!("{user} is no member of the team {}", team.name()));
+            return Err(format!("{user} is not a member of the team {}", team.name()));
         };
 
         let is_evaded = |denial: &&AccessRule| {
@@ -161,7 +161,7 @@ impl Authorizer {
             own.into_iter().chain(self.groups.doubtful(user)).filter(|name| !denies_team(name)).collect();
         match only_own.into_iter().flat_map(|name| rules.of(name)).find(is_evaded) {
             Some(denial) => Err(format!(
-                "{user} cannot act as the team {}, since an ACL for {} denies a part of its rights",
+                "{user} cannot act as the team {}, since an ACL for {} denies some of the team's permissions",
                 team.name(),
                 denial.principal
             )),

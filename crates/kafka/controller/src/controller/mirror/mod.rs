@@ -84,7 +84,7 @@ impl Controller {
             Action::Throttle | Action::Refresh => {}
             Action::SyncTopics => self.sync_topics(&mut change, &request.topics),
             Action::RestoreTopics if link.is_restore() => self.sync_topics(&mut change, &request.topics),
-            Action::RestoreTopics => return Err(refused(format!("the mirror {name} is no restore"))),
+            Action::RestoreTopics => return Err(refused(format!("the mirror {name} is not a restore"))),
             Action::SyncAcls => self.sync_acls(&mut change, &request.acls)?,
             Action::SyncRules => self.sync_rules(&mut change, &Rules::of_pairs(&request.settings)),
             Action::AddUsers => self.add_users(&mut change, &request.users)?,
@@ -108,7 +108,7 @@ impl Controller {
     fn start_mirror(&mut self, change: &mut Change<'_>, settings: &Settings) -> Result<(), ApiError> {
         settings.check().map_err(refused)?;
         self.check_supported(change.version, FEATURE, 1).map_err(|reason| {
-            let remedy = "all nodes must run a release of Ottla with mirrors, since others would take writes to mirrored topics";
+            let remedy = "all nodes must run a release of Ottla with mirrors, since others would accept writes to mirrored topics";
             ApiError::new(ErrorCode::UnsupportedVersion, format!("{remedy}: {reason}"))
         })?;
         let (name, former) = (change.name, change.link.settings());
