@@ -136,15 +136,21 @@ function explainForm() {
   );
 }
 
+/** @param {Acl} acl */
+function userOf(acl) {
+  const isNamesake = isMembership(acl) && acl.principal === acl.name;
+  return isNamesake ? `the LDAP or SSO group ${acl.name.slice("Group:".length)}` : acl.principal.replace(/^User:/, "");
+}
+
 /** @param {(asked: Promise<boolean>) => void} after */
 function aclTable(after) {
   /** @type {Table<Acl>} */
   return new Table(
     [
-      { title: "User", cell: (acl) => acl.principal.replace(/^User:/, ""), value: (acl) => acl.principal },
+      { title: "User", cell: userOf, value: (acl) => acl.principal },
       {
         title: "Permission",
-        cell: (acl) => (isMembership(acl) && acl.permission === "ALLOW" ? "act as a member of" : mayOf(acl)),
+        cell: (acl) => (isMembership(acl) ? `${acl.permission === "ALLOW" ? "" : "not "}act as a member of` : mayOf(acl)),
         value: (acl) => acl.operation,
       },
       { title: "Resource", cell: resourceOf, value: (acl) => `${acl.resource} ${acl.name}` },

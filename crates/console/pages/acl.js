@@ -34,6 +34,7 @@ export function resourceOf({ resource, name, pattern }) {
   const type = RESOURCES.find(([known]) => known === resource)?.[1] ?? resource.toLowerCase();
   if (resource === "CLUSTER") return "the cluster";
   if (resource === "USER" && name.startsWith("Group:") && pattern !== "PREFIXED") return `team ${name.slice("Group:".length)}`;
+  if (resource === "TOPIC" && name.startsWith("subject:")) return `${pattern === "PREFIXED" ? "each subject that begins with" : "subject"} ${name.slice("subject:".length)}`;
   if (pattern === "PREFIXED") return `each ${type} that begins with ${name}`;
   return name === "*" ? `each ${type}` : `${type} ${name}`;
 }

@@ -18,6 +18,8 @@ pub struct Folder {
     pub name: String,
     /// The environment whose values it has.
     pub environment: Option<String>,
+    /// Says that the profile selects none of its environments.
+    pub warning: Option<Problem>,
     /// The SQL files, in the order of their paths.
     pub scripts: Vec<Script>,
     entries: Vec<Entry>,
@@ -72,9 +74,10 @@ impl Folder {
         if !problems.is_empty() {
             return (Self::default(), problems);
         }
-        let Project { name, environment, variables } = Project::read(&own_members, selection, &mut problems);
+        let Project { name, environment, variables, warning } =
+            Project::read(&own_members, selection, &mut problems);
 
-        let mut folder = Self { name, environment, ..Self::default() };
+        let mut folder = Self { name, environment, warning, ..Self::default() };
         for (file, text) in files {
             let dialect = match extension(file).as_str() {
                 "sql" => Dialect::Postgres,
@@ -278,6 +281,23 @@ mod tests {
                 b.sql:2: the variable host has no value; give it one with --env or --var host=VALUE
                 c.yaml:1: a file begins with a key such as topics:
             "#]],
+        );
+    }
+
+    #[test]
+    fn profile_without_an_environment_is_reported() {
+        let warns = |project: &str, profile: &str| {
+            let selection = Selection { profile: Some(profile.to_owned()), ..Selection::default() };
+            Folder::read(&[(PROJECT_FILE.to_owned(), project.to_owned())].into_iter().collect(), &selection)
+                .0
+                .warning
+                .is_some()
+        };
+        let project = "name: a\nvariables:\n  days: 1\nenvironments:\n  prod:\n    days: 2\n";
+
+        assert_eq!(
+            [warns(project, "production"), warns(project, "prod"), warns("name: a", "production")],
+            [true, false, false]
         );
     }
 

@@ -3,13 +3,13 @@
 //! The cluster keeps this in a compacted topic of the project, so a team needs no permission outside its prefix. A record has the
 //! key `KIND/NAME`, and the value `{"state": "pending"}` or `{"state": "created", "id": "…"}`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde_json::{Value, json};
 
-/// The name of the topic is that of the project with this ending.
-pub const INVENTORY_SUFFIX: &str = ".ottla-inventory";
+/// The kind of the records for objects that a project declares, but has not created. Their names are `KIND/NAME`.
+const SHARED: &str = "shared";
 
 /// Identifies an object in a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,6 +69,23 @@ impl Inventory {
         };
     }
 
+    /// The objects that the project declared at its last run, but has not created. No other project may prune them.
+    pub fn shared(&self) -> impl Iterator<Item = Key> {
+        self.names(SHARED).filter_map(|name| name.split_once('/')).map(|(kind, name)| Key::new(kind, name))
+    }
+
+    /// The records after which the project shares exactly these objects.
+    pub fn sharing(&self, wanted: &BTreeSet<Key>) -> Vec<(Key, Option<Claim>)> {
+        let stored: BTreeSet<Key> = self.shared().collect();
+        let record = |key: &Key| {
+            (
+                Key::new(SHARED, &format!("{}/{}", key.kind, key.name)),
+                wanted.contains(key).then_some(Claim::Created(None)),
+            )
+        };
+        stored.symmetric_difference(wanted).map(record).collect()
+    }
+
     /// The names that it claims of one kind.
     pub fn names<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a str> {
         let keys = self.0.range(Key::new(kind, "")..).map(|(key, _)| key);
@@ -79,6 +96,21 @@ impl Inventory {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn shared_objects_are_no_claims_to_them() {
+        let mut inventory = Inventory::default();
+        for names in [["a", "b/c"], ["b/c", "d"]] {
+            let wanted = BTreeSet::from(names.map(|name| Key::new("schema", name)));
+            for (key, claim) in inventory.sharing(&wanted) {
+                let (key, value) = Inventory::record(&key, claim.as_ref());
+                inventory.replay(key.as_bytes(), value.as_deref().map(str::as_bytes));
+            }
+
+            assert_eq!(BTreeSet::from_iter(inventory.shared()), wanted);
+            assert_eq!((inventory.sharing(&wanted).len(), inventory.names("schema").count()), (0, 0));
+        }
+    }
 
     #[test]
     fn last_record_of_an_object_applies() {

@@ -16,7 +16,7 @@ mod variables;
 mod yaml;
 
 pub use folder::{Dialect, Entry, Folder, Script};
-pub use inventory::{Claim, INVENTORY_SUFFIX, Inventory, Key};
+pub use inventory::{Claim, Inventory, Key};
 pub use json_text::indented;
 pub use order::{Dependencies, in_dependency_order};
 pub use problem::{Place, Problem, suggestion};

@@ -30,6 +30,7 @@ pub(crate) struct Project {
     pub(crate) name: String,
     pub(crate) environment: Option<String>,
     pub(crate) variables: Variables,
+    pub(crate) warning: Option<Problem>,
 }
 
 /// Checks the name of a project, which is the start of the name of its inventory's topic.
@@ -65,6 +66,14 @@ impl Project {
         project.environment = selection.environment.as_ref().or(of_profile).cloned();
         if let Some(name) = project.environment.as_deref().filter(|name| !names.contains(name)) {
             checker.report(0, format!("there is no environment {name}{}", suggestion(name, &names)));
+        }
+        if let Some(profile) =
+            selection.profile.as_ref().filter(|_| project.environment.is_none() && !names.is_empty())
+        {
+            project.warning = Some(Problem::general(format!(
+                "no environment has the name of the profile {profile}, so the variables have their defaults; --env selects one of: {}",
+                names.join(", ")
+            )));
         }
         for environment in environments {
             project.read_environment(environment, &mut checker);

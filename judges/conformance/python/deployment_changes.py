@@ -94,6 +94,77 @@ CREATE MATERIALIZED VIEW busy AS SELECT page FROM pages WHERE total > 1;
     assert "a" in ottla("query --format csv", "SELECT page FROM busy").split()
 
 
+def check_expired_records() -> Iterator[str]:
+    script = """CREATE SOURCE events (amount bigint);
+CREATE VIEW valid AS SELECT amount FROM events WHERE amount > {};
+CREATE MATERIALIZED VIEW event_sum {} AS SELECT sum(amount) AS total FROM valid;
+"""
+
+    yield "a rebuild that lacks expired records is refused before any change"
+    write("events", "views.sql", script.format(0, ""))
+    ottla("apply events")
+    ottla("produce events", stdin='{"amount": 5}\n' * 3)
+    until(lambda: "15" in ottla("query", "SELECT * FROM event_sum"), "the sum")
+    Path("offsets.json").write_text(json.dumps({"version": 1, "partitions": [{"topic": "events", "partition": 0, "offset": 3}]}))
+    ottla("delete-records --offset-json-file offsets.json")
+
+    expect(ottla("apply events"), "No changes.")
+    write("events", "views.sql", script.format(1, ""))
+    expect(ottla("apply events", status=1), "views.sql:3", "discard_history", "nothing was changed")
+
+    yield "a view that was rebuilt without its history still belongs to the project"
+    write("events", "views.sql", script.format(1, "WITH (discard_history = true)"))
+    ottla("apply events --allow-data-loss")
+    write("events", "views.sql", "")
+    expect(ottla("apply events --prune --allow-data-loss"), "- materialized view event_sum")
+
+
+def check_recreated_view() -> Iterator[str]:
+    yield "a view that somebody has created again is not pruned"
+    write("counts", "views.sql", "CREATE MATERIALIZED VIEW counted AS SELECT count(*) AS total FROM visits;")
+    ottla("apply counts")
+    ottla("query", "DROP MATERIALIZED VIEW counted; CREATE MATERIALIZED VIEW counted AS SELECT page FROM visits")
+    write("counts", "views.sql", "")
+    expect(ottla("apply counts --prune --allow-data-loss"), "No changes.")
+
+
+def check_shared_objects() -> Iterator[str]:
+    shared = "topics:\n  - name: shared\nacls:\n  - principal: User:billing\n    allow: [Read]\n    topic: shared\n"
+
+    yield "an object that another project declares is not pruned"
+    for project in ["first", "second"]:
+        write(project, "all.yaml", shared)
+        ottla("apply", project)
+    write("first", "all.yaml", "")
+    expect(ottla("apply first --prune --allow-data-loss"), "the project second declares it", "No changes.")
+
+    yield "a topic that another sink reads is not pruned"
+    write("second", "all.yaml", "")
+    ottla("apply second")
+    ottla("webhook send reader --topic shared --to http://localhost:9/?token=SESAME")
+    expect(ottla("apply first --prune --allow-data-loss", status=1), "connector reader reads it")
+    assert "SESAME" not in ottla("webhook list") + ottla("webhook list --json") + ottla("webhook show reader")
+
+    ottla("webhook delete reader")
+    expect(ottla("apply first --prune --allow-data-loss"), "- topic shared", "2 deleted")
+
+
+def check_team_jobs() -> Iterator[str]:
+    yield "an administrator deploys a team's webhook, and a pattern does not read the inventory"
+    os.environ["OTTLA_SECRET_SHIPPING"] = WEBHOOK_SECRET
+    objects = {
+        "teams": [{"name": "bank", "prefixes": ["bank."]}],
+        "topics": [{"name": "bank.payments"}],
+        "webhooks": [{"name": "bank.out", "team": "bank", "topic": "bank.payments", "to": "http://localhost:9/", "secret": "${secret.SHIPPING}"}],
+        "connectors": [{"name": "all", "settings": {"connector.class": "FileStreamSink", "topics.regex": r"bank\.(app.*|payments)", "file": str(Path("all.txt").resolve())}}],
+    }
+    write("bank.app", "all.yaml", json.dumps(objects))
+    ottla("apply bank.app")
+    ottla("produce bank.payments", stdin='"paid"')
+    until(lambda: Path("all.txt").exists() and "paid" in Path("all.txt").read_text(), "the record", 60)
+    assert "created" not in Path("all.txt").read_text()
+
+
 def check_secrets() -> Iterator[str]:
     webhook = "topics:\n  - name: sent\n  - name: other\nwebhooks:\n  - name: shipping\n    topic: {}\n    to: http://localhost:9/\n"
     webhook += "    secret: ${{secret.SHIPPING}}\n"
@@ -157,6 +228,10 @@ def story(work: Path) -> Iterator[str]:
 
     yield from check_views()
     yield from check_unfinished_replacement()
+    yield from check_expired_records()
+    yield from check_recreated_view()
+    yield from check_shared_objects()
+    yield from check_team_jobs()
     yield from check_secrets()
     yield from check_placement()
     yield from check_member(cluster)

@@ -151,9 +151,11 @@ pub fn is_passing(status: u16, answer: &Value) -> bool {
     status == CONFLICT && is_rebalance(answer["message"].as_str().unwrap_or_default())
 }
 
-/// Workers answer with the same status if a connector's name is taken.
+/// Workers answer with the same status if a connector's name is taken, and Ottla's also for its encryption of secrets.
 fn is_rebalance(message: &str) -> bool {
-    !message.contains("already exists")
+    !["already exists", "choose another name", "ottla.secrets.key.file"]
+        .iter()
+        .any(|lasting| message.contains(lasting))
 }
 
 /// Escapes a name for use in a path.
@@ -166,5 +168,13 @@ mod tests {
     #[test]
     fn names_are_escaped() {
         assert_eq!(escape("a b/ü-1"), "a%20b%2F%C3%BC-1");
+    }
+
+    #[test]
+    fn name_of_another_user_is_not_retried() {
+        assert!(is_rebalance("Cannot complete request because of a conflicting operation"));
+        assert!(!is_rebalance(
+            "the group connect-a belongs to another user: choose another name. An administrator can"
+        ));
     }
 }

@@ -56,6 +56,9 @@ pub use segment_limit::limit_segments;
 pub use service_client::ServiceClient;
 pub use topic_identity::{copied_end, first_own_offset, topic_identity};
 
+/// `ottla apply` lists what a project has created in a topic with the project's name and this ending.
+pub const INVENTORY_SUFFIX: &str = ".ottla-inventory";
+
 /// So many random bytes as hexadecimal digits.
 pub fn random_text<const N: usize>() -> String {
     let mut bytes = [0; N];

@@ -157,14 +157,16 @@ pub(super) fn named_topics(settings: &Settings) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim).filter(|topic| !topic.is_empty())
 }
 
-fn pattern(settings: &Settings) -> &str {
-    settings.get("topics.regex").map_or("", |pattern| pattern.trim())
+/// The expression of `topics.regex`. It never matches the inventory of a project, which lies within a team's prefix but has no data.
+fn pattern(settings: &Settings) -> Option<String> {
+    let pattern =
+        settings.get("topics.regex").map(|pattern| pattern.trim()).filter(|pattern| !pattern.is_empty())?;
+    Some(format!("(?!.*{}$)(?:{pattern})", fancy_regex::escape(ottla_service::INVENTORY_SUFFIX)))
 }
 
 /// Tells whether a sink with these settings reads a topic.
 pub(super) fn subscription(settings: &Settings) -> impl Fn(&str) -> bool {
-    let pattern = Some(pattern(settings)).filter(|pattern| !pattern.is_empty());
-    let pattern = pattern.and_then(|pattern| Regex::new(&format!("^(?:{pattern})$")).ok());
+    let pattern = pattern(settings).and_then(|pattern| Regex::new(&format!("^(?:{pattern})$")).ok());
 
     move |topic| {
         named_topics(settings).any(|named| named == topic)
@@ -189,7 +191,7 @@ pub(super) async fn existing_topics(
 async fn subscribe(consumer: &mut Consumer, settings: &Settings) -> Result<(), TaskError> {
     let topics: Vec<&str> = named_topics(settings).collect();
     let subscribed = match topics.is_empty() {
-        true => consumer.subscribe_pattern(pattern(settings)),
+        true => consumer.subscribe_pattern(&pattern(settings).unwrap_or_default()),
         false => consumer.subscribe(topics).await,
     };
     subscribed.map_err(|error| TaskError::Stop(error.to_string()))
@@ -591,5 +593,17 @@ impl Writing {
         self.positions.revoked(&partitions);
         self.copies.forget(&partitions);
         self.forget(&partitions);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pattern_skips_the_inventory_of_a_project() {
+        let settings = Settings::from_iter([("topics.regex".to_owned(), r"a\..+|b".to_owned())]);
+        let topics = ["a.public.orders", "b", "a.app.ottla-inventory", "bb"];
+        assert_eq!(topics.map(subscription(&settings)), [true, true, false, false]);
     }
 }

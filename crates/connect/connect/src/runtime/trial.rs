@@ -79,8 +79,9 @@ impl Trial<'_> {
                 continue;
             }
             return Err(TaskError::Stop(match self.remedy(settings, &records).await {
-                Some(remedy) => format!("{problem}. They pass with: {remedy}"),
+                Some(remedy) => format!("{}. They pass with: {remedy}", problem.trim_end_matches('.')),
                 None => {
+                    let problem = problem.trim_end_matches('.');
                     format!("{problem}. If later records differ, skip this check by {}=0", TRY_RECORDS.name)
                 }
             }));

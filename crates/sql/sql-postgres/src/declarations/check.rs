@@ -16,6 +16,7 @@ use crate::planning::Planner;
 use crate::relations::statement::{CreateRelation, RelationStatement};
 use crate::session::Session;
 use crate::statement::Question;
+use crate::views::client::ViewClient;
 use crate::views::statement::{CreateView, ViewStatement, quoted};
 
 /// What a deployment creates before its statements, by names in lowercase.
@@ -74,6 +75,9 @@ impl Trial {
         self.reset(declaration);
         let error = match Box::pin(self.plan(declaration)).await {
             Ok(relation) => {
+                // The query of a planned materialized view would count as part of this one.
+                let refusal = if reads_view { None } else { Box::pin(self.refusal(declaration)).await };
+
                 // The columns of an alert are not those of its query.
                 if declaration.kind() == "alert" {
                     self.expected.unknown.insert(name);
@@ -81,7 +85,7 @@ impl Trial {
                     self.views.insert(name);
                 }
                 self.relations.extend(relation);
-                return None;
+                return refusal;
             }
             Err(error) => error,
         };
@@ -92,6 +96,20 @@ impl Trial {
         let is_certain =
             error.code == code::NO_COLUMN && !declaration.mentions.iter().any(|word| is_of_records(word));
         (!reads_view || is_certain).then_some(error)
+    }
+
+    /// Why the server would refuse to replace an existing materialized view.
+    async fn refusal(&mut self, declaration: &Declaration) -> Option<QueryError> {
+        let Form::View(view) = &declaration.form else { return None };
+        if view.discards_history {
+            return None;
+        }
+
+        self.reset(declaration);
+        self.planner.moment.view(&view.name).await.ok()??;
+        let circuit = Box::pin(self.planner.circuit(view)).await.ok()?;
+        let cause = ViewClient(&self.planner.cluster).refusal_of(&circuit.definition).await?;
+        Some(QueryError::new(code::INVALID, cause))
     }
 
     fn reset(&mut self, declaration: &Declaration) {

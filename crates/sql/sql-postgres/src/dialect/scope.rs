@@ -271,6 +271,11 @@ impl Binder<'_> {
             .collect();
         known.truncate(30);
         let hint = match known.contains(&"_key") {
+            true if known.iter().all(|column| column.starts_with('_')) => format!(
+                "; the columns are {}. If the topic is empty, register a schema or use CREATE SOURCE; otherwise try _value ->> '{}'",
+                known.join(", "),
+                name.value
+            ),
             true => format!(
                 "; the columns are {}; _value ->> '{}' reads a field that few records have",
                 known.join(", "),

@@ -167,6 +167,15 @@ impl ViewClient<'_> {
         }
     }
 
+    /// Why the view cannot be replaced by this definition without a loss of rows. `None` also if the server cannot tell.
+    pub(crate) async fn refusal_of(self, definition: &Definition) -> Option<String> {
+        let answer = self
+            .post("checkReplacement", json!({ "definition": definition.to_json() }), TIMEOUT)
+            .await
+            .ok()?;
+        answer["refusal"].as_str().map(str::to_owned)
+    }
+
     pub(crate) async fn model(self, usage: &ModelUse) -> Result<ModelSignature> {
         let answer =
             self.post("callModel", json!({ "use": usage.to_json(), "refresh": true }), TIMEOUT).await?;

@@ -197,7 +197,7 @@ impl Planner {
     }
 
     /// Plans a new view, with the columns that its sources have now.
-    pub(super) async fn circuit(&mut self, view: &CreateView) -> Result<ViewCircuit> {
+    pub(crate) async fn circuit(&mut self, view: &CreateView) -> Result<ViewCircuit> {
         let (question, mut searched) = (Question::new(&view.query)?, Vec::new());
         if let Some(watched) = &view.watched
             && self.described(watched).await?.shape.key.is_none()

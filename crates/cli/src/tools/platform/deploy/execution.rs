@@ -6,6 +6,7 @@
 //! A killed run therefore leaves no object that `--prune` does not know. Labels on the objects could not replace the inventory topic,
 //! because Kafka's ACLs and quotas have no field for a label.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::anyhow;
@@ -13,7 +14,8 @@ use futures_util::future::join_all;
 use ottla_cli_frame::{Console, Stop};
 use ottla_client::ClientError;
 use ottla_client::admin::{CreateTopicsOptions, NewTopic};
-use ottla_manifest::{Claim, INVENTORY_SUFFIX, Inventory, Key, PROJECT_FILE, Place, Problem};
+use ottla_manifest::{Claim, Inventory, Key, PROJECT_FILE, Place, Problem};
+use ottla_service::INVENTORY_SUFFIX;
 use ottla_wire::ErrorCode;
 
 use super::cluster::{Cluster, cause_of};
@@ -46,6 +48,28 @@ impl<'a> StoredInventory<'a> {
         let exists =
             read.map_err(|stop| anyhow!("{}", inventory_problem(&topic, "read", &cause_of(stop))))?;
         Ok(Self { cluster, topic, exists, content })
+    }
+
+    /// The objects that other projects declare, as far as the user may read their inventories.
+    pub(super) async fn declared_by_others(&self) -> Result<BTreeMap<Key, String>, Stop> {
+        let topics = self.cluster.admin.list_topics().await?;
+        let others = topics.iter().map(|topic| topic.name.as_str()).filter(|topic| *topic != self.topic);
+        let projects: Vec<&str> = others.filter_map(|topic| topic.strip_suffix(INVENTORY_SUFFIX)).collect();
+
+        let mut declared = BTreeMap::new();
+        for projects in projects.chunks(STEPS_AT_ONCE) {
+            let inventories =
+                join_all(projects.iter().map(|project| Self::read(self.cluster, project))).await;
+            for (project, inventory) in projects.iter().zip(inventories) {
+                declared.extend(
+                    inventory
+                        .iter()
+                        .flat_map(|other| other.content.shared())
+                        .map(|key| (key, (*project).to_owned())),
+                );
+            }
+        }
+        Ok(declared)
     }
 
     /// Adds a problem if the plan needs the topic, and the user cannot create it.
@@ -117,6 +141,15 @@ pub(super) async fn run(
 ) -> Result<(), Stop> {
     let mut claims = Claims { inventory, writer: None };
     claims.write(&plan.ownership.corrections).await?;
+
+    // A user who only updates objects needs no permission for the inventory.
+    if let Err(stop) = claims.write(&inventory.content.sharing(&plan.shared())).await {
+        writeln!(
+            console.err()?,
+            "Warning: another project's --prune may delete objects of this one: {}",
+            cause_of(stop)
+        )?;
+    }
 
     writeln!(console.out(), "{}", report::heading(&plan))?;
     if plan.steps.is_empty() {

@@ -167,6 +167,10 @@ async fn deploy_folder(
     let arguments = &cluster.arguments;
     let inventory = StoredInventory::read(cluster, &folder.name).await?;
     let mut plan = Plan::new(cluster, directory, folder, &inventory.content, purpose, arguments.has(&PRUNE));
+    if plan.prunes {
+        plan.ownership.of_others = Box::pin(inventory.declared_by_others()).await?;
+    }
+    plan.notes.extend(folder.warning.clone());
     Box::pin(kinds::plan_all(&mut plan)).await.map_err(|stop| cluster.without_secrets(stop))?;
     inventory.check_permissions(&mut plan).await;
 

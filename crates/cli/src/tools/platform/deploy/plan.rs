@@ -113,6 +113,8 @@ pub(super) struct Ownership {
     pub(super) doubtful: Vec<Key>,
     /// Claims that no longer fit the cluster, with their new state.
     pub(super) corrections: Vec<(Key, Option<Claim>)>,
+    /// The objects that other projects declare, each with the name of one of them. It is read only for `--prune`.
+    pub(super) of_others: BTreeMap<Key, String>,
 }
 
 /// An object as the cluster has it, with its id if its kind has one.
@@ -210,8 +212,18 @@ impl<'a> Plan<'a> {
 
     /// The objects of this kind that are to be deleted. Call it after all of them are declared.
     pub(super) fn prunable(&mut self, kind: &str, find: &dyn Fn(&str) -> Found) -> Vec<String> {
-        let orphans = self.ownership.review(self.inventory, kind, find);
+        let mut orphans = self.ownership.review(self.inventory, kind, find);
         if self.prunes {
+            orphans.retain(|name| {
+                let other = self.ownership.of_others.get(&Key::new(kind, name));
+                let note = |project| {
+                    Problem::general(format!(
+                        "{kind} {name} is not deleted, since the project {project} declares it"
+                    ))
+                };
+                self.notes.extend(other.map(note));
+                other.is_none()
+            });
             return orphans;
         }
 
@@ -231,6 +243,29 @@ impl<'a> Plan<'a> {
                 error.code(),
                 ErrorCode::TopicAuthorizationFailed | ErrorCode::ClusterAuthorizationFailed
             )
+    }
+
+    /// The declared objects that this project has not created, and will not create.
+    pub(super) fn shared(&self) -> BTreeSet<Key> {
+        let created: BTreeSet<&Key> =
+            self.steps.iter().filter(|step| step.action == Action::Create).map(|step| &step.key).collect();
+        let lost: BTreeSet<&Key> = self
+            .ownership
+            .corrections
+            .iter()
+            .filter(|(_, claim)| claim.is_none())
+            .map(|(key, _)| key)
+            .collect();
+
+        let is_own =
+            |key: &Key| created.contains(key) || self.inventory.0.contains_key(key) && !lost.contains(key);
+        self.ownership.declared.keys().filter(|key| !is_own(key)).cloned().collect()
+    }
+
+    /// The names of the objects of a kind that steps delete.
+    pub(super) fn deleted(&self, kind: &str) -> BTreeSet<String> {
+        let steps = self.steps.iter().filter(|step| step.action == Action::Delete && step.key.kind == kind);
+        steps.map(|step| step.key.name.clone()).collect()
     }
 
     /// The names of the objects of a kind that steps create.

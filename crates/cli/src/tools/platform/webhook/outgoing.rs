@@ -24,7 +24,7 @@ pub(super) async fn list(
         let waiting =
             waiting(topics, worker, webhook).await?.map_or_else(|| NONE.to_owned(), |lag| lag.to_string());
         let problem = webhook.problem.clone().unwrap_or_default().replace('\n', " ");
-        let [name, topic, url] = [&webhook.name, webhook.topic(), webhook.url()].map(str::to_owned);
+        let [name, topic, url] = [&webhook.name, webhook.topic(), &webhook.shown_url()].map(str::to_owned);
         rows.push([name, topic, url, waiting, webhook.state.to_owned(), problem]);
     }
     let columns = [
@@ -46,7 +46,7 @@ pub(super) async fn list_json(
     let mut items = Vec::new();
     for webhook in webhooks {
         items.push(serde_json::json!({
-            "name": webhook.name, "direction": "outgoing", "topic": webhook.topic(), "url": webhook.url(),
+            "name": webhook.name, "direction": "outgoing", "topic": webhook.topic(), "url": webhook.shown_url(),
             "lag": waiting(topics, worker, webhook).await?, "state": webhook.state, "problem": webhook.problem,
         }));
     }
@@ -90,7 +90,7 @@ pub(super) async fn show(
     let letters = webhook.setting("errors.deadletterqueue.topic.name");
     for (title, text) in [
         ("Topic", webhook.topic()),
-        ("Sends to", webhook.url()),
+        ("Sends to", &webhook.shown_url()),
         ("Secret", &secret),
         ("State", webhook.state),
         ("Problem", webhook.problem.as_deref().unwrap_or("none")),

@@ -100,6 +100,10 @@ pub(crate) async fn create(
     let ends = existing_ends(topics, &text(&settings, "topics")).await?;
     let offsets = first_offsets(topics, ends, is_from_beginning).await?;
 
+    // The worker would take a group that an administrator has committed for that of another user.
+    if worker.is_for_team {
+        return worker.create_at(name, settings, &offsets).await;
+    }
     match commit(topics, name, &offsets).await {
         Err(error) if error.code() == ErrorCode::GroupAuthorizationFailed => {
             worker.create_at(name, settings, &offsets).await

@@ -32,6 +32,8 @@ const MANAGEMENT_TIMEOUT: Duration = Duration::from_secs(35);
 pub(crate) struct Worker {
     rest: Rest,
     wait: Duration,
+    /// Whether the user acts as a team.
+    pub(super) is_for_team: bool,
 }
 
 /// A webhook that sends the records of a topic.
@@ -54,7 +56,9 @@ impl Worker {
         let wait = arguments.value(&TIMEOUT)?.and_then(parse_duration);
         let wrong = || Stop::Usage("--timeout is not a valid duration; use a value such as 30s.".to_owned());
         let wait = wait.ok_or_else(wrong)?;
-        let worker = Self { rest: Rest::of(arguments.service(Service::CONNECT, &WORKER)?), wait };
+        let is_for_team = arguments.has(&ottla_cli_frame::TEAM);
+        let worker =
+            Self { rest: Rest::of(arguments.service(Service::CONNECT, &WORKER)?), wait, is_for_team };
         if !is_of_cluster(&worker.ask("GET", "/", None).await?, admin).await? {
             let host = worker.rest.host();
             return Err(Stop::Message(format!(
@@ -71,7 +75,11 @@ impl Worker {
         }
         let rest = Rest::of(arguments.service(Service::CONNECT, &WORKER)?);
         match rest.exchange("GET", "/", None, SEARCH_TIMEOUT).await {
-            Ok(root) => Ok(is_of_cluster(&root, admin).await?.then_some(Self { rest, wait: Duration::ZERO })),
+            Ok(root) => Ok(is_of_cluster(&root, admin).await?.then_some(Self {
+                rest,
+                wait: Duration::ZERO,
+                is_for_team: arguments.has(&ottla_cli_frame::TEAM),
+            })),
             Err(error) => {
                 if let Some(problem) = access_problem(&rest, &error) {
                     tracing::warn!("outgoing webhooks are not listed: {problem}");
@@ -87,9 +95,9 @@ impl Worker {
         arguments: &Arguments,
         admin: &Admin,
     ) -> Result<Option<(Self, bool)>, Stop> {
-        let worker =
-            Self { rest: Rest::of(arguments.service(Service::CONNECT, &WORKER)?), wait: Duration::ZERO };
         let has_team = arguments.has(&ottla_cli_frame::TEAM);
+        let rest = Rest::of(arguments.service(Service::CONNECT, &WORKER)?);
+        let worker = Self { rest, wait: Duration::ZERO, is_for_team: has_team };
         let found = async {
             let root = worker.rest.exchange("GET", "/", None, SEARCH_TIMEOUT).await?;
             Ok::<_, RestError>((
@@ -174,6 +182,17 @@ impl Worker {
     }
 }
 
+fn without_secret(url: &str) -> String {
+    match url.split_once("://").filter(|_| ottla_console::is_secret(URL, &url.into())) {
+        Some((scheme, rest)) => {
+            let before_query = rest.split('?').next().unwrap_or_default();
+            let server = before_query.rsplit('@').next().and_then(|rest| rest.split('/').next());
+            format!("{scheme}://{}/(hidden)", server.unwrap_or_default())
+        }
+        None => url.to_owned(),
+    }
+}
+
 /// Whether a worker with this answer at `/` belongs to the cluster.
 async fn is_of_cluster(root: &Value, admin: &Admin) -> Result<bool, Stop> {
     let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?.cluster_id;
@@ -197,6 +216,11 @@ impl Outgoing {
 
     pub(super) fn url(&self) -> &str {
         self.setting(URL)
+    }
+
+    /// The URL, or only its server if the rest has a password or a token.
+    pub(super) fn shown_url(&self) -> String {
+        without_secret(self.url())
     }
 
     pub(super) fn topic(&self) -> &str {
@@ -257,5 +281,17 @@ mod tests {
             (Some("a".to_owned()), Some("a".to_owned()))
         );
         assert_eq!((name_of("FileStreamSink"), name_of("k")), (None, None));
+    }
+
+    #[test]
+    fn token_of_a_url_is_hidden() {
+        assert_eq!(without_secret("https://shop.example/hook?v=2"), "https://shop.example/hook?v=2");
+        for url in [
+            "https://shop.example?token=x",
+            "https://ann:a/b@shop.example/hook",
+            "https://shop.example/T0123456789abcdefghijkl",
+        ] {
+            assert_eq!(without_secret(url), "https://shop.example/(hidden)");
+        }
     }
 }

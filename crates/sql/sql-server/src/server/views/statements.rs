@@ -149,6 +149,26 @@ pub(super) async fn change_owner(engine: &Engine, rights: &Rights, body: &Value)
     audited(engine, event, Box::pin(write(engine, &command, &is_due))).await.map(|()| json!({}))
 }
 
+/// Says why `CREATE OR REPLACE` would be refused for the records that its sources have lost. It changes nothing.
+pub(super) async fn check_replacement(
+    engine: &Engine,
+    rights: &Rights,
+    body: &Value,
+) -> Result<Value, ApiError> {
+    let definition = Definition::from_json(&body["definition"])
+        .ok_or_else(|| ApiError::bad_request("the body has no definition"))?;
+    rights.check_view(&definition.topics())?;
+    rights.require_needs(&needs_of(&definition))?;
+    let old = seen(engine, rights, &definition.name)?;
+    let circuit = compiled(engine.views.compile, for_new_build(definition)).await.map_err(invalid)?;
+
+    let obstacle = history::replacement(engine, &old.current, &*circuit).await.err();
+    let obstacle =
+        obstacle.filter(|obstacle| obstacle.status() < 500 && !circuit.definition().emit.is_alert());
+    let is_refused = obstacle.is_some() && keeps(engine, &old, &*circuit, obstacle.as_ref()).await?.is_none();
+    Ok(json!({ "refusal": obstacle.filter(|_| is_refused).map(|obstacle| obstacle.message) }))
+}
+
 pub(super) async fn create(engine: &Engine, rights: &Rights, body: &Value) -> Result<Value, ApiError> {
     let definition = Definition::from_json(&body["definition"])
         .ok_or_else(|| ApiError::bad_request("the body has no definition"))?;

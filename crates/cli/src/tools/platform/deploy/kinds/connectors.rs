@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use super::super::cluster::{Cluster, cause_of};
 use super::super::export::{Export, plain_settings};
 use super::super::plan::{Action, Done, Plan, Purpose, Stage, Step, differences};
-use super::{pipelines, teams, webhooks};
+use super::{pipelines, teams, topics, webhooks};
 use crate::tools::platform::connector::create::{self, DEAD_LETTERS, Defaults};
 use crate::tools::platform::connector::{Worker, advice, must_hide, team_topics};
 
@@ -36,6 +36,9 @@ const SIDE_TOPICS: [&str; 3] = [DEAD_LETTERS, "signal.kafka.topic", "schema.hist
 const SOURCE_TOPICS: [&str; 3] = ["topic.prefix", "topic", "kafka.topic"];
 
 pub(super) type Settings = BTreeMap<String, String>;
+
+/// A longer number might be a PIN or a token.
+const PLAIN_LENGTH_MAX: usize = 3;
 
 /// A connector as the worker has it.
 #[derive(Debug, Clone, Default)]
@@ -267,6 +270,12 @@ pub(super) async fn plan_all(plan: &mut Plan<'_>) -> Result<(), Stop> {
         plan_deletions(plan, &connect, KIND);
         plan_deletions(plan, &connect, webhooks::OUTGOING);
         pipelines::plan_deletions(plan, &connect);
+        protect_inputs(plan, &connect);
+    } else if !plan.deleted(topics::KIND).is_empty()
+        && plan.cluster.has(Service::CONNECT).await?
+        && let Ok(connect) = Box::pin(Connect::open(plan.cluster)).await
+    {
+        protect_inputs(plan, &connect);
     }
     Box::pin(webhooks::plan_incoming(plan)).await
 }
@@ -326,6 +335,26 @@ async fn wanted(plan: &Plan<'_>, connect: &Connect, entry: &Entry) -> Result<Set
         .map_err(cause_of)?;
     }
     Ok(settings_of(&config))
+}
+
+/// Refuses to delete a topic that a sink outside the folder reads by name.
+fn protect_inputs(plan: &mut Plan<'_>, connect: &Connect) {
+    let topics = plan.deleted(topics::KIND);
+    let mut deleted = plan.deleted(KIND);
+    deleted.extend(plan.deleted(webhooks::OUTGOING));
+
+    for (name, stored) in &connect.stored {
+        if deleted.contains(name) || plan.is_declared(KIND, name) {
+            continue;
+        }
+        let inputs =
+            stored.settings.get("topics").into_iter().flat_map(|list| list.split(',')).map(str::trim);
+        for topic in inputs.filter(|topic| topics.contains(*topic)) {
+            plan.problems.push(Problem::general(format!(
+                "topic {topic} is no longer in the folder, but connector {name} reads it"
+            )));
+        }
+    }
 }
 
 /// The offsets of a deleted connector stay, so that it would continue if it were declared again.
@@ -468,7 +497,10 @@ fn changed_settings(old: &Settings, new: &Settings, wanted: &Settings) -> Vec<St
     // A reference to a secret, or to a variable of the worker, may replace a password under any name.
     let is_reference = |value: &String| secrets::has_reference(value) || value.contains("${");
     let shown = |key: &str, value: &str| {
-        let is_hidden = wanted.get(key).is_none_or(is_reference) || is_secret(key, &json!(value));
+        // A removed setting may have been a secret, unless it is a count or a switch.
+        let is_plain =
+            value.len() <= PLAIN_LENGTH_MAX && value.parse::<u32>().is_ok() || value.parse::<bool>().is_ok();
+        let is_hidden = wanted.get(key).map_or(!is_plain, is_reference) || is_secret(key, &json!(value));
         if is_hidden { "(hidden)" } else { value }.to_owned()
     };
     differences(old, new, &shown)

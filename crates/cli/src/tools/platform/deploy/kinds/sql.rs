@@ -67,6 +67,11 @@ impl Object {
         self.topic().filter(|_| is_table)
     }
 
+    /// The topic that is deleted with the object. Its id tells the object from a later one with the same name.
+    fn own_topic(&self) -> Option<String> {
+        self.view_topic().or_else(|| self.table_topic().filter(|_| matches!(self.form, Form::Postgres(_))))
+    }
+
     pub(super) fn team(&self) -> Option<&str> {
         match &self.form {
             Form::Postgres(own) => own.team.as_deref(),
@@ -195,6 +200,13 @@ pub(super) fn by_kind_and_name(mut objects: Vec<Object>) -> Vec<Object> {
 pub(super) async fn plan(plan: &mut Plan<'_>, mut scripts: Vec<Object>) -> Result<(), Stop> {
     let kinds = || postgres::KINDS.into_iter().chain(ksql::KINDS);
     if scripts.is_empty() && !kinds().any(|kind| plan.has_claims(kind)) {
+        // The objects of others may read a topic that is to be deleted.
+        if !plan.deleted(topics::KIND).is_empty()
+            && plan.cluster.has(Service::SQL).await?
+            && let Ok((stored, _)) = Box::pin(stored(plan.cluster)).await
+        {
+            plan_deletions(plan, &stored, &[], &BTreeSet::new());
+        }
         return Ok(());
     }
     plan.cluster.require(Service::SQL, "SQL statements").await?;
@@ -235,8 +247,11 @@ pub(super) async fn plan(plan: &mut Plan<'_>, mut scripts: Vec<Object>) -> Resul
     let exists = |key: &Key| {
         by_name.get(&identity(key)).is_some_and(|found| found.key == *key) || hidden.contains(&key.name)
     };
+    let ids = topics::ids(&plan.cluster.admin).await?;
+    let id_of = |key: &Key| ids.get(&by_name.get(&identity(key))?.own_topic()?).cloned();
     for kind in kinds() {
-        let names = plan.prunable(kind, &|name| exists(&Key::new(kind, name)).then_some(None));
+        let names =
+            plan.prunable(kind, &|name| Some(Key::new(kind, name)).filter(exists).map(|key| id_of(&key)));
         orphans.extend(names.iter().map(|name| Key::new(kind, name)));
     }
     plan_deletions(plan, &stored, &changed, &orphans);
@@ -307,9 +322,11 @@ fn plan_one(
     };
 
     let mut details = Vec::new();
+    let mut has_new_text = true;
     let (comparison, replacement) = match (&object.form, &stored.form) {
         (Form::Postgres(own), Form::Postgres(other)) if stored.key == *key => {
             let mut comparison = own.compare(other);
+            has_new_text = comparison.differs;
             if other.build.is_outdated
                 || changed.iter().any(|earlier| other.build.relations.contains(&earlier.key.name))
             {
@@ -350,7 +367,7 @@ fn plan_one(
         statements.push(transfer);
     }
     if comparison.differs {
-        details.extend(changed_lines(&stored.text(), &object.text()));
+        details.extend(changed_lines(&stored.text(), &object.text()).into_iter().filter(|_| has_new_text));
         statements.push(replacement.ok_or_else(|| format!("{key} cannot be replaced; drop it first"))?);
     }
     if !statements.is_empty() {
@@ -515,7 +532,12 @@ async fn execute(
             }
         }
     }
-    Ok(Done { warnings, ..Done::default() })
+
+    let id = match object.own_topic() {
+        Some(topic) => topics::ids(&cluster.admin).await?.remove(&topic),
+        None => None,
+    };
+    Ok(Done { id, warnings })
 }
 
 /// Waits for them. The name is in lowercase, as SQL may have it.

@@ -105,7 +105,12 @@ pub(super) fn loss(entries: &[ConfigEntry], wanted: &Settings) -> Option<String>
         let Some((old, new)) = values(key) else { continue };
         let old_limit = if old_policy.contains("delete") { limit(&old) } else { u64::MAX };
         if limit(&new) < old_limit {
-            losses.push(format!("records beyond {key}={} are deleted", with_unit(key, &new)));
+            let bound = if new.is_empty() {
+                format!("the cluster's default for {key}")
+            } else {
+                format!("{key}={}", with_unit(key, &new))
+            };
+            losses.push(format!("records beyond {bound} are deleted"));
         }
     }
     if values("remote.storage.enable")

@@ -12,9 +12,10 @@ use ottla_client::admin::{
 };
 use ottla_client::{Admin, ClientError};
 use ottla_config::TopicConfig;
-use ottla_manifest::{Entry, INVENTORY_SUFFIX, Key, Section, suggestion};
+use ottla_manifest::{Entry, Key, Section, suggestion};
 use ottla_mirror::origin::lineage;
 use ottla_residency::PLACEMENT;
+use ottla_service::INVENTORY_SUFFIX;
 use ottla_wire::Uuid;
 use serde_json::{Value, json};
 
@@ -73,6 +74,11 @@ pub(super) fn is_internal(name: &str) -> bool {
 /// A restored or mirrored topic has the id of its origin.
 fn id_text(id: Uuid) -> String {
     format!("{:016x}", lineage(id))
+}
+
+/// The id of each topic that the user may describe.
+pub(super) async fn ids(admin: &Admin) -> Result<BTreeMap<String, String>, ClientError> {
+    Ok(admin.list_topics().await?.iter().map(|topic| (topic.name.to_string(), id_text(topic.id))).collect())
 }
 
 fn resource(name: &str) -> ConfigResource {
