@@ -186,7 +186,7 @@ def check_secrets() -> Iterator[str]:
     assert "former-name" not in difference and "later-name" not in difference, difference
 
     yield "the login of the current profile does not go to a service that the command names"
-    expect(ottla("schema list --registry http://localhost:9", status=1), "must not go to another cluster")
+    expect(ottla("schema list --registry http://localhost:9", status=1), "must not be sent to another cluster")
 
 
 def check_member(cluster: Cluster) -> Iterator[str]:

@@ -12,6 +12,7 @@ import traceback
 import urllib.request
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
+from http.client import HTTPException
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
@@ -151,18 +152,23 @@ class Traffic:
 
     def write_events(self) -> None:
         for number in self.each_second():
-            with contextlib.suppress(OSError):
+            with contextlib.suppress(OSError, HTTPException):
                 if https(f"Bearer {SECRET}", 8084, "/events", {"id": number}, NODES[number % 3])[0] == 200:
                     self.acknowledged["shop.events"].add(number)
 
     def write_clicks(self) -> None:
-        secure = opener(urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=CA)))
-        headers = {"Authorization": self.cluster.admin, "Content-Type": "application/vnd.kafka.json.v2+json"}
         for number in self.each_second():
-            url = f"https://localhost:{8082 + 100 * (number % 3)}/topics/shop.clicks"
-            with contextlib.suppress(OSError):
-                if call(secure, url, {"records": [{"value": {"id": number}}]}, None, headers)[0] == 200:
+            records = {"records": [{"value": {"id": number}}]}
+            with contextlib.suppress(OSError, HTTPException):
+                if self.post(8082, NODES[number % 3], "/topics/shop.clicks", records, "application/vnd.kafka.json.v2+json"):
                     self.acknowledged["shop.clicks"].add(number)
+
+    def post(self, port: int, node: int, path: str, body: object, media_type: str) -> bool:
+        """Whether the service that has `port` on the first node has accepted the request."""
+        origin = f"https://localhost:{port + 100 * (node - 1)}"
+        headers = {"Authorization": self.cluster.admin, "Content-Type": media_type} | ({"Origin": origin} if port == 8080 else {})
+        secure = opener(urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=CA)))
+        return bool(call(secure, origin + path, body, None, headers)[0] == 200)
 
     def update_accounts(self) -> None:
         for number in self.each_second():
@@ -173,11 +179,11 @@ class Traffic:
         pages = [(8080, "/api/topics"), (8080, "/api/groups"), (8080, "/api/views"), (8080, "/metrics"), (8081, "/subjects")]
         for number in self.each_second():
             port, path = pages[number % len(pages)]
-            with contextlib.suppress(OSError):
+            with contextlib.suppress(OSError, HTTPException):
                 https(self.cluster.admin, port, path, node=NODES[number % 3])
                 if number % 10 == 0:
                     query = {"sql": "SELECT customer, count(*) FROM shop.orders GROUP BY 1"}
-                    self.queries += https(self.cluster.admin, 8080, "/api/questions", query, NODES[number % 3])[0] == 200
+                    self.queries += self.post(8080, NODES[number % 3], "/api/questions", query, "application/json")
 
     def consume(self) -> None:
         consumer = Consumer({**self.settings, "group.id": "shop.billing", "group.protocol": "consumer", "auto.offset.reset": "earliest"})

@@ -1,4 +1,4 @@
-//! What programs of an earlier release of Ottla find changed at this node. The changelog's breaks have the same list.
+//! What programs of an earlier release of Ottla find changed at this node. The upgrade notes list these changes and a few more.
 
 use ottla_config::{Legacy, SecurityProtocol, ServerConfig, Written};
 
