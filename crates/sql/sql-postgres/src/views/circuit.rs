@@ -28,7 +28,7 @@ use crate::error::{QueryError, Result};
 
 #[derive(Debug)]
 pub(crate) struct ViewCircuit {
-    pub(super) definition: Definition,
+    pub(crate) definition: Definition,
     pub(super) sources: Vec<SourcePlan>,
     /// The last one has the `rows`.
     pub(super) nodes: Vec<Node>,

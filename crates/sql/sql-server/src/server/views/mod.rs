@@ -77,7 +77,7 @@ pub(super) async fn respond(
             let task = tokio::spawn(async move { change(&engine, &rights, &action, &body).await });
             task.await.map_err(|_| ApiError::failed("the statement has met a bug"))?
         }
-        "checkReplacement" => Box::pin(statements::check_replacement(engine, rights, body)).await,
+        "checkReplacement" => Box::pin(statements::try_replacement(engine, rights, body)).await,
         "callModel" => Box::pin(models::call(engine, rights, body)).await,
         "models" => Ok(Box::pin(models::list(engine, rights)).await),
         "snapshot" => {

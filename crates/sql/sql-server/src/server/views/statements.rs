@@ -150,7 +150,7 @@ pub(super) async fn change_owner(engine: &Engine, rights: &Rights, body: &Value)
 }
 
 /// Says why `CREATE OR REPLACE` would be refused for the records that its sources have lost. It changes nothing.
-pub(super) async fn check_replacement(
+pub(super) async fn try_replacement(
     engine: &Engine,
     rights: &Rights,
     body: &Value,
