@@ -35,9 +35,8 @@ pub(crate) fn check(tree: &Tree) -> anyhow::Result<Vec<String>> {
 fn unusual(page: &str) -> impl Iterator<Item = &'static (&'static str, &'static str)> {
     let prose: Vec<&str> = page.split("```").step_by(2).flat_map(|part| part.split('`').step_by(2)).collect();
     let prose = prose.join(" ").to_lowercase();
-    let words = prose
-        .split(|letter: char| !letter.is_alphanumeric() && !"-_#".contains(letter))
-        .filter(|word| !word.is_empty());
+    let words = prose.split(|letter: char| letter.is_whitespace() || "[]()|*".contains(letter));
+    let words = words.map(|word| word.trim_end_matches(['.', ',', ':', ';'])).filter(|word| !word.is_empty());
     let prose = format!(" {} ", Vec::from_iter(words).join(" "));
 
     REPLACEMENTS.iter().filter(move |(phrase, _)| prose.contains(&format!(" {phrase} ")))
@@ -49,7 +48,7 @@ mod tests {
 
     #[test]
     fn only_whole_words_of_prose_are_reported() {
-        let page = "Trailing `--mend` is recommended.\n```\nanew\n```\nThe task goes\non. Rights apply.";
+        let page = "Trailing `--mend` is [recommended](a/anew.rs).\n```\nanew\n```\nThe task goes\non. Rights apply.";
         assert_eq!(Vec::from_iter(unusual(page).map(|(phrase, _)| *phrase)), ["goes on", "rights"]);
     }
 }

@@ -384,7 +384,7 @@ mod tests {
     #[test]
     fn credentials_must_match_the_mechanism() {
         let refused = ClientSession::new(Mechanism::Oauthbearer, &alice(), "x".to_owned()).unwrap_err();
-        assert_eq!(refused.to_string(), "OAUTHBEARER takes a bearer token");
+        assert_eq!(refused.to_string(), "OAUTHBEARER requires a bearer token");
     }
 
     #[test]

@@ -42,10 +42,10 @@ fn overview() {
         "ottla",
         &["stop"],
         expect![[r#"
-        exit 1
-        --
-        ottla: there is no tool "stop"; ottla server-stop stops all nodes on this machine, and with --port 9092 only one
-    "#]],
+            exit 1
+            --
+            ottla: there is no tool "stop"; ottla server-stop stops all nodes on this machine; add --port 9092 to stop only one
+        "#]],
     );
     check(
         "ottla",
@@ -77,43 +77,46 @@ fn usage_derives_from_the_options() {
             This tool prints the content of log, index and snapshot files, to examine a segment that seems corrupt.
             Option                              Description
             ------                              -----------
-            --cluster-metadata-decoder          Print the records as those of the cluster's
-                                                  metadata.
-            --deep-iteration                    Print a line for each record, not only for
+            --cluster-metadata-decoder          Decode the records as cluster metadata.
+            --deep-iteration                    Print a line for each record as well as for
                                                   each batch. Implied by --print-data-log.
             --files <file1,file2,...>           REQUIRED: The files to print, separated by
-                                                  commas: .log, .checkpoint, .index,
-                                                  .timeindex, .txnindex, .snapshot.
+                                                  commas. Supports .log, .checkpoint,
+                                                  .index, .timeindex, .txnindex and
+                                                  .snapshot files.
             --help                              Print usage information.
-            --index-sanity-check                Only check an index as a broker does at its
-                                                  start, to decide whether to rebuild it.
-            --key-decoder-class [class]         Print keys as a decoder class of Kafka's
-                                                  would: StringDecoder, IntegerDecoder,
-                                                  LongDecoder or DefaultDecoder of
+            --index-sanity-check                Run only the index check that a broker runs
+                                                  at startup to decide whether to rebuild
+                                                  the index.
+            --key-decoder-class [class]         The decoder class for keys: StringDecoder,
+                                                  IntegerDecoder, LongDecoder or
+                                                  DefaultDecoder in the package
                                                   org.apache.kafka.tools.api. (default:
                                                   org.apache.kafka.tools.api.StringDecoder)
             --max-bytes <Integer: size>         Read at most this many bytes from the start
                                                   of each log, in whole batches. (default:
                                                   2147483647)
-            --max-message-size <Integer: size>  The size of the largest batch, for comparing
-                                                  an index with its log. (default: 5242880)
-            --offsets-decoder                   Print the records as those of the topic
-                                                  __consumer_offsets.
-            --print-data-log                    Print keys and values of the records.
-                                                  Implied by any decoder.
-            --remote-log-metadata-decoder       Print the records as those of the topic
-                                                  __remote_log_metadata.
-            --share-group-state-decoder         Print the records as those of the topic
-                                                  __share_group_state.
-            --skip-record-metadata              Print only keys and values of records, and
-                                                  no control records.
-            --transaction-log-decoder           Print the records as those of the topic
-                                                  __transaction_state.
-            --value-decoder-class [class]       Print values as a decoder class of Kafka's
-                                                  would, like --key-decoder-class. (default:
+            --max-message-size <Integer: size>  The maximum batch size in bytes, used when
+                                                  verifying an index against its log.
+                                                  (default: 5242880)
+            --offsets-decoder                   Decode the records as __consumer_offsets
+                                                  data.
+            --print-data-log                    Print the keys and values of the records.
+                                                  Implied by any decoder option.
+            --remote-log-metadata-decoder       Decode the records as __remote_log_metadata
+                                                  data.
+            --share-group-state-decoder         Decode the records as __share_group_state
+                                                  data.
+            --skip-record-metadata              Print only the keys and values of the
+                                                  records, and omit control records.
+            --transaction-log-decoder           Decode the records as __transaction_state
+                                                  data.
+            --value-decoder-class [class]       The decoder class for values. Accepts the
+                                                  same classes as --key-decoder-class.
+                                                  (default:
                                                   org.apache.kafka.tools.api.StringDecoder)
-            --verify-index-only                 Compare an index with its log, without
-                                                  printing its entries.
+            --verify-index-only                 Verify an index against its log without
+                                                  printing the index entries.
             --version                           Print the version.
             --
         "#]],
@@ -166,38 +169,44 @@ fn help_of_a_tool_with_operands() {
         &["lag", "-h"],
         expect![[r#"
             exit 0
-            Shows the lag of consumer groups and share groups, the largest first, or of each
-            partition of one group. Below the groups are connectors for which a database
-            keeps its log. Without a committed offset, the lag counts from the first record.
-            The lag of a share group is the number of records that it has not settled. A
-            partition has no lag if only markers of transactions and aborted records are
-            left to read. A lag is - while a leader or coordinator does not answer.
+            Shows the lag of all consumer groups and share groups, largest first. With
+            GROUP, shows the lag of each partition of that group. CDC connectors are listed
+            below the groups, with the size of the log that the source database retains for
+            them.
+
+            If a group has no committed offset, its lag is measured from the first record.
+            The lag of a share group is the number of records that it has not finished
+            processing. A partition has no lag if only transaction markers and aborted
+            records remain. The lag is shown as - while a partition leader or group
+            coordinator is not responding.
 
             Usage: ottla lag [GROUP] [OPTION]...
 
             Options:
               -h, --help                      Print this help.
-              --json                          Print JSON.
-              -b, --bootstrap-server SERVERS  The servers to connect to, as
-                                                HOST1:PORT1,HOST2:PORT2; localhost:9092 by
-                                                default.
-              --worker URL                    The REST API of a Connect worker, for the log
-                                                that databases keep for connectors. By
-                                                default ottla.connect.url of
-                                                --command-config; without a file and
-                                                servers, the local one.
-              --timeout DURATION              How long to wait for a node that does not
-                                                answer, such as 30s or 2m. (default: 3s)
-              --command-config FILE           A properties file with client settings.
-              --profile NAME                  The cluster and login of this profile. By
-                                                default that of OTTLA_PROFILE, or the
-                                                current one; see ottla profile.
+              --json                          Print the output as JSON.
+              -b, --bootstrap-server SERVERS  The brokers to connect to, as
+                                                HOST1:PORT1,HOST2:PORT2. Defaults to
+                                                localhost:9092.
+              --worker URL                    The URL of the Connect worker whose CDC
+                                                connectors are listed. Defaults to
+                                                ottla.connect.url in the --command-config
+                                                file, or to the local worker if you specify
+                                                no cluster.
+              --timeout DURATION              How long to wait for an unresponsive node,
+                                                such as 30s or 2m. (default: 3s)
+              --command-config FILE           A properties file with client settings, such
+                                                as TLS and SASL credentials.
+              --profile NAME                  Connect with the address and credentials of
+                                                this profile. Defaults to OTTLA_PROFILE,
+                                                then to the current profile (see ottla
+                                                profile).
 
             Examples:
               ottla lag
-                  All groups.
+                  Show the lag of all groups.
               ottla lag billing
-                  Each partition that the group billing reads.
+                  Show the lag of each partition that the group billing reads.
             --
         "#]],
     );
@@ -278,7 +287,7 @@ fn wrong_options() {
             exit 1
             Dumping 1.log
             --
-            ottla dump-log: --key-decoder-class: there is no decoder class com.example.Own; org.apache.kafka.tools.api.StringDecoder, org.apache.kafka.tools.api.IntegerDecoder, org.apache.kafka.tools.api.LongDecoder, org.apache.kafka.tools.api.DefaultDecoder would be right
+            ottla dump-log: --key-decoder-class: there is no decoder class com.example.Own; expected one of org.apache.kafka.tools.api.StringDecoder, org.apache.kafka.tools.api.IntegerDecoder, org.apache.kafka.tools.api.LongDecoder, org.apache.kafka.tools.api.DefaultDecoder
         "#]],
     );
     check(
@@ -311,7 +320,7 @@ fn no_node_at_address() {
     drop(listener);
     expect![[r#"
         no Kafka node answers at ADDRESS: connection refused, nothing listens on this port
-        Run ottla in another terminal to start one, or name another with --bootstrap-server. --timeout 30s waits longer.
+        Run ottla in another terminal to start a node, or specify another node with --bootstrap-server. To wait longer, use --timeout 30s.
     "#]]
     .assert_eq(&error_without_node(&address));
 }
@@ -328,7 +337,7 @@ fn other_server_at_address() {
     });
     expect![[r#"
         no Kafka node answers at ADDRESS: this is an HTTP server, not a Kafka node
-        Name the node with --bootstrap-server HOST:PORT.
+        Specify the node with --bootstrap-server HOST:PORT.
     "#]]
     .assert_eq(&error_without_node(&address));
     server.join().expect("it has answered");

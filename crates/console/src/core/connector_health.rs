@@ -132,7 +132,7 @@ mod tests {
         assert_eq!(texts(&json!([task(&["a"]), task(&["a"])]), None), ["Connector shop has a warning. a"]);
         assert_eq!(
             texts(&json!([task(&["a"]), task(&["b"])]), None),
-            ["Connector shop has 2 warnings. The first: a"]
+            ["Connector shop has 2 warnings. First warning: a"]
         );
     }
 

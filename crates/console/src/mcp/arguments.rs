@@ -154,7 +154,7 @@ mod tests {
             (json!({"topic": ""}), "the argument topic is missing. Its name."),
             (json!({"topic": 1}), "the argument topic must be a string"),
             (json!({"topic": "a", "limit": 10}), "the argument limit must be an integer from 1 to 9"),
-            (json!({"topics": "a"}), "this tool has no argument topics; it takes [topic, limit, value]"),
+            (json!({"topics": "a"}), "this tool has no argument topics; it accepts [topic, limit, value]"),
         ] {
             assert_eq!(check(&given).unwrap_err(), error);
         }

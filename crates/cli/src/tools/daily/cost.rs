@@ -244,7 +244,7 @@ mod tests {
         let (mut out, prices) = (Vec::new(), Prices::default());
         write_bill(&mut out, &Bill::new(&cluster, prices, None), prices).unwrap();
         expect![[r#"
-            Dollars a month: a calculation from the last 25 hours, with the prices zones=0.02,disk=0.08,store=0.023,put=0.005,get=0.0004.
+            Dollars a month, estimated from the last 25 hours with the prices zones=0.02,disk=0.08,store=0.023,put=0.005,get=0.0004.
 
             ITEM                          AMOUNT  DOLLARS
             producers between zones    1.9 MiB/s    97.90

@@ -419,7 +419,7 @@ mod tests {
         "#]]
         .assert_eq(&String::from_utf8(out).unwrap());
         expect![[r#"
-            The lag counts from the first record if there is no valid committed offset: orders-2. Consumers with auto.offset.reset=latest, the default, will start at the end instead.
+            The lag is measured from the first record where there is no valid committed offset: orders-2. Consumers with auto.offset.reset=latest, the default, will start at the end instead.
         "#]]
         .assert_eq(&String::from_utf8(err).unwrap());
     }

@@ -286,7 +286,7 @@ mod tests {
         findings.write(&mut out).unwrap();
 
         assert!(
-            out.ends_with(b"may not describe have damaged replicas or lost records.\n")
+            out.ends_with(b"no permission to describe have damaged replicas or lost records.\n")
                 && !findings.is_healthy()
         );
     }

@@ -352,7 +352,9 @@ mod tests {
             ("connector.class=Source signal.kafka.topic=b", Some("READ permission on the topic b")),
             (
                 "connector.class=y.Z",
-                Some("connector.class=y.Z needs Java, which is for administrators: ALTER on the cluster"),
+                Some(
+                    "connector.class=y.Z needs Java, which is for administrators: ALTER permission on the cluster",
+                ),
             ),
         ] {
             assert_eq!(missing(text).as_deref(), right, "{text}");

@@ -303,7 +303,7 @@ mod tests {
             PARTITION  FROM  TO     COPIES
             orders-0   3,1   2,1  30.0 GiB
             To move: 1 replica with 30.0 GiB, and 1 leader. About 10 min at 50.0 MiB a second for each broker.
-            Warning: 1 partition will be in fewer racks, since no broker with room is in another.
+            Warning: 1 partition will be in fewer racks, because no broker in another rack has enough space.
         "#]]
         .assert_eq(&String::from_utf8(out).unwrap());
     }

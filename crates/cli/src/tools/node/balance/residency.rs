@@ -385,7 +385,7 @@ mod tests {
             "controller 3 runs Apache Kafka or an earlier release",
             "has too few brokers",
             "the result of the query INSERTQUERY_5 must stay in eu-*",
-            "_ottla_model_calls may lie in any rack",
+            "_ottla_model_calls may be stored in any rack",
         ] {
             assert!(said.contains(words), "{words} is not in {said}");
         }

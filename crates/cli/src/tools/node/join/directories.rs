@@ -151,7 +151,7 @@ mod tests {
         assert!(format(5, &[&old], "shop").unwrap_err().to_string().contains("join with --id 4"));
         fs::create_dir(old.join("orders-0")).unwrap();
         fs::remove_file(old.join("meta.properties")).unwrap();
-        assert!(format(4, &[&old], "shop").unwrap_err().to_string().contains("holds orders-0"));
+        assert!(format(4, &[&old], "shop").unwrap_err().to_string().contains("contains orders-0"));
     }
 
     #[test]
