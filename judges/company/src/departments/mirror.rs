@@ -77,7 +77,7 @@ fn stops(firm: &Firm) -> anyhow::Result<Vec<String>> {
         let [topic, _, state, ..] = row.split_whitespace().collect::<Vec<_>>()[..] else { return None };
         let command = match state {
             "DIVERGED" => format!("ottla mirror accept-cut {name}"),
-            "STALE" | "MADE_ANEW" => format!("ottla mirror copy-anew {name}"),
+            "STALE" | "MADE_ANEW" => format!("ottla mirror recopy {name}"),
             _ => return None,
         };
         status.contains(&command).then(|| format!("{topic} is {state}: {command} {topic} --yes"))
