@@ -276,7 +276,16 @@ impl Planner {
     pub(crate) async fn relation_for(&self, table: &TableName) -> Result<Option<Relation>> {
         match table {
             TableName::OfDatabase(name) if self.of_database(name).await? != *name => Ok(None),
-            TableName::Topic(name, _) | TableName::OfDatabase(name) => self.moment.relation(name).await,
+            TableName::Topic(name, _) | TableName::OfDatabase(name) => {
+                // A deployment that is being checked may replace the stored one.
+                let is_planned = |relation: &&Relation| {
+                    relation.name == *name && self.planned.contains(&name.to_lowercase())
+                };
+                match self.known.relations.iter().find(is_planned) {
+                    Some(planned) => Ok(Some(planned.clone())),
+                    None => self.moment.relation(name).await,
+                }
+            }
             TableName::Catalog(..) | TableName::Source(..) => Ok(None),
         }
     }

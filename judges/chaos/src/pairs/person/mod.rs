@@ -176,7 +176,7 @@ impl Person {
             cite(site, runbook::ELECT, "elects other replicas");
             self.run(site, None, &at_cluster(runbook::ELECT.words))?;
         } else if problem.says(&["full"])
-            && problem.remedy.contains("lower retention.ms")
+            && problem.remedy.contains("lower the retention")
             && self.may_try("retention")
         {
             cite(site, runbook::SHORTEN_RETENTION, "shortens the retention of the largest topic");
