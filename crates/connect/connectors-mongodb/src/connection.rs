@@ -72,18 +72,18 @@ pub(super) async fn options(key: &str, uri: &str) -> Result<ClientOptions, TaskE
     let mut options = parsed.map_err(|error| match *error.kind {
         ErrorKind::DnsResolve { .. } | ErrorKind::Io(_) => failure(&error),
         ref other => TaskError::Stop(format!(
-            "{key}: {other}; an option that only Java's driver knows needs ottla.runtime=java"
+            "{key}: {other}; an option that only the Java driver supports needs ottla.runtime=java"
         )),
     })?;
     // With OIDC the driver reads the machine's tokens from files that the environment names. A variable may have hidden it so far.
     let mechanism = options.credential.as_ref().and_then(|credential| credential.mechanism.as_ref());
     if mechanism == Some(&AuthMechanism::MongoDbOidc) {
         return Err(TaskError::Stop(format!(
-            "{key}: only Java's class logs in by OIDC; set ottla.runtime=java"
+            "{key}: only the Java connector supports OIDC authentication; set ottla.runtime=java"
         )));
     }
     if !options.hosts.iter().all(|host| matches!(host, ServerAddress::Tcp { .. })) {
-        return Err(TaskError::Stop(format!("{key}: name a host and a port instead of a local socket")));
+        return Err(TaskError::Stop(format!("{key}: specify a host and a port instead of a local socket")));
     }
     // The driver reads these to their end, which a device or a pipe does not have.
     if let Some(Tls::Enabled(tls)) = &options.tls {
@@ -132,7 +132,7 @@ pub(super) fn failure(error: &Error) -> TaskError {
             // Some refusals quote the whole command.
             let message = refusal.message.split(" to execute command ").next().unwrap_or_default();
             let cause =
-                format!("MongoDB answers with error {} ({}): {message}", refusal.code, refusal.code_name);
+                format!("MongoDB responded with error {} ({}): {message}", refusal.code, refusal.code_name);
             let has_label = PASSING_LABELS.iter().any(|label| error.contains_label(label));
             if has_label || is_passing(refusal.code) {
                 TaskError::retriable(cause)
@@ -141,10 +141,10 @@ pub(super) fn failure(error: &Error) -> TaskError {
             }
         }
         ErrorKind::Authentication { message, .. } if code_of_login(error).is_some_and(is_passing) => {
-            TaskError::retriable(format!("MongoDB accepts no login at the moment: {message}"))
+            TaskError::retriable(format!("MongoDB is temporarily not accepting logins: {message}"))
         }
         ErrorKind::Authentication { message, .. } => TaskError::Stop(format!(
-            "MongoDB refuses the login; check the user, the password and the database that has the user (authSource): {message}"
+            "MongoDB rejected the login; check the user, the password and the authentication database (authSource): {message}"
         )),
         kind @ (ErrorKind::InvalidArgument { .. }
         | ErrorKind::InvalidTlsConfig { .. }

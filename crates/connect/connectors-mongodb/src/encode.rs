@@ -20,7 +20,7 @@ pub(super) fn document(document: &Document<'_>) -> Result<RawDocumentBuf, String
 
 pub(super) fn check_depth(depth: usize) -> Result<(), String> {
     if depth > DEPTH_MAX {
-        return Err(format!("MongoDB stores no document of more than {DEPTH_MAX} levels"));
+        return Err(format!("the document exceeds MongoDB's maximum nesting depth of {DEPTH_MAX}"));
     }
     Ok(())
 }
@@ -69,7 +69,8 @@ impl Encoder {
             Bson::Timestamp(seconds, order) => self
                 .fixed(ElementType::Timestamp, [order.to_le_bytes(), seconds.to_le_bytes()].as_flattened()),
             Bson::Decimal(text) => {
-                let problem = |_| format!("'{name}' is not a decimal of at most 34 digits; write it as text");
+                let problem =
+                    |_| format!("'{name}' is not a decimal of at most 34 digits; write it as a string");
                 self.fixed(ElementType::Decimal128, &text.parse::<Decimal128>().map_err(problem)?.bytes())
             }
             Bson::Text(text) => self.text(ElementType::String, text),
@@ -121,7 +122,7 @@ impl Encoder {
     fn name(&mut self, name: &str) -> Result<(), String> {
         if name.contains('\0') {
             return Err(format!(
-                "{name:?} has a zero byte, which MongoDB allows neither in names nor in patterns"
+                "{name:?} contains a zero byte, which MongoDB does not allow in field names or regular expressions"
             ));
         }
         self.bytes.extend_from_slice(name.as_bytes());

@@ -151,11 +151,11 @@ impl AnewSettings {
 
     /// Reports such a loss. A pipeline needs no lasting warning, since its copies become equal again.
     pub fn report_loss(&self, cause: &str, warnings: &Warnings) {
-        tracing::warn!(cause, "all tables get a new snapshot");
+        tracing::warn!(cause, "all tables will be re-snapshotted");
         if !self.is_pipeline {
             let text = format!(
-                "{cause}. All tables get a new snapshot, which corrects the target tables of those with a topic of their own, but not the \
-                 history of changes in their topics"
+                "{cause}. All tables will be re-snapshotted. This corrects the target table of each table that has its own topic, but not \
+                 the change history in the topics"
             );
             warnings.incident("loss", text);
         }

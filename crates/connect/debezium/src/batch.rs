@@ -21,7 +21,7 @@ pub const WHOLE_BATCH: usize = 1 << 30;
 pub const GONE: &str = "it does not exist any more";
 
 /// The cause for a table whose copy would replace the rows of others.
-pub const SHARED_TOPIC: &str = "another table has the same topic: rename one, or leave it out";
+pub const SHARED_TOPIC: &str = "another table has the same topic: rename one, or exclude it";
 
 /// Why a table cannot be read again.
 pub enum SnapshotError {

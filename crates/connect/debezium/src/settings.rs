@@ -112,8 +112,8 @@ impl EventSettings {
             if self.anew.is_pipeline && !captured.is_empty() { list.unmatched(captured) } else { Vec::new() };
         let warning = |name: &str| {
             let text = format!(
-                "{name} is in the list of tables, but does not exist or is hidden from the user: check its spelling, or remove it \
-                 with ottla pipeline update --tables"
+                "{name} is in the list of tables, but does not exist or is not visible to the database user: check its spelling, or remove \
+                 it with ottla pipeline update --tables"
             );
             (unknown_table_key(name), text)
         };
@@ -124,7 +124,7 @@ impl EventSettings {
     pub fn report_missing_column(&self, column: &str, warnings: &Warnings) {
         if self.columns.wants(column) {
             let text = format!(
-                "{column} is not copied, since events lack it: name it in column.exclude.list if that is intended"
+                "{column} is not copied, since events do not include it: add it to column.exclude.list if that is intended"
             );
             warnings.incident(format!("missing:{column}"), text);
         }
@@ -134,8 +134,9 @@ impl EventSettings {
     pub fn report_original(&self, column: &str, warnings: &Warnings) {
         if !self.anew.is_verification {
             let text = format!(
-                "{column} has values that events cannot hold, such as NaN, a zero date or an array with several dimensions. The jdbc \
-                 sink restores them in a database of the same kind. Other consumers get null, a default, a first day, a plain list or a time in UTC"
+                "{column} has values that events cannot hold, such as NaN, a zero date or an array with several dimensions. The jdbc sink \
+                 restores them in a database of the same kind. Other consumers get null, a default, a date with day 1, a flat list or a \
+                 time in UTC"
             );
             warnings.incident(format!("original:{column}"), text);
         }
@@ -150,7 +151,7 @@ impl EventSettings {
         };
         match mode {
             FailureMode::Fail => return Err(error),
-            FailureMode::Warn => tracing::warn!(%error, "a value becomes null"),
+            FailureMode::Warn => tracing::warn!(%error, "a value is replaced with null"),
             FailureMode::Skip => {}
         }
         Ok(())
@@ -258,6 +259,6 @@ fn skipped(value: &str) -> Result<String, String> {
         letters if letters.iter().all(|letter| matches!(*letter, "c" | "u" | "d" | "t")) => {
             Ok(letters.concat())
         }
-        _ => Err(format!("'{value}' is neither none nor a list of c, u, d and t")),
+        _ => Err(format!("'{value}' must be 'none' or a list of c, u, d and t")),
     }
 }

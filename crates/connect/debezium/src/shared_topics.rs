@@ -17,8 +17,8 @@ pub fn shared_topics<'a>(
     for (topic, tables) in topics.into_iter().filter(|(_, tables)| tables.len() > 1) {
         let names: Vec<_> = tables.iter().map(|parts| parts.join(".")).collect();
         let text = format!(
-            "{} share the topic {topic}, where rows with the same key replace each other: rename the tables, or read each \
-             with a connector of its own",
+            "{} share the topic {topic}, where rows with the same key overwrite each other: rename the tables, or read each with a separate \
+             connector",
             names.join(" and ")
         );
         warnings.push((format!("shared-topic:{topic}"), text));

@@ -87,14 +87,14 @@ impl RawSignal {
                 (Some(topic), Some(cause)) => {
                     Ok(Signal::Copy(topic.to_owned(), cause.chars().take(300).collect()))
                 }
-                _ => Err("its data lacks the texts 'topic' and 'cause'".to_owned()),
+                _ => Err("its data requires the string fields 'topic' and 'cause'".to_owned()),
             },
             "log" => {
-                let message = data["message"].as_str().ok_or("its data has no text 'message'")?;
+                let message = data["message"].as_str().ok_or("its data has no string field 'message'")?;
                 Ok(Signal::Log(message.replace("{}", &self.id)))
             }
             other => Err(format!(
-                "its type '{other}' is none of execute-snapshot, stop-snapshot, pause-snapshot, resume-snapshot, log"
+                "its type '{other}' must be one of execute-snapshot, stop-snapshot, pause-snapshot, resume-snapshot, log"
             )),
         }
     }
@@ -112,13 +112,15 @@ fn order(data: &Value) -> Result<SnapshotOrder, String> {
                 let filter = filter.trim().trim_end_matches(';');
                 // It becomes part of a statement, and another one must not follow.
                 if filter.contains(';') {
-                    return Err("a filter has a semicolon: it must be one condition or one query".to_owned());
+                    return Err(
+                        "a filter contains a semicolon: it must be one condition or one query".to_owned()
+                    );
                 }
                 conditions.push((table.trim().to_owned(), filter.to_owned()));
             }
             _ => {
                 return Err(
-                    "an entry of 'additional-conditions' lacks 'data-collection' or 'filter'".to_owned()
+                    "an entry of 'additional-conditions' is missing 'data-collection' or 'filter'".to_owned()
                 );
             }
         }
@@ -177,7 +179,7 @@ mod tests {
     #[test]
     fn wrong_signals_say_what_is_wrong() {
         for (kind, data, problem) in [
-            ("snapshot", "", "its type 'snapshot' is none of execute-snapshot"),
+            ("snapshot", "", "its type 'snapshot' must be one of execute-snapshot"),
             ("execute-snapshot", "{", "its data is not JSON"),
             ("execute-snapshot", "[]", "its data is not a JSON object"),
             ("execute-snapshot", "", "names no tables"),
@@ -193,7 +195,7 @@ mod tests {
                 r#"{"data-collections": ["a.b"], "additional-conditions": [{"data-collection": "a.b", "filter": "1=1; DROP TABLE a"}]}"#,
                 "semicolon",
             ),
-            ("log", "", "no text 'message'"),
+            ("log", "", "no string field 'message'"),
         ] {
             let error = read(kind, data).unwrap_err();
             assert!(error.contains(problem), "{error}");

@@ -19,7 +19,7 @@ pub const PLACEHOLDER: ConfigKey = ConfigKey::new(
 .importance(Importance::Low);
 
 /// What makes PostgreSQL send all values.
-pub const FULL_IDENTITY: &str = "give the source's table REPLICA IDENTITY FULL";
+pub const FULL_IDENTITY: &str = "set REPLICA IDENTITY FULL on the source table";
 
 /// `unavailable.value.placeholder` in the forms that columns of different types give it.
 #[derive(Debug, Clone, Default)]

@@ -120,7 +120,7 @@ impl Reader {
 
     pub(crate) fn terminated_bytes(&mut self, field: &'static str) -> Result<Bytes, DecodeError> {
         let Some(end) = self.bytes.iter().position(|byte| *byte == 0) else {
-            return Err(self.error(field, "no zero byte ends the text"));
+            return Err(self.error(field, "the string has no terminating zero byte"));
         };
         let bytes = self.bytes.split_to(end);
         self.bytes.advance(1);
@@ -132,7 +132,7 @@ impl Reader {
         if self.bytes.is_empty() {
             return Ok(());
         }
-        Err(self.error("end", format!("{} more bytes than the message has fields", self.bytes.len())))
+        Err(self.error("end", format!("{} unexpected bytes after the last field", self.bytes.len())))
     }
 
     fn utf8(&self, field: &'static str, bytes: Bytes) -> Result<ByteString, DecodeError> {

@@ -62,7 +62,7 @@ impl Filling<'_> {
             Some(Misfit::Rounded | Misfit::TooLarge) => {
                 let kind = &column.kind;
                 return Err(
-                    self.refused(&format!("the column's type {kind} would round, cut or refuse the value"))
+                    self.refused(&format!("the column type {kind} would round, shorten or reject the value"))
                 );
             }
         }
@@ -96,7 +96,7 @@ impl Filling<'_> {
         if self.table.follows(self.change) && !is_key && (is_replaced || !self.table.has_triggers) {
             Ok(Cell::NeedsNull)
         } else if is_replaced {
-            Err(self.refused("it is null, for which the server would write the current time"))
+            Err(self.refused("the value is null, which the server would replace with the current time"))
         } else {
             Ok(Cell::Fit(None))
         }
@@ -116,7 +116,7 @@ impl Filling<'_> {
         let form = if is_bytes && table.is_own() { &Form::Bytes } else { &column.form };
         text(field.schema, &field.value, form, origin).map_err(|problem| match field.schema {
             Some(schema) if table.follows(self.change) => Fault::Table(format!(
-                "the column '{}' of {} has the type {}, and {problem}: give it the type {}",
+                "the column '{}' of {} has the type {}, and {problem}: change the column type to {}",
                 column.name,
                 table.name,
                 column.kind,
@@ -142,17 +142,17 @@ impl Filling<'_> {
             return Ok(Origin::Counted(unit));
         }
         let numbers = format!(
-            "records without a schema have numbers for the column '{}' of {}, and do not say their unit",
+            "records without a schema contain numbers for the column '{}' of {}, but do not specify the time unit",
             column.name, table.name
         );
         let remedy = format!(
-            "write the records with schemas (--with-schemas), or name the unit, as in {TIME_UNITS}={}:microseconds",
+            "write the records with schemas (--with-schemas), or specify the unit, as in {TIME_UNITS}={}:microseconds",
             field.name
         );
         if matches!(column.form.element(), Form::Timestamp(_)) && !is_likely(*count, unit) {
             let name = unit.name();
             return Err(Fault::Table(format!(
-                "{numbers}. As {name}, one is in 1970 or after 9999: {remedy}"
+                "{numbers}. Read as {name}, a value falls in 1970 or after 9999: {remedy}"
             )));
         }
         let text = format!("{numbers}. They are read as {}: {remedy}", unit.name());
@@ -179,8 +179,8 @@ impl Filling<'_> {
             return Ok(());
         }
         Err(self.refused(&format!(
-            "without a schema, a number with a fraction keeps only {FLOAT_DIGITS} digits, and this one has more: write the \
-             records with schemas (--with-schemas), or the number as text"
+            "without a schema, a number with a fraction keeps only {FLOAT_DIGITS} digits, and this value has more: write the records with \
+             schemas (--with-schemas), or send the number as a string"
         )))
     }
 
@@ -224,8 +224,8 @@ impl Filling<'_> {
     fn rounding(&self) -> Note {
         let Column { name, kind, .. } = self.column;
         let text = format!(
-            "values for the column '{name}' of {} were rounded, since its type {kind} has fewer digits: give it a wider \
-             type, or round them before",
+            "values for the column '{name}' of {} were rounded, since its type {kind} has fewer digits: change the column to a wider type, \
+             or round the values upstream",
             self.table.name
         );
         Note::incident("rounded", name, text)

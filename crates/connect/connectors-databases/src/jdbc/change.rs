@@ -75,7 +75,7 @@ impl<'a> Change<'a> {
     }
 }
 
-pub(super) const NO_KEY: &str = "the record has no key: give the source's table a primary key, or name its key in the source's message.key.columns";
+pub(super) const NO_KEY: &str = "the record has no key: add a primary key to the source table, or set message.key.columns in the source connector";
 
 const MONGODB: &str = "mongodb";
 
@@ -241,7 +241,9 @@ fn content<'a>(settings: &Settings, value: &'a SchemaAndValue) -> Result<Content
             fields(settings, None, &row)?.into_iter().map(owned).collect()
         }
         Some(row) => fields(settings, None, row)?,
-        None if action == Action::Write => return Err(format!("the event with op={operation} has no after")),
+        None if action == Action::Write => {
+            return Err(format!("the event with op={operation} has no 'after' field"));
+        }
         None => Vec::new(),
     };
     let source = member(value, "source");
@@ -277,7 +279,7 @@ fn fields<'a>(
                 _ => None,
             };
             let field = |(key, value): &'a (Value, Value)| {
-                let name = key.as_str().ok_or("the fields of a record need text as names")?;
+                let name = key.as_str().ok_or("the field names of a record must be strings")?;
                 Ok(Field { name: Cow::Borrowed(name), schema, value: Cow::Borrowed(value) })
             };
             entries.iter().map(field).collect()
@@ -314,7 +316,7 @@ fn key<'a>(
                             Product::Confluent => "pk.fields",
                         };
                         return Err(format!(
-                            "the record's key has no fields: name a column for it, as in {setting}=k"
+                            "the record's key has no fields: specify a column name for the key, as in {setting}=k"
                         ));
                     }
                 },
@@ -375,7 +377,9 @@ fn formatted(format: &str, topic: &str, source: Option<&Value>) -> Result<Option
         let Some(source) = source else { return Ok(None) };
         let value = member(source, field).and_then(Value::as_str);
         name += before;
-        name += value.ok_or_else(|| format!("the event's source has no text '{field}' for {format}"))?;
+        name += value.ok_or_else(|| {
+            format!("the event's source block has no string field '{field}', which {format} requires")
+        })?;
         rest = after;
     }
     Ok(Some(name + rest))
@@ -458,7 +462,7 @@ mod tests {
                 "Delete shop_public_orders [id=1]",
             ),
             (r#"{"before":null,"after":null,"source":{},"op":"t"}"#, "reported"),
-            (r#"{"after":null,"source":{},"op":"u"}"#, "the event with op=u has no after"),
+            (r#"{"after":null,"source":{},"op":"u"}"#, "the event with op=u has no 'after' field"),
             (r#"{"id":1,"op":"c"}"#, "Write shop_public_orders [id=1] op=c"),
         ] {
             assert_eq!(shown(&KEYED, &event(text)), expected);
@@ -507,7 +511,7 @@ mod tests {
         let row = record(json("5"), json("{\"name\":\"a\"}"));
         assert_eq!(
             shown(&KEYED, &row),
-            "the record's key has no fields: name a column for it, as in primary.key.fields=k"
+            "the record's key has no fields: specify a column name for the key, as in primary.key.fields=k"
         );
         let named = [KEYED[0], ("primary.key.fields", "id")];
         assert_eq!(shown(&named, &row), "Write shop_public_orders [id=5] name=a");
@@ -521,7 +525,10 @@ mod tests {
         let table = |format| shown(&[("collection.name.format", format)], &event);
         assert_eq!(table("kafka_${topic}"), "Write kafka_shop_public_orders [] id=1");
         assert_eq!(table("sales.${source.table}"), "Write sales.orders [] id=1");
-        assert_eq!(table("${source.x}"), "the event's source has no text 'x' for ${source.x}");
+        assert_eq!(
+            table("${source.x}"),
+            "the event's source block has no string field 'x', which ${source.x} requires"
+        );
         let tombstone = record(json("{\"id\":1}"), SchemaAndValue::null());
         let format = ("collection.name.format", "${source.table}");
         assert_eq!(shown(&[KEYED[0], KEYED[1], format], &tombstone), "ignored");

@@ -111,9 +111,9 @@ impl JdbcSink {
     pub(super) fn obstacle(&self, table: &Table, change: &Change<'_>) -> Option<String> {
         let is_for_topic = !self.has_router && self.settings.table_format.contains("${topic}");
         if !table.is_own() || !self.settings.creates_tables {
-            Some(format!("{} is not a table that the sink has created", table.name))
+            Some(format!("{} was not created by the sink", table.name))
         } else if !is_for_topic || table.full_name() != change.full_name.as_deref() {
-            Some(format!("{} may have the rows of other topics", table.name))
+            Some(format!("{} may contain the rows of other topics", table.name))
         } else {
             table.has_triggers.then(|| format!("{} has triggers", table.name))
         }
@@ -145,9 +145,9 @@ impl JdbcSink {
             // A tombstone follows the event that has removed its row.
             None if has_key && (old_row(record).is_some() || record.record.value.value.is_null()) => Ok(()),
             None if has_key => {
-                Err(Fault::Stale("it has no key by which to follow an update or a deletion".to_owned()))
+                Err(Fault::Stale("it has no key, so an update or a delete cannot be applied".to_owned()))
             }
-            None => Err(Fault::Outgrown("the source's table has another key".to_owned())),
+            None => Err(Fault::Outgrown("the source table has a different key".to_owned())),
         }
     }
 
@@ -216,9 +216,9 @@ impl JdbcSink {
             Some(table) if table.is_own() => {
                 self.define(name, &format!("DROP TABLE {}", self.settings.dialect.table(name))).await
             }
-            Some(_) => {
-                Err(Fault::Table(format!("the sink needs the name {name} for a new copy: rename that table")))
-            }
+            Some(_) => Err(Fault::Table(format!(
+                "the sink requires the table name {name} for a re-snapshot: rename the existing table"
+            ))),
             None => Ok(()),
         }
     }
@@ -233,7 +233,7 @@ impl JdbcSink {
             let exists = match self.table(name).await? {
                 Some(table) if !table.is_own() => {
                     let cause = format!(
-                        "{name} is no longer the sink's own, and has not got the changes that are in {fresh}: drop or rename it"
+                        "{name} is no longer managed by the sink, and does not have the changes that are in {fresh}: drop or rename it"
                     );
                     return Err(TaskError::retriable(cause));
                 }
@@ -243,7 +243,7 @@ impl JdbcSink {
             let swap = self.connection.swap(exists.then_some(&old), name, &fresh);
             limited(self.settings.target.timeout, swap).await.map_err(|failure| {
                 failed(Failure::other(format!(
-                    "the new copy {fresh} cannot replace {name}: {}",
+                    "the re-snapshotted table {fresh} cannot replace {name}: {}",
                     failure.cause
                 )))
             })?;
@@ -256,7 +256,8 @@ impl JdbcSink {
         if let Some((table, width)) = self.table(name).await?.zip(width) {
             for column in table.columns.iter().skip(width).map(|column| &column.name) {
                 let text = format!(
-                    "the source has dropped or renamed the column '{column}' of {name}. It stays for a view, and is null: change the view, and drop the column"
+                    "the source has dropped or renamed the column '{column}' of {name}. It stays for a view that depends on it, and \
+                     contains only nulls: change the view, then drop the column"
                 );
                 self.warnings.incident(format!("{name}:viewed:{column}"), text);
             }

@@ -30,7 +30,7 @@ pub(super) fn creation(settings: &Settings, change: &Change<'_>) -> Result<Strin
     }
     if !infers_types(settings, change) && change.fields().any(|(field, _)| field.schema.is_none()) {
         return Err(format!(
-            "the table {name} does not exist: create it, since records without schemas do not say which types its columns have"
+            "the table {name} does not exist: create it, since records without schemas do not specify column types"
         ));
     }
     check_names(settings, change)?;
@@ -50,7 +50,7 @@ pub(super) fn creation(settings: &Settings, change: &Change<'_>) -> Result<Strin
     }
     if settings.dialect != Dialect::Postgres && name.name.chars().count() > MYSQL_NAME_MAX {
         return Err(format!(
-            "the name of the table {name} has more than {MYSQL_NAME_MAX} characters: choose a shorter one in collection.name.format"
+            "the name of the table {name} exceeds the maximum of {MYSQL_NAME_MAX} characters: specify a shorter name in collection.name.format"
         ));
     }
     let comment = own_comment(change.full_name.as_deref());
@@ -106,14 +106,16 @@ pub(super) fn addition_notes(
     let note = |field: &Field<'_>| {
         let schema = field.schema?;
         let cause = match (schema.default_value(), column(settings, field, false).default) {
-            _ if !unused.is_empty() => format!("If the source has renamed {} to it", unused.join(" or ")),
+            _ if !unused.is_empty() => {
+                format!("If the source has renamed {} to this column", unused.join(" or "))
+            }
             (None, _) if schema.is_optional() => return None,
             (Some(_), Some(default)) if !is_zero(&default) => return None,
             (Some(_), Some(_)) => "If the source has computed its default".to_owned(),
-            _ => "If the source has filled it".to_owned(),
+            _ => "If the source has backfilled it".to_owned(),
         };
         let text = format!(
-            "the column '{}' was added to {}. {cause}, older rows lack their values there: {NEW_SNAPSHOT}",
+            "the column '{}' was added to {}. {cause}, existing rows in the target table are missing its values: {NEW_SNAPSHOT}",
             field.name, table.name
         );
         Some(Note::incident("added", &field.name, text))
@@ -146,11 +148,11 @@ pub(super) fn check_names(settings: &Settings, change: &Change<'_>) -> Result<()
 pub(super) fn shared_column(settings: &Settings, change: &Change<'_>, [first, second]: [&str; 2]) -> String {
     let quoting = match settings.product {
         _ if settings.keeps_case => "",
-        Product::Debezium => "keep capitals by quote.identifiers=true, or ",
-        Product::Confluent => "keep capitals by quote.sql.identifiers=always, or ",
+        Product::Debezium => "preserve case with quote.identifiers=true, or ",
+        Product::Confluent => "preserve case with quote.sql.identifiers=always, or ",
     };
     format!(
-        "the fields '{first}' and '{second}' would share a column of {}: {quoting}rename one of them by the transform ReplaceField",
+        "the fields '{first}' and '{second}' would share a column of {}: {quoting}rename one of them with the ReplaceField transform",
         change.table
     )
 }

@@ -85,7 +85,7 @@ pub(super) async fn limited<T>(
     let Some(timeout) = timeout else { return work.await };
     let ended = tokio::time::timeout(timeout, work).await;
     ended.unwrap_or_else(|_| {
-        Err(Failure::other(format!("the database has not answered for {} s", timeout.as_secs_f32())))
+        Err(Failure::other(format!("the database has not responded for {} s", timeout.as_secs_f32())))
     })
 }
 

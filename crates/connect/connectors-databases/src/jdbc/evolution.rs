@@ -76,8 +76,8 @@ impl Evolution<'_> {
             (None, Some(wanted)) if self.may_alter(column) && self.table.is_own() => {
                 let sql = common(dialect, &column.capacity, &wanted, is_key);
                 let text = format!(
-                    "the column '{}' of {} has the type {sql} now, since {} does not hold all values of its field. If the \
-                     source has changed the type, older rows were not converted as there: {NEW_SNAPSHOT}",
+                    "the column '{}' of {} was changed to the type {sql}, since {} cannot store all values of its field. If the source has \
+                     changed the type, existing rows may differ from the source: {NEW_SNAPSHOT}",
                     column.name, self.table.name, column.kind
                 );
                 notes.push(Note::incident("type", &column.name, text));
@@ -89,7 +89,7 @@ impl Evolution<'_> {
                     .or(wanted)
                     .map_or_else(|| "a wider type".to_owned(), |sql| format!("the type {sql}"));
                 return Err(Fault::Table(format!(
-                    "the column '{}' of {} has the type {}, which would round, cut or refuse a value: give it {kind}{setting}",
+                    "the column '{}' of {} has the type {}, which would round, shorten or reject a value: change the column to {kind}{setting}",
                     column.name, self.table.name, column.kind
                 )));
             }
@@ -112,13 +112,13 @@ impl Evolution<'_> {
             is_key && matches!(column.capacity, Capacity::Timestamp { .. } | Capacity::Other(_));
         if changes_keys || !self.may_alter(column) {
             return Err(Fault::Record(format!(
-                "the column '{name}' of {table} has the type {kind}, which would change or refuse the value: correct the \
-                 record, or give the column the type {sql}"
+                "the column '{name}' of {table} has the type {kind}, which would change or reject the value: correct the record, or change \
+                 the column type to {sql}"
             )));
         }
         let text = format!(
-            "the column '{name}' of {table} has the type {sql} now, since a record has a value that {kind} would change or \
-             refuse: queries may need a cast"
+            "the column '{name}' of {table} was changed to the type {sql}, since a record has a value that {kind} would change or reject: \
+             queries may need a cast"
         );
         notes.push(Note::incident("type", name, text));
         Ok(Alteration { place, kind: Some(NewType { sql, is_by_text: true }) })
@@ -138,7 +138,7 @@ impl Evolution<'_> {
             if let Some(place) = table.place(self.settings, &field.name).filter(|_| is_gone) {
                 let name = &table.columns[place].name;
                 let text = format!(
-                    "the source has dropped or renamed the column '{}', which keeps its old values in {}: drop it there, too",
+                    "the source has dropped or renamed the column '{}', which keeps its old values in {}: drop the column from the target table too",
                     field.name, table.name
                 );
                 notes.push(Note::incident("dropped", name, text));
@@ -157,8 +157,8 @@ impl Evolution<'_> {
                 is_retyped = old != new && column.capacity == old;
                 if changes_rows((former, &old), (schema, &new)) {
                     let text = format!(
-                        "the source has changed the type of the column '{}', and sends no events for the rows that it has \
-                         converted, so {} may have their old values: {NEW_SNAPSHOT}",
+                        "the source has changed the type of the column '{}', and sends no events for the converted rows, so {} may still \
+                         contain the old values: {NEW_SNAPSHOT}",
                         field.name, table.name
                     );
                     notes.push(Note::incident("retyped", &column.name, text));

@@ -37,7 +37,8 @@ pub(super) struct Note {
 }
 
 /// The remedy for rows that differ from their source.
-pub(super) const NEW_SNAPSHOT: &str = "empty the table and have the source take a new snapshot";
+pub(super) const NEW_SNAPSHOT: &str =
+    "empty the target table and take a new snapshot with the source connector";
 
 impl Note {
     pub(super) fn condition(kind: &str, column: &str, text: String) -> Self {

@@ -62,8 +62,8 @@ impl Feeds {
         }
         feed.is_reported = true;
         let text = format!(
-            "a TRUNCATE has emptied {}, whose records come from several partitions. Kafka has no order between these, so \
-             older rows may have come back, and newer ones may be gone: {NEW_SNAPSHOT}. With a single partition, the order is kept",
+            "a TRUNCATE has emptied {}, whose records come from several partitions. Kafka does not order records across partitions, so \
+             older rows may have reappeared and newer rows may be missing: {NEW_SNAPSHOT}. With a single partition, the order is preserved",
             change.table
         );
         Ok(Some(Note::incident("truncate", "", text)))
@@ -72,7 +72,7 @@ impl Feeds {
 
 /// Refuses a table that the sink has created for another name, in any task and at any time.
 pub(super) fn check_owner(table: &Table, full_name: Option<&str>) -> Result<(), Fault> {
-    let remedy = ". If the first is no longer written, remove the table's comment";
+    let remedy = ". If the first of the two is no longer written, remove the comment on the target table";
     check_names(&table.name, table.full_name(), full_name, remedy)
 }
 
@@ -85,9 +85,9 @@ pub(super) fn check_names(
 ) -> Result<(), Fault> {
     match first.zip(second) {
         Some((first, second)) if first != second => Err(Fault::Settings(format!(
-            "{first} and {second} would share the table {table}, where rows with the same key replace each other, since \
-             names lose their dots, their capitals, or what is too long. Give one of them another name, by \
-             collection.name.format in a connector of its own or by the transform RegexRouter{more}"
+            "{first} and {second} would share the table {table}, where rows with the same key overwrite each other, since table names are \
+             lowercased, lose their dots, and are shortened if too long. Give one of them a different name with collection.name.format in a \
+             separate connector, or with the RegexRouter transform{more}"
         ))),
         _ => Ok(()),
     }

@@ -46,7 +46,7 @@ pub(super) async fn inspect(mut settings: Settings, context: &TaskContext) -> Re
                 if settings.insert_mode != InsertMode::Upsert || !table.unique.is_empty() {
                     continue;
                 }
-                "has no primary key, which insert.mode=upsert needs: give it one with the columns of the record's key".to_owned()
+                "has no primary key, which insert.mode=upsert requires: add one on the columns of the record's key".to_owned()
             }
         };
         context.warnings.condition(name.to_string(), format!("the table {name} {problem}"));

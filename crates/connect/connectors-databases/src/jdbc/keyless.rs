@@ -158,11 +158,11 @@ impl JdbcSink {
             };
             let cause = match resolved.await {
                 Ok(true) => continue,
-                Ok(false) => "it lacks a row that the source has updated or deleted",
+                Ok(false) => "it is missing a row that the source has updated or deleted",
                 Err(fault) if !self.is_trouble_of_table().await => return Err(fault),
                 Err(fault) => {
-                    tracing::warn!(table = %table.name, cause = fault.into_cause(), "rows without a key cannot be found");
-                    "it has no key, and the sink cannot search its rows; the node's log has the cause"
+                    tracing::warn!(table = %table.name, cause = fault.into_cause(), "cannot look up rows in a table without a key");
+                    "it has no key, and the sink cannot search its rows; see the node's log for the cause"
                 }
             };
             self.add_stale(&records[last], cause.to_owned());

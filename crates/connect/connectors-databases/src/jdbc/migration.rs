@@ -61,7 +61,7 @@ impl JdbcSink {
                 Err(failed(failure))
             }
             Err(failure) => {
-                tracing::info!(table = %table.name, cause = failure.cause, "the database refuses a migration");
+                tracing::info!(table = %table.name, cause = failure.cause, "the database rejected a schema migration");
                 Ok(false)
             }
         }

@@ -56,8 +56,7 @@ impl VectorField {
         let dimensions = digits.parse().ok().filter(|count| (1..=DIMENSIONS_MAX).contains(count));
         if name.trim().is_empty() || dimensions.is_none() && !digits.is_empty() {
             return Err(format!(
-                "{VECTOR_FIELDS}: '{entry}' is none of FIELD, FIELD:N, FIELD:halfvec and FIELD:halfvec(N), with N from 1 to \
-                 {DIMENSIONS_MAX}"
+                "{VECTOR_FIELDS}: '{entry}' must be FIELD, FIELD:N, FIELD:halfvec or FIELD:halfvec(N), with N from 1 to {DIMENSIONS_MAX}"
             ));
         }
         Ok(Self { name: Some(name.trim().to_owned()).filter(|name| name != "*"), kind, dimensions })
@@ -116,10 +115,10 @@ pub(super) fn check_field(settings: &Settings, field: &Field<'_>) -> Result<(), 
         value if value.is_null() || entry(settings, field).is_none() || settings.placeholder.is(value) => {
             return Ok(());
         }
-        Value::Array(_) => format!("has more than {DIMENSIONS_MAX} numbers"),
+        Value::Array(_) => format!("has more than {DIMENSIONS_MAX} dimensions"),
         _ => "is not a list of numbers".to_owned(),
     };
-    Err(format!("field '{}' {problem}: send a vector, or take the field out of {VECTOR_FIELDS}", field.name))
+    Err(format!("field '{}' {problem}: send a vector, or remove the field from {VECTOR_FIELDS}", field.name))
 }
 
 /// Refuses new columns that need the extension, if the role cannot use it.
@@ -143,12 +142,12 @@ pub(super) fn notes(settings: &Settings, table: &Table, change: &Change<'_>) -> 
         let place = table.place(settings, field.map_or(name, |field| &field.name));
         let text = match place.map(|place| &table.columns[place]) {
             Some(column) if column.form != Form::Vector => format!(
-                "the column '{}' of {} has the type {}, although {VECTOR_FIELDS} names it: give it the type {}",
+                "the column '{}' of {} has the type {}, although {VECTOR_FIELDS} lists it: change the column type to {}",
                 column.name, table.name, column.kind, entry.kind
             ),
             None if field.is_none() => {
                 format!(
-                    "{VECTOR_FIELDS} names '{name}', which neither a record nor {} has: check its spelling",
+                    "{VECTOR_FIELDS} lists '{name}', which is neither a record field nor a column of {}: check its spelling",
                     table.name
                 )
             }
@@ -170,7 +169,7 @@ pub(super) fn check_copy_of_key(key: &Field<'_>, field: &Field<'_>) -> Result<()
         return Ok(());
     }
     Err(format!(
-        "the field '{}' differs from the record's key, which goes into that column: name another one in primary.key.fields",
+        "the field '{}' differs from the record's key, which is written to the same column: specify a different column in primary.key.fields",
         field.name
     ))
 }
@@ -182,8 +181,8 @@ pub(super) fn text(column: &Column, values: &[Value]) -> Result<String, String> 
         column.kind.strip_suffix(')').and_then(|kind| kind.rsplit_once('(')?.1.parse::<usize>().ok());
     if dimensions.is_some_and(|dimensions| dimensions != numbers.len()) {
         return Err(format!(
-            "the vector has {} dimensions, but its column has the type {}: use the model that the column was made for, or \
-             write to another table",
+            "the vector has {} dimensions, but its column has the type {}: use an embedding model that matches the column, or write to \
+             another table",
             numbers.len(),
             column.kind
         ));
@@ -317,7 +316,7 @@ mod tests {
 
     #[test]
     fn wrong_vector_is_the_fault_of_its_record() {
-        expect![[r#"Record("field 'V': the vector has 1 dimensions, but its column has the type vector(2): use the model that the column was made for, or write to another table")"#]]
+        expect![[r#"Record("field 'V': the vector has 1 dimensions, but its column has the type vector(2): use an embedding model that matches the column, or write to another table")"#]]
             .assert_eq(&placed("vector(2)", "*", r#"{"V":[1]}"#));
         assert!(placed("vector(2)", "*", r#"{"V":[1,null]}"#).starts_with("Record("));
     }

@@ -119,7 +119,7 @@ pub(super) fn place(
         return Ok(Placed::Unfit(alterations));
     }
     if cells.is_empty() && change.action == Action::Write {
-        return Err(Fault::Record(format!("no field has a column of {}", table.name)));
+        return Err(Fault::Record(format!("no field of the record matches a column of {}", table.name)));
     }
     Ok(Placed::Row(Row {
         table: Arc::clone(table),
@@ -145,7 +145,7 @@ fn matches<'a>(
             (Some(place), _) => matches.push(Match { place, field, is_key }),
             // A new column would not tell the older rows apart.
             (None, schema) if is_key && (schema.is_none() || settings.insert_mode != InsertMode::Insert) => {
-                let cause = format!("{name} has no column for '{}' of the primary key", field.name);
+                let cause = format!("{name} has no column for the primary key field '{}'", field.name);
                 return Err(match schema.is_some() || change.is_copy {
                     true => Fault::Table(cause + ": add or rename it, and make it part of the table's key"),
                     false => Fault::Record(cause),
@@ -157,7 +157,7 @@ fn matches<'a>(
             }
             (None, Some(_)) if is_undecided(settings, field) => {
                 let text = format!(
-                    "{name} gets the column '{}' with its first value, which determines the kind of its shapes",
+                    "{name} gets the column '{}' when the first value arrives, since that value determines the geometry type",
                     field.name
                 );
                 notes.push(Note::condition("field", &field.name, text));
@@ -165,7 +165,7 @@ fn matches<'a>(
             (None, Some(_)) => missing.push(field.name.to_string()),
             (None, None) => {
                 let text = format!(
-                    "{name} has no column for the field '{}', which is left out: add the column, or exclude the field",
+                    "{name} has no column for the field '{}', which is skipped: add the column, or exclude the field",
                     field.name
                 );
                 notes.push(Note::condition("field", &field.name, text));
@@ -210,16 +210,16 @@ fn check_key(table: &Table, change: &Change<'_>, key: &[usize], notes: &mut Vec<
     let columns = || key.iter().map(|place| &table.columns[*place]);
     if !table.unique.is_empty() && !table.unique.iter().any(|unique| unique == key) {
         return Err(Fault::Table(format!(
-            "{} has no primary key or unique index with exactly the columns of the record's key: {}. If the source has \
-             changed its primary key, give the table the same",
+            "{} has no primary key or unique index with exactly the columns of the record's key: {}. If the source has changed its primary \
+             key, give the table the same key",
             table.name,
             columns().map(|column| &*column.name).collect::<Vec<_>>().join(", ")
         )));
     }
     for column in columns().filter(|column| column.ignores_case && change.origin == Origin::Event) {
         let text = format!(
-            "the key column '{}' of {} ignores capitals and accents, so that rows which differ only in these replace each \
-             other: give it a binary collation",
+            "the key column '{}' of {} ignores letter case and accents, so rows whose keys differ only in case or accents overwrite each \
+             other: use a binary collation",
             column.name, table.name
         );
         notes.push(Note::condition("collation", &column.name, text));
@@ -229,8 +229,8 @@ fn check_key(table: &Table, change: &Change<'_>, key: &[usize], notes: &mut Vec<
 
 fn lost_value(table: &Table, column: &str) -> Note {
     let text = format!(
-        "a new row of {} lacks its value for '{column}', since the source does not send a large value that an update has \
-         not changed, also if the key has: {FULL_IDENTITY}, {NEW_SNAPSHOT}",
+        "a new row of {} is missing its value for '{column}', since the source does not send large (TOAST) values that an update did not \
+         modify, even if the key changed: {FULL_IDENTITY}, {NEW_SNAPSHOT}",
         table.name
     );
     Note::incident("unavailable", column, text)
@@ -295,7 +295,7 @@ mod tests {
         assert_eq!(placed(&large, "basic", |_| {}), r#"ALTER TABLE "orders" ALTER COLUMN "id" TYPE bigint"#);
         for (fields, remedy) in [
             (&[id()][..], "drop the constraint, or set schema.evolution=basic"),
-            (&large, "give it the type bigint"),
+            (&large, "change the column type to bigint"),
             (&[("note", "x".into()), id()], "give the table the same"),
             (&[("number", 1_i64.into())], "add or rename it"),
             (&[id(), ("note", "x".into()), ("Note", "y".into())], "quote.identifiers=true"),

@@ -239,10 +239,12 @@ impl Settings {
         Some(match self.product {
             _ if self.has_insert_mode => return None,
             Product::Debezium => {
-                "each change of this table becomes a new row. For one row for each key, set: insert.mode=upsert primary.key.mode=record_key delete.enabled=true"
+                "each change to this table is inserted as a new row. To keep one row per key, set: insert.mode=upsert \
+                 primary.key.mode=record_key delete.enabled=true"
             }
             Product::Confluent => {
-                "each change of this table becomes a new row. For one row for each key, set: insert.mode=upsert pk.mode=record_key delete.enabled=true"
+                "each change to this table is inserted as a new row. To keep one row per key, set: insert.mode=upsert pk.mode=record_key \
+                 delete.enabled=true"
             }
         })
     }
@@ -261,14 +263,14 @@ impl Settings {
         let problem = if self.deletes && matches!(self.key_mode, KeyMode::None | KeyMode::Kafka) {
             format!("delete.enabled=true needs {key}={from_record}")
         } else if !mode.is_empty() && self.key_mode == KeyMode::None {
-            format!("{mode} needs a primary key: set {key}, for instance to record_key")
+            format!("{mode} requires a primary key: set {key}, for example to record_key")
         } else if self.key_mode == KeyMode::Kafka && !matches!(self.key_fields.len(), 0 | 3) {
             format!(
-                "{key}=kafka has three columns, for topic, partition and offset, but {} are named",
+                "{key}=kafka requires three columns (topic, partition and offset), but {} are specified",
                 self.key_fields.len()
             )
         } else if !self.vector_fields.is_empty() && self.dialect != Dialect::Postgres {
-            format!("{VECTOR_FIELDS} needs PostgreSQL: leave it out, or use the connector jdbc")
+            format!("{VECTOR_FIELDS} requires PostgreSQL: remove the setting, or use the jdbc connector")
         } else {
             return Ok(self);
         };
@@ -290,7 +292,7 @@ fn time_units(keys: &KeyValues<'_>) -> Result<Vec<(Option<String>, Unit)>, TaskE
             entry.rsplit_once(':').map_or((None, entry), |(field, unit)| (Some(field.to_owned()), unit));
         let unit = Unit::named(unit).ok_or_else(|| {
             TaskError::Stop(format!(
-                "{TIME_UNITS}: '{unit}' is none of seconds, milliseconds, microseconds, nanoseconds"
+                "{TIME_UNITS}: '{unit}' must be one of seconds, milliseconds, microseconds, nanoseconds"
             ))
         })?;
         Ok((field, unit))
@@ -335,7 +337,7 @@ mod tests {
     fn modes_that_do_not_go_together_are_refused() {
         assert_eq!(
             error(Settings::debezium, &[("insert.mode", "upsert")]),
-            "insert.mode=upsert needs a primary key: set primary.key.mode, for instance to record_key"
+            "insert.mode=upsert requires a primary key: set primary.key.mode, for example to record_key"
         );
         assert_eq!(
             error(Settings::confluent, &[("delete.enabled", "true"), ("pk.mode", "kafka")]),
@@ -343,7 +345,7 @@ mod tests {
         );
         assert_eq!(
             error(Settings::confluent, &[("pk.mode", "kafka"), ("pk.fields", "a,b")]),
-            "pk.mode=kafka has three columns, for topic, partition and offset, but 2 are named"
+            "pk.mode=kafka requires three columns (topic, partition and offset), but 2 are specified"
         );
         assert_eq!(
             error(Settings::debezium, &[("field.include.list", "a"), ("field.exclude.list", "b")]),

@@ -81,7 +81,7 @@ impl JdbcSink {
         settings.pgvector = pgvector(&settings, connection.as_mut()).await?;
         if let Some(zone) = context.settings.get("use.time.zone").filter(|zone| zone.trim() != "UTC") {
             let text = format!(
-                "use.time.zone={zone} has no effect, and times are written in UTC: ottla.runtime=java follows it"
+                "use.time.zone={zone} has no effect, and times are written in UTC: set ottla.runtime=java to apply it"
             );
             context.warnings.condition("zone", text);
         }
@@ -348,7 +348,9 @@ impl JdbcSink {
         if route.can_ask || route.is_fresh || has_fields(&change) {
             match self.table(&change.table).await? {
                 None if route.is_fresh => {
-                    return Err(Fault::Outgrown(format!("the new copy of {name} was dropped")));
+                    return Err(Fault::Outgrown(format!(
+                        "the table for the re-snapshot of {name} was dropped"
+                    )));
                 }
                 None if route.can_ask
                     && self.settings.creates_tables
@@ -455,7 +457,7 @@ impl JdbcSink {
                     if !table.is_own() {
                         let (name, column) = (&table.name, alterations.first().map(|first| first.place));
                         let text = format!(
-                            "{name} was not created by the sink, which has changed it to fit its records: {statement}"
+                            "{name} was not created by the sink, but the sink altered it to fit the records: {statement}"
                         );
                         found.push(Note::incident(
                             "altered",
@@ -481,7 +483,7 @@ impl JdbcSink {
             notes.append(&mut found);
         }
         Err(Fault::Table(format!(
-            "the table {} does not keep the changes that its records need",
+            "the table {} still does not fit the records after it was altered",
             change.table
         )))
     }
@@ -506,11 +508,11 @@ impl JdbcSink {
 
     /// Creates or changes a table, unless another task has just done so.
     pub(super) async fn define(&mut self, name: &TableName, statement: &str) -> Result<(), Fault> {
-        tracing::info!(statement, "change the structure of the database");
+        tracing::info!(statement, "executing a DDL statement");
         self.forget(name);
         match limited(self.settings.target.timeout, self.connection.alter(statement)).await {
             Err(failure) if !matches!(failure.kind, FailureKind::Exists | FailureKind::Repeated) => {
-                Err(Fault::Table(format!("{}. The table {name} needs: {statement}", failure.cause)))
+                Err(Fault::Table(format!("{}. The table {name} requires: {statement}", failure.cause)))
             }
             _ => Ok(()),
         }
@@ -520,12 +522,12 @@ impl JdbcSink {
         let (kind, event, remedy) = match (change.action, self.settings.product) {
             (Action::Truncate, Product::Debezium) => ("truncate", "a TRUNCATE", "set truncate.enabled=true"),
             (Action::Truncate, Product::Confluent) => {
-                ("truncate", "a TRUNCATE", "use the connector jdbc, which follows it")
+                ("truncate", "a TRUNCATE", "use the jdbc connector, which applies it")
             }
             _ => ("delete", "a DELETE", "set delete.enabled=true, or false if that is intended"),
         };
         let text = format!(
-            "{event} was left out, so {} keeps rows that the source no longer has: {remedy}",
+            "{event} was skipped, so {} keeps rows that the source no longer has: {remedy}",
             change.table
         );
         Note::incident("ignored", kind, text)
@@ -632,11 +634,11 @@ async fn first<'a, A: Debug, F: Future<Output = Result<Option<Opened>, Failure>>
     addresses: &'a [A],
     open: impl Fn(&'a A) -> F,
 ) -> Result<Opened, Failure> {
-    let mut problem = Failure::other("connection.url names no host");
+    let mut problem = Failure::other("connection.url does not specify a host");
     for address in addresses {
         problem = match open(address).await {
             Ok(Some(opened)) => return Ok(opened),
-            Ok(None) => Failure::other(format!("{address:?} is a standby, which accepts no changes")),
+            Ok(None) => Failure::other(format!("{address:?} is a read-only standby")),
             Err(failure) => failure,
         };
     }

@@ -42,7 +42,8 @@ impl<'a> TableSums<'a> {
                 change::table(&sink.settings, &sample.record.topic, None).ok().flatten().map(|(name, _)| name)
             }
         };
-        let name = name.ok_or_else(|| TaskError::retriable("its records name no table".to_owned()))?;
+        let name =
+            name.ok_or_else(|| TaskError::retriable("its records do not specify a table".to_owned()))?;
         let table = sink
             .table(&name)
             .await?
@@ -83,7 +84,7 @@ impl<'a> TableSums<'a> {
             Placed::Unfit(alterations) => {
                 let columns: Vec<_> =
                     alterations.iter().map(|unfit| &*self.table.columns[unfit.place].name).collect();
-                return Err(format!("{name} cannot hold values of the source in {}", columns.join(", ")));
+                return Err(format!("{name} cannot store the source's values in {}", columns.join(", ")));
             }
         };
         let lossy = notes
@@ -110,7 +111,7 @@ impl<'a> TableSums<'a> {
 
 fn read_sums(rows: &[Vec<String>]) -> Result<Vec<RowSum>, TaskError> {
     let sums = rows.iter().map(|row| RowSum::read(row)).collect::<Option<_>>();
-    sums.ok_or_else(|| TaskError::retriable("the database answers with no checksums".to_owned()))
+    sums.ok_or_else(|| TaskError::retriable("the database returned no checksums".to_owned()))
 }
 
 #[derive(Clone, Copy)]
@@ -169,7 +170,7 @@ impl CopySums for TableSums<'_> {
             .await;
             let found = found.map_err(|failure| match failure.is_about_rows() {
                 true => TaskError::Stop(format!(
-                    "{} cannot hold a row of the source: {}",
+                    "{} cannot store a source row: {}",
                     self.table.name, failure.cause
                 )),
                 false => failed(failure),

@@ -118,7 +118,7 @@ fn logical_text(
             bits(bytes, length)
         }
         ("io.debezium.data.Json", Value::String(text)) if *form == Form::Hstore => hstore_of_json(text)
-            .ok_or_else(|| format!("'{text}' is not a JSON object of texts for an hstore"))?,
+            .ok_or_else(|| format!("'{text}' is not a JSON object of strings, which hstore requires"))?,
         ("io.debezium.data.FloatVector" | "io.debezium.data.DoubleVector", Value::Array(numbers))
             if !matches!(form, Form::Array(_)) =>
         {
@@ -145,11 +145,11 @@ fn logical_text(
 fn struct_text(name: &str, row: &Struct, form: &Form) -> Result<Option<ByteString>, String> {
     let float = |field: &str| match row.get(field) {
         Some(Value::Float64(number)) => Ok(double(*number)),
-        _ => Err(format!("a {name} needs the number {field}")),
+        _ => Err(format!("a {name} requires the numeric field {field}")),
     };
     let point = |row: &Struct| match (row.get("x"), row.get("y")) {
         (Some(Value::Float64(x)), Some(Value::Float64(y))) => Ok(point([*x, *y])),
-        _ => Err(format!("a {name} needs the numbers x and y")),
+        _ => Err(format!("a {name} requires the numeric fields x and y")),
     };
     let text = match name {
         "io.debezium.data.VariableScaleDecimal" => {
@@ -157,7 +157,7 @@ fn struct_text(name: &str, row: &Struct, form: &Form) -> Result<Option<ByteStrin
                 (Some(scale), Some(Value::Bytes(bytes))) => {
                     decimal(bytes, i32::try_from(scale).unwrap_or(i32::MAX))?
                 }
-                _ => return Err(format!("a {name} needs scale and value")),
+                _ => return Err(format!("a {name} requires the fields scale and value")),
             }
         }
         _ if *form == Form::Json => return Ok(None),
@@ -165,26 +165,28 @@ fn struct_text(name: &str, row: &Struct, form: &Form) -> Result<Option<ByteStrin
             (Some(Value::Float64(x)), Some(Value::Float64(y))) => {
                 spatial(&point_wkb(*x, *y), row.get("srid").and_then(Value::as_i64)).unwrap_or_default()
             }
-            _ => return Err(format!("a {name} needs the numbers x and y")),
+            _ => return Err(format!("a {name} requires the numeric fields x and y")),
         },
         "io.debezium.data.geometry.Point" => point(row)?,
         "io.debezium.data.geometry.Circle" => match row.get("center") {
             Some(Value::Struct(center)) => format!("<{},{}>", point(center)?, float("radius")?),
-            _ => return Err(format!("a {name} needs a center")),
+            _ => return Err(format!("a {name} requires the field center")),
         },
         "io.debezium.data.geometry.Line" => format!("{{{},{},{}}}", float("a")?, float("b")?, float("c")?),
         "io.debezium.data.geometry.Geometry" | "io.debezium.data.geometry.Geography" => {
-            let Some(Value::Bytes(wkb)) = row.get("wkb") else { return Err(format!("a {name} needs wkb")) };
+            let Some(Value::Bytes(wkb)) = row.get("wkb") else {
+                return Err(format!("a {name} requires the field wkb"));
+            };
             let text = shape(wkb, row, form).or_else(|| {
                 let srid = row.get("srid").and_then(Value::as_i64);
                 matches!(form, Form::Other | Form::Geometry).then(|| spatial(wkb, srid)).flatten()
             });
-            text.ok_or_else(|| format!("the wkb of a {name} does not suit the column"))?
+            text.ok_or_else(|| format!("the wkb of a {name} is not valid for the column type"))?
         }
         "io.debezium.data.SparseDoubleVector" => {
             let (Some(dimensions), Some(Value::Map(vector))) = (row.get("dimensions"), row.get("vector"))
             else {
-                return Err(format!("a {name} needs dimensions and vector"));
+                return Err(format!("a {name} requires the fields dimensions and vector"));
             };
             let pair = |(key, value): &(Value, Value)| format!("{}:{}", number_text(key), number_text(value));
             let pairs: Vec<_> = vector.iter().map(pair).collect();
@@ -243,7 +245,7 @@ fn vector(numbers: &[Value]) -> Result<String, String> {
     let is_number =
         |value: &Value| matches!(value, Value::Float32(_) | Value::Float64(_)) || value.as_i64().is_some();
     if !numbers.iter().all(is_number) {
-        return Err("a vector needs a list of numbers without null".to_owned());
+        return Err("a vector must be a list of numbers without nulls".to_owned());
     }
     Ok(format!("[{}]", numbers.iter().map(number_text).collect::<Vec<_>>().join(",")))
 }
@@ -322,12 +324,12 @@ fn plain_text(
         }
         (Value::Boolean(value), _) => value.to_string(),
         (Value::Bytes(bytes), Form::Bytes | Form::Other) => format!("\\x{}", hexadecimal(bytes)),
-        (Value::Bytes(_), _) => return Err("bytes do not suit the column's type".to_owned()),
+        (Value::Bytes(_), _) => return Err("bytes are not valid for the column's type".to_owned()),
         (Value::Array(numbers), Form::Vector) => vector(numbers)?,
         (Value::Array(values), _) => {
             let element = match form {
                 Form::Array(element) => element,
-                _ => return Err("a list does not suit the column's type".to_owned()),
+                _ => return Err("a list is not valid for the column's type".to_owned()),
             };
             array(schema, values, element, origin)?
         }
@@ -337,7 +339,7 @@ fn plain_text(
             hstore(entries)
         }
         (Value::Map(_) | Value::Struct(_), _) => {
-            return Err("fields within a field do not suit the column's type: use jsonb".to_owned());
+            return Err("nested fields are not valid for the column's type: use jsonb".to_owned());
         }
         (number, Form::Boolean) if number.as_i64().is_some() => (number.as_i64() != Some(0)).to_string(),
         (number, Form::Bits) if number.as_i64().is_some() => {
@@ -575,8 +577,8 @@ mod tests {
     #[test]
     fn values_that_suit_no_column_are_refused() {
         let error = |value: Value, form: Form| text(None, &value, &form, Origin::Plain).unwrap_err();
-        assert_eq!(error(vec![1_u8].into(), Form::Date), "bytes do not suit the column's type");
-        assert_eq!(error(Value::Array(Vec::new()), Form::Date), "a list does not suit the column's type");
+        assert_eq!(error(vec![1_u8].into(), Form::Date), "bytes are not valid for the column's type");
+        assert_eq!(error(Value::Array(Vec::new()), Form::Date), "a list is not valid for the column's type");
         assert!(error("?".into(), Form::Bytes).starts_with("the text for a column of bytes is not base64"));
     }
 }

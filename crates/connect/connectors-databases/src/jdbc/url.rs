@@ -134,7 +134,7 @@ impl Parts {
         parts.user = user
             .map(str::to_owned)
             .or_else(|| parts.parameter("user"))
-            .ok_or("connection.url: it has no user, and no key names one")?;
+            .ok_or("connection.url: no user is specified in the URL or in the connector's settings")?;
         parts.password =
             password.map(str::to_owned).or_else(|| parts.parameter("password")).unwrap_or_default();
         Ok(parts)
@@ -171,7 +171,8 @@ fn host(text: &str) -> Result<(String, Option<u16>), String> {
 /// Text with `%2F` and the like replaced.
 fn decoded(text: &str) -> Result<String, String> {
     let bytes: Vec<u8> = percent_encoding::percent_decode_str(text).collect();
-    String::from_utf8(bytes).map_err(|_| "connection.url: it is not UTF-8 once %XX is replaced".to_owned())
+    String::from_utf8(bytes)
+        .map_err(|_| "connection.url: the value is not valid UTF-8 after percent-decoding".to_owned())
 }
 
 #[cfg(test)]
@@ -266,7 +267,10 @@ mod tests {
             error("localhost/shop"),
             "connection.url: it must have the form jdbc:postgresql://HOST:PORT/DATABASE, or jdbc:mysql or jdbc:mariadb"
         );
-        assert_eq!(error("jdbc:postgresql://h/d"), "connection.url: it has no user, and no key names one");
+        assert_eq!(
+            error("jdbc:postgresql://h/d"),
+            "connection.url: no user is specified in the URL or in the connector's settings"
+        );
         assert_eq!(
             error("jdbc:postgresql://h:x/d?user=a"),
             "connection.url: 'h:x' is not of the form HOST:PORT"

@@ -177,7 +177,9 @@ pub(super) async fn seen_position(queries: &mut Connection) -> Result<Position, 
     let LogPlace { file, position } = seen_place(queries).await?;
     let rows = queries.query(&format!("SELECT BINLOG_GTID_POS({}, {position})", literal(&file))).await?;
     let Some(Some(_)) = rows.first().and_then(|row| row.first()) else {
-        return Err(ConnectionError::Protocol(format!("it names no transactions for {file} at {position}")));
+        return Err(ConnectionError::Protocol(format!(
+            "the server returned no GTID position for {file} at {position}"
+        )));
     };
     let gtids = Some(first(&rows, 0)).filter(|gtids| !gtids.is_empty()).map(Into::into);
     Ok(Position { file, position, gtids, ..Position::default() })
@@ -187,7 +189,8 @@ pub(super) async fn seen_position(queries: &mut Connection) -> Result<Position, 
 pub(super) async fn position(queries: &mut Connection, product: Product) -> Result<Position, TaskError> {
     let rows = status(queries).await?;
     if rows.is_empty() {
-        let problem = "the server does not say where its log ends: set log_bin there and restart it";
+        let problem =
+            "the server does not report its binlog position: set log_bin on the server and restart it";
         return Err(TaskError::Stop(problem.to_owned()));
     }
     let gtids = match product {

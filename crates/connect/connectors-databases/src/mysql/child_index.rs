@@ -49,7 +49,7 @@ pub(super) struct ChildIndex {
 
 fn failed(error: impl std::fmt::Display) -> TaskError {
     TaskError::retriable(format!(
-        "the index of foreign keys cannot be used: {error}; check the space and permissions of ottla.sql.state.dir"
+        "the foreign key index cannot be used: {error}; check the free space and permissions of ottla.sql.state.dir"
     ))
 }
 
@@ -110,7 +110,7 @@ impl ChildIndex {
         };
         if stamp.is_some_and(|stamp| index.recover(stamp).is_none()) {
             tracing::info!(
-                "the index of foreign keys is not on this worker; a table gets a new snapshot at its next cascade"
+                "the foreign key index is not on this worker; a table will be re-snapshotted at its next cascaded change"
             );
             index.tables.clear();
             index.store = None;

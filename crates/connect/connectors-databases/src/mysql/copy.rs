@@ -76,7 +76,7 @@ impl BinlogSource {
     /// A snapshot tells the rows that exist, and not those that are gone.
     fn report_gap(&self, sentence: &str) {
         let text = format!(
-            "{}. All captured tables were read again, but their topics keep rows that the server does not have any more: to remove these \
+            "{}. All captured tables were read again, but their topics keep rows that no longer exist on the server: to remove these rows \
              from target tables, empty the target tables and reset the connector's offsets",
             cause(sentence)
         );
@@ -263,7 +263,8 @@ pub(super) async fn lock(settings: &Settings, tables: &BTreeSet<TableName>) -> R
         Ok(_) => Ok(lock),
         Err(error) if error.is(LOCK_TIMEOUT) => {
             let cause = format!(
-                "other transactions hold the tables for more than {seconds} s: wait for them, raise snapshot.lock.timeout.ms, or set snapshot.locking.mode=none"
+                "other transactions have locked the tables for more than {seconds} s: wait for them, increase snapshot.lock.timeout.ms, or \
+                 set snapshot.locking.mode=none"
             );
             Err(TaskError::retriable(cause))
         }

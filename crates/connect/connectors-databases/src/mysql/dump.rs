@@ -141,19 +141,19 @@ impl DumpError {
                 let problem = server.message.trim_end_matches('.');
                 let remedy = if problem.contains("server_id") {
                     format!(
-                        "another client has the number {}: give each connector its own database.server.id",
+                        "another replication client uses the server ID {}: set a unique database.server.id for each connector",
                         settings.server_id
                     )
                 } else {
                     REMEDY.to_owned()
                 };
-                TaskError::Stop(format!("the server cannot send its log: {problem}: {remedy}"))
+                TaskError::Stop(format!("the server cannot send its binlog: {problem}: {remedy}"))
             }
             Self::Connection(error) => catalog::refused(error, settings),
             // The network may have damaged it.
             Self::Decode(error) if error.field == "checksum" => ConnectionError::from(error).into(),
             Self::Decode(error) => TaskError::Stop(format!(
-                "an event of the log cannot be read: {error}; reset the connector's offsets to read the tables again"
+                "a binlog event cannot be read: {error}; reset the connector's offsets to read the tables again"
             )),
         }
     }

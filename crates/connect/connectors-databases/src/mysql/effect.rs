@@ -110,7 +110,7 @@ impl Parser<'_> {
                 break;
             }
             if self.clause(&mut effects, &mut name).is_none() {
-                effects.push(Effect::Rewritten("a clause that is not understood".to_owned()));
+                effects.push(Effect::Rewritten("an unrecognized clause".to_owned()));
             }
             while self.tokens.end_of_item() == Some(')') {}
         }

@@ -18,7 +18,7 @@ pub enum GtidSet {
 
 /// Text that is no set of transactions.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("'{0}' is not a set of transactions")]
+#[error("'{0}' is not a valid GTID set")]
 pub struct InvalidGtids(String);
 
 impl GtidSet {

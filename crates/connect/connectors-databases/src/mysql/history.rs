@@ -78,7 +78,8 @@ impl HistoryTopic {
                 // A connector that stays here works without the history.
                 Err(TaskError::Again { cause: error, .. } | TaskError::Stop(error)) => {
                     let text = format!(
-                        "the history of structures is not written to {} ({error}), so ottla.runtime=java will need snapshot.mode=recovery: check schema.history.internal.kafka.bootstrap.servers and schema.history.internal.producer.*",
+                        "the schema history is not written to {} ({error}), so ottla.runtime=java will require snapshot.mode=recovery: \
+                         check schema.history.internal.kafka.bootstrap.servers and schema.history.internal.producer.*",
                         settings.topic
                     );
                     warnings.condition("history", text);

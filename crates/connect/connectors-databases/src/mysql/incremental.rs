@@ -123,7 +123,7 @@ impl Stream {
     pub(super) fn forget_seen_elsewhere(&mut self, server: &str) {
         let requests = &mut self.progress.position.requests;
         for table in requests.forget_seen(|seen| read_seen(seen).is_none_or(|(known, _)| known != server)) {
-            let cause = format!("{table} was being copied when another server took over");
+            let cause = format!("a snapshot of {table} was running when another server took over");
             requests.need(&table, Need::new(NeedKind::Rows, cause).with_surplus(true));
         }
     }

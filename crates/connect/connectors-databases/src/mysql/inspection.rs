@@ -33,16 +33,16 @@ impl LogFilter {
 pub(super) fn server(settings: &Settings, facts: &ServerFacts, filter: &LogFilter, listing: &Listing) {
     let warnings = &settings.warnings;
     if facts.hides_replicated {
-        let text = "the server is a replica that does not log what it replicates, so no table has events for those changes: \
-                    set log_slave_updates=ON there and restart it, or read from its primary";
+        let text = "the server is a replica that does not log what it replicates, so replicated changes are not captured: set \
+         log_slave_updates=ON on the replica and restart it, or read from its primary";
         warnings.condition("replica", text);
     }
     for (database, table) in
         listing.tables.iter().map(|table| &table.name).filter(|name| !filter.logs(&name.0))
     {
         let text = format!(
-            "{database}.{table} has no events for its changes, since binlog_do_db or binlog_ignore_db keeps its database out of \
-             the log: change that on the server and restart it"
+            "{database}.{table} has no events for its changes, since binlog_do_db or binlog_ignore_db excludes its database from the \
+             binlog: change that setting on the server and restart it"
         );
         warnings.condition(format!("unlogged:{database}.{table}"), text);
     }
@@ -58,8 +58,8 @@ pub(super) fn server(settings: &Settings, facts: &ServerFacts, filter: &LogFilte
         warnings.condition(NO_TABLES, text);
     }
     if settings.snapshot == SnapshotMode::Always {
-        let text = "with snapshot.mode=always, rows that are deleted while the task does not run have no events, and stay in target \
-            tables: snapshot.mode=when_needed continues where the task stopped";
+        let text = "with snapshot.mode=always, rows that are deleted while the task is not running produce no events and remain in target \
+         tables: set snapshot.mode=when_needed to resume where the task stopped";
         warnings.condition("snapshot.mode", text);
     }
 }
@@ -72,15 +72,15 @@ pub(super) fn repetitions(settings: &Settings, table: &SnapshotTable, start: &Po
         _ if settings.snapshot == SnapshotMode::InitialOnly => return,
         LockingMode::Extended => return,
         _ if !has_versions => {
-            "its engine shows a snapshot later changes, unless snapshot.locking.mode is extended"
+            "its storage engine does not provide a consistent snapshot unless snapshot.locking.mode is extended"
         }
         LockingMode::None if settings.product == Product::MySql => "snapshot.locking.mode is none",
         _ => return,
     };
     let name = format!("{}.{}", table.name.0, table.name.1);
     let text = format!(
-        "{name} has no key, and its topic may have duplicate rows, since {cause}: give it a primary key, empty its target tables, and \
-         read it again"
+        "{name} has no key, and its topic may have duplicate rows, since {cause}: add a primary key, empty its target tables, and \
+         re-snapshot it"
     );
     settings.warnings.incident(format!("repeated:{name}"), text);
 }
@@ -124,23 +124,23 @@ pub(super) fn table(
             let keys = listed(definition.cascades.iter().map(|cascade| &*cascade.name));
             let keys = keys.filter(|_| !logs_cascades && !settings.events.anew.is_on())?;
             Some(format!(
-                "has foreign keys with CASCADE or SET NULL ({keys}), and the log lacks the rows that they change, so these have no \
-                 events: let the application change those rows itself, or give the target tables the same foreign keys"
+                "has foreign keys with CASCADE or SET NULL ({keys}), and the binlog does not contain cascaded changes, so they produce no \
+                 events: change those rows explicitly in the application, or add the same foreign keys to the target tables"
             ))
         }),
         ("engine", &|Definition { engine, .. }| {
             (!engine.is_empty() && !ENGINES.contains(&&**engine)).then(|| {
-                format!("has the engine {engine}, whose rows can differ from what the log says: leave it out with table.exclude.list")
+                format!("uses the storage engine {engine}, whose rows can differ from the binlog: exclude it with table.exclude.list")
             })
         }),
         ("versioning", &|definition| {
             columns(definition, &|column| column.is_row_end && column.type_name.starts_with("BIGINT"))?;
-            Some("has system versioning by transaction, whose changes the log has only as statements: version it by time".to_owned())
+            Some("has system versioning by transaction, so its changes are logged only as statements: use timestamp-based versioning".to_owned())
         }),
         ("type", &|definition| {
             let names = columns(definition, &|column| Kind::of_definition(column).is_none())?;
             Some(format!(
-                "has columns of an unknown type ({names}), which snapshots lack: leave them out with column.exclude.list"
+                "has columns of an unknown type ({names}), which snapshots omit: exclude them with column.exclude.list"
             ))
         }),
         ("charset", &|definition| {
@@ -151,8 +151,8 @@ pub(super) fn table(
                 is_text && !matches!(&**charset, "" | "binary") && Charset::named(charset).is_none()
             })?;
             Some(format!(
-                "has columns with an unknown character set ({names}), and its first change will stop the task: convert them to \
-                 utf8mb4, or leave them out with column.exclude.list"
+                "has columns with an unknown character set ({names}), and its first change will stop the task: convert them to utf8mb4, or \
+                 exclude them with column.exclude.list"
             ))
         }),
         ("mask", &|definition| {
@@ -162,8 +162,8 @@ pub(super) fn table(
             let table = Table::of_definition([&name.0, &name.1], definition, settings);
             let names = listed(table.events.unmasked())?;
             Some(format!(
-                "has columns that are not masked or truncated, since they are not text or are part of the key ({names}): leave them out \
-                 with column.exclude.list, or choose another key with message.key.columns"
+                "has columns that are not masked or truncated, since they are not text or are part of the key ({names}): exclude them with \
+                 column.exclude.list, or choose another key with message.key.columns"
             ))
         }),
     ];

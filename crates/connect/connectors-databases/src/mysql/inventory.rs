@@ -188,7 +188,7 @@ impl Inventory {
             }
         }
         let problem = format!(
-            "has a foreign key by which {}.{} may have changed its rows without events",
+            "has a foreign key through which changes to {}.{} may have changed its rows without producing events",
             parent.0, parent.1
         );
         for child in changed {
@@ -243,8 +243,8 @@ impl Inventory {
             }
             Effect::Written => {
                 self.empty.remove(name);
-                let problem = "was changed by a statement that was logged as text instead of rows, so there are no events for that \
-                    change or for those of its triggers; all sessions need binlog_format=ROW, and open sessions must reconnect";
+                let problem = "was changed by a statement that was logged as text instead of rows, so there are no events for that change \
+                 or for those of its triggers; all sessions must use binlog_format=ROW, and open sessions must reconnect";
                 self.report("statement", name, problem, Remedy::Refill);
             }
             Effect::RowsMoved(words) => {
@@ -252,7 +252,7 @@ impl Inventory {
                 self.report(
                     "rows",
                     name,
-                    &format!("lost or gained rows by {words}, which has no events"),
+                    &format!("lost or gained rows through {words}, and the binlog has no events for them"),
                     Remedy::Refill,
                 );
             }
@@ -301,7 +301,7 @@ impl Inventory {
                     old.column(former).is_some_and(|former| former.fits_into(column, &old.charset))
                 };
                 if !old.as_ref().is_some_and(fits) {
-                    rewritten(&format!("a new name or type for the column {former}"));
+                    rewritten(&format!("a change of the name or type of the column {former}"));
                 }
                 is_index = column.is_key;
             }
@@ -316,8 +316,8 @@ impl Inventory {
             _ => false,
         };
         if has_other_key {
-            let problem = "may have another key since ALTER TABLE changed its primary key or a unique index, while earlier \
-                           events keep the old key";
+            let problem = "may have a different key because ALTER TABLE changed its primary key or a unique index, while earlier events \
+             keep the old key";
             self.report("key", name, problem, Remedy::Refill);
         }
         let had_cascades = match &old {
@@ -325,7 +325,7 @@ impl Inventory {
             None => *effect == Effect::ForeignKeyDropped,
         };
         if had_cascades && !self.logs_cascades {
-            let problem = "lost a foreign key, and no event has the rows that it may have changed by CASCADE or SET NULL";
+            let problem = "lost a foreign key, and there are no events for rows that the key may have changed by CASCADE or SET NULL";
             self.report("cascaded", name, problem, Remedy::Refill);
         }
     }
@@ -353,9 +353,9 @@ impl Inventory {
     /// Tables that are left out can have triggers, and views and functions have no events of their own.
     fn write_other(&self, database: &str) {
         if !super::settings::is_internal(database) {
-            let text = "a session writes to tables that are not captured, and its changes are logged as statements instead of rows, so there are no \
-                events for what their triggers and functions change in captured tables: all sessions need binlog_format=ROW, and open \
-                sessions must reconnect";
+            let text = "a session writes to tables that are not captured, and its changes are logged as statements instead of rows, so \
+             there are no events for what their triggers and functions change in captured tables: all sessions must use binlog_format=ROW, \
+             and open sessions must reconnect";
             self.settings.warnings.incident("statement", text);
         }
     }
@@ -372,8 +372,10 @@ impl Inventory {
                 self.empty.insert(new.clone());
                 self.begin_topic(new);
             } else {
-                let problem =
-                    format!("got the rows of {}.{} by RENAME, and its topic lacks them", old.0, old.1);
+                let problem = format!(
+                    "received the rows of {}.{} through RENAME, and these rows are missing from its topic",
+                    old.0, old.1
+                );
                 self.report("rename", new, &problem, Remedy::Refill);
                 self.gone.remove(new);
             }
@@ -403,9 +405,9 @@ impl Inventory {
         }
 
         let problem = if self.gone.remove(name) {
-            "is another table than the one whose rows its topic has"
+            "was replaced, and its topic contains the rows of the previous table"
         } else if self.gone.has_unknown() {
-            "is new, and its topic may have the rows of a former table"
+            "is new, and its topic may contain the rows of a previous table with the same name"
         } else {
             return self.needs.extend(anew.announces.then(|| (table, Need::default())));
         };
@@ -417,8 +419,8 @@ impl Inventory {
     fn doubt_creation(&self, (database, table): &TableName) {
         let name = format!("{database}.{table}");
         let text = format!(
-            "{name} had CREATE TABLE IF NOT EXISTS while the connector did not run, and its topic may have the rows of a former \
-             table: if the table is new, run 'ottla connector snapshot {} {name}'",
+            "CREATE TABLE IF NOT EXISTS was run for {name} while the connector was not running, and its topic may contain the rows of a \
+             previous table: if the table is new, run 'ottla connector snapshot {} {name}'",
             self.settings.name
         );
         self.settings.warnings.incident(format!("created:{name}"), text);
@@ -428,7 +430,7 @@ impl Inventory {
         self.report(
             "unreadable",
             name,
-            &format!("has changes that cannot be read from the log ({cause})"),
+            &format!("has changes that cannot be read from the binlog ({cause})"),
             Remedy::Refill,
         );
     }

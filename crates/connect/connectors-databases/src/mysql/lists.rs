@@ -52,8 +52,8 @@ impl Lists {
                 continue;
             }
             let text = format!(
-                "{name} is captured since the include or exclude lists changed, and its topic lacks its earlier rows: read it with \
-                 'ottla connector snapshot {} {name}'",
+                "{name} is captured since the include or exclude lists changed, and its earlier rows are missing from its topic: take a \
+                 snapshot with 'ottla connector snapshot {} {name}'",
                 settings.name
             );
             settings.warnings.incident(format!("gained:{name}"), text);

@@ -70,7 +70,7 @@ impl Log {
                     OpenError::Lost(diverged(position, BEHIND))
                 }
                 Some(problem) => OpenError::Lost(format!(
-                    "changes since {} at {} are missing, because the server says: {problem}: {REMEDY}",
+                    "changes since {} at {} are missing, because the server reports: {problem}: {REMEDY}",
                     position.file, position.position
                 )),
                 None => OpenError::Other(error.for_task(settings)),
@@ -105,7 +105,7 @@ impl Log {
             }
             let Ok(received) = tokio::time::timeout_at(deadline, self.dump.next()).await else {
                 if self.heard.elapsed() > SILENCE_MAX {
-                    let cause = "the server has been silent for a minute".to_owned();
+                    let cause = "the server has sent no data for one minute".to_owned();
                     return Err(TaskError::retriable(cause));
                 }
                 return Ok(None);
@@ -134,8 +134,8 @@ impl Log {
             self.lookahead.handle(*header, event.clone())
         } else {
             let text = format!(
-                "the XA transaction {xid} was committed, but the log lacks its rows, as after a purge or a crash, so any captured table \
-                 may lack changes: empty their target tables, and reset the connector's offsets"
+                "the XA transaction {xid} was committed, but its rows are missing from the binlog, for example after a purge or a crash, so \
+                 any captured table may be missing changes: empty the target tables, and reset the connector's offsets"
             );
             self.settings.warnings.incident("xa", text);
             Some(Release::Event(*header, event.clone()))

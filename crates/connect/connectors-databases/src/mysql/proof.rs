@@ -41,9 +41,9 @@ pub(super) enum Finding {
     Differs(&'static str),
 }
 
-pub(super) const WENT_BACK: &str = "the server's log went back or forked, as after a restore from a backup";
-const OTHER_SERVER: &str =
-    "another server answers, as after a failover, and without GTIDs a position means nothing there";
+pub(super) const WENT_BACK: &str =
+    "the server's binlog went back or diverged, for example after a restore from a backup";
+const OTHER_SERVER: &str = "a different server is responding, for example after a failover, and without GTIDs the stored position is not valid on that server";
 
 impl Landmark {
     /// None if the event is in no file.

@@ -61,7 +61,7 @@ impl BinlogSource {
                 Ok(Some((0, Vec::new())))
             }
             Err(SnapshotError::Table(problem)) => {
-                let text = format!("{} is not read again: {problem}", request.name);
+                let text = format!("{} cannot be re-snapshotted: {problem}", request.name);
                 if problem != GONE || !self.settings.events.anew.is_on() {
                     self.settings.warnings.incident(format!("unread:{}", request.name), text);
                 }

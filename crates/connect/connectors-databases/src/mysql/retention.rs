@@ -17,7 +17,7 @@ pub(super) async fn check(queries: &mut Connection, settings: &Settings) -> Resu
 
     if let Some(remedy) = remedy(rds_hours, seconds.unwrap_or(0)) {
         let text = format!(
-            "the server keeps its log for less than {HOURS_MIN} hours, so an outage can cost a new snapshot of all tables: {remedy}"
+            "the server retains its binlog for less than {HOURS_MIN} hours, so an outage can require a new snapshot of all tables: {remedy}"
         );
         settings.warnings.condition("retention", text);
     }

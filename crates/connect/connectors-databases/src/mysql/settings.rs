@@ -206,7 +206,10 @@ fn modes(keys: &KeyValues<'_>) -> Modes {
     const TIME: &str = "time.precision.mode";
     let time = keys.choice(TIME);
     if time == TimeMode::Adaptive {
-        keys.wrong(TIME, "'adaptive' has no place for times; use adaptive_time_microseconds".to_owned());
+        keys.wrong(
+            TIME,
+            "'adaptive' cannot represent all TIME values; use adaptive_time_microseconds".to_owned(),
+        );
     }
     Modes {
         decimal: keys.choice("decimal.handling.mode"),

@@ -68,8 +68,8 @@ pub(super) const REMEDY: &str =
     "set snapshot.mode=when_needed to read the tables again, or reset the connector's offsets";
 
 /// The reason if the stored position has transactions that the server lacks.
-pub(super) const BEHIND: &str = "the server lacks transactions that were sent, as after a restore or a failover to a replica that is \
-    behind (if it catches up, restart the connector)";
+pub(super) const BEHIND: &str = "the server lacks transactions that were already sent to Kafka, for example after a restore or a failover \
+ to a lagging replica (if it catches up, restart the connector)";
 
 impl ServerFacts {
     /// Reads the rows of `SHOW GLOBAL VARIABLES`, and takes `gtid_purged` of MySQL.
@@ -151,13 +151,13 @@ impl ServerFacts {
         }
         if !self.has_log {
             return Err(
-                "the server writes no log of changes: set log_bin in its configuration and restart it"
+                "binary logging is disabled on the server: set log_bin in its configuration and restart it"
                     .to_owned(),
             );
         }
         if self.metadata.is_empty() {
             return Err(format!(
-                "the server's version {} does not log the names of columns: MySQL 8.0.1 and MariaDB 10.5 do; set ottla.runtime=java for older ones",
+                "server version {} does not write column names to the binlog: use MySQL 8.0.1 or MariaDB 10.5 or later, or set ottla.runtime=java",
                 self.version
             ));
         }
@@ -168,8 +168,8 @@ impl ServerFacts {
         ] {
             if !value.eq_ignore_ascii_case(wanted) {
                 return Err(format!(
-                    "the server has {variable}={value}: run SET GLOBAL {variable}={wanted} there, which needs no restart, add it to the \
-                     server's configuration, and let applications reconnect, since open sessions keep their setting"
+                    "the server has {variable}={value}: run SET GLOBAL {variable}={wanted} on the server (no restart is required), add it \
+                     to the server's configuration, and reconnect applications, since open sessions keep their setting"
                 ));
             }
         }
@@ -200,7 +200,7 @@ impl ServerFacts {
         }
         let exists = self.files.iter().any(|(file, _)| *file == *stored.file);
         (!exists).then(|| {
-            format!("changes since {place} are missing, because the server has purged that file, or its log went back: {REMEDY}")
+            format!("changes since {place} are missing, because the server has purged that file, or its binlog went back: {REMEDY}")
         })
     }
 }
@@ -287,7 +287,7 @@ mod tests {
         stops(
             &server(),
             Some(&stored("bin.000001")),
-            "the server has purged that file, or its log went back: set snapshot.mode=when_needed",
+            "the server has purged that file, or its binlog went back: set snapshot.mode=when_needed",
         );
         let settings = test_settings(Product::MariaDb, &[("snapshot.mode", "when_needed")]);
         let plan = server().plan(&settings, Some(&stored("bin.000001")));

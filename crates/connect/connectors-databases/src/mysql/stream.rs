@@ -122,15 +122,17 @@ pub enum StreamError {
     Table(#[from] TableError),
     /// The log does not name columns.
     #[error(
-        "the log lacks the names of {0}'s columns: run SET GLOBAL binlog_row_metadata=FULL on the server, which needs no restart, and set snapshot.mode=when_needed and reset the connector's offsets to read the tables again"
+        "the binlog does not contain the column names of {0}: run SET GLOBAL binlog_row_metadata=FULL on the server (no restart is \
+         required), then set snapshot.mode=when_needed and reset the connector's offsets to read the tables again"
     )]
     NoMetadata(String),
     /// A row without its table.
-    #[error("the server sent rows of table {0} before its columns")]
+    #[error("the server sent rows of table {0} before its column definitions")]
     UnknownTable(u64),
     /// Events are missing in the log.
     #[error(
-        "the server reports that its log lacks events: set snapshot.mode=when_needed and reset the connector's offsets to read the tables again"
+        "the server reports that events are missing from its binlog: set snapshot.mode=when_needed and reset the connector's offsets to \
+         read the tables again"
     )]
     Incident,
 }

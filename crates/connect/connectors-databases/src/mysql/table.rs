@@ -49,7 +49,7 @@ struct Column {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TableError {
     /// A value that has no place in an event.
-    #[error("{table}.{column}: {problem}; or leave the column out with column.exclude.list")]
+    #[error("{table}.{column}: {problem}; or exclude the column with column.exclude.list")]
     Value {
         /// The table.
         table: String,
@@ -60,7 +60,8 @@ pub enum TableError {
     },
     /// Text that we cannot read.
     #[error(
-        "{table}.{column} has the character set {charset}, which only Debezium itself reads: run ALTER TABLE {table} CONVERT TO CHARACTER SET utf8mb4, or set ottla.runtime=java"
+        "{table}.{column} has the character set {charset}, which only Debezium's Java connector supports: run ALTER TABLE {table} CONVERT \
+         TO CHARACTER SET utf8mb4, or set ottla.runtime=java"
     )]
     Charset {
         /// The table.
@@ -72,7 +73,8 @@ pub enum TableError {
     },
     /// Times whose length the log does not tell.
     #[error(
-        "{table}.{column} has the format of MariaDB 5.3, which cannot be read from the log: run ALTER TABLE {table} FORCE with mysql56_temporal_format=ON, and reset the connector's offsets"
+        "{table}.{column} uses the temporal format of MariaDB 5.3, which cannot be read from the binlog: run ALTER TABLE {table} FORCE with \
+         mysql56_temporal_format=ON, and reset the connector's offsets"
     )]
     OldTime {
         /// The table.
@@ -302,7 +304,7 @@ impl Table {
             Err(problem) => {
                 // Debezium replaces such times in all columns.
                 let has_substitute = column.is_nullable || problem == ValueError::Duration;
-                let substitute = format!("events have null or a default in place of a value: {problem}");
+                let substitute = format!("events contain null or a default instead of a value: {problem}");
                 let error =
                     TableError::Value { table: self.full_name(), column: column.name.clone(), problem };
                 settings.events.after_failure(error, has_substitute)?;

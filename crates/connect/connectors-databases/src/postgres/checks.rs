@@ -46,7 +46,7 @@ fn inspect(context: TaskContext) -> Work<'static, ()> {
                 let name = table.full_name();
                 let text = format!(
                     "{name} has no key, so the connector sets its REPLICA IDENTITY to FULL, to capture updates and deletes. With \
-                     ottla.snapshot.anew=off, or source-defaults in ottla.legacy, the table stays as it is"
+                     ottla.snapshot.anew=off, or source-defaults in ottla.legacy, the table is not modified"
                 );
                 settings.warnings.condition(format!("full-identity:{name}"), text);
             }
@@ -74,7 +74,7 @@ async fn check_retention(queries: &mut Connection, settings: &Settings) -> Resul
     let is_full = "SELECT FROM pg_catalog.pg_replication_slots HAVING count(*) >= current_setting('max_replication_slots')::int";
     if !queries.query(is_full).await?.is_empty() {
         return Err(TaskError::Stop(
-            "all replication slots are in use: drop one, or raise max_replication_slots".to_owned(),
+            "all replication slots are in use: drop one, or increase max_replication_slots".to_owned(),
         ));
     }
 
@@ -84,7 +84,8 @@ async fn check_retention(queries: &mut Connection, settings: &Settings) -> Resul
     for row in queries.query(short).await? {
         let (name, value) = (text(&row, 0), text(&row, 1));
         let warning = format!(
-            "with {name}={value}, a short outage or one large transaction can invalidate the slot, and all tables then need a new snapshot: raise it"
+            "with {name}={value}, a short outage or one large transaction can invalidate the slot, and all tables then require a new \
+             snapshot: increase this setting"
         );
         settings.warnings.condition(format!("retention:{name}"), warning);
     }
@@ -105,12 +106,12 @@ fn drop_resources(context: TaskContext) -> Work<'static, Vec<String>> {
             None => said.push(format!("The replication slot {slot} does not exist.")),
             Some((database, _)) if *database != *settings.address.database => {
                 said.push(format!(
-                    "The replication slot {slot} stays, since it belongs to another database."
+                    "The replication slot {slot} was not dropped, since it belongs to another database."
                 ));
             }
             Some((_, plugin)) if !settings.streams() || &*plugin != "pgoutput" => {
                 said.push(format!(
-                    "The replication slot {slot} stays, since this connector does not read it."
+                    "The replication slot {slot} was not dropped, since this connector does not read it."
                 ));
             }
             Some(_) => {
@@ -126,7 +127,7 @@ fn drop_resources(context: TaskContext) -> Work<'static, Vec<String>> {
                     said.push(format!("The publication {name} is dropped."));
                 }
                 Some(_) => said.push(format!(
-                    "The publication {name} stays. Unless others read it, let its owner run: {statement};"
+                    "The publication {name} was not dropped. If nothing else uses it, run as its owner: {statement};"
                 )),
                 None => {}
             }
@@ -134,7 +135,7 @@ fn drop_resources(context: TaskContext) -> Work<'static, Vec<String>> {
 
         match identity_trigger::remove(&mut queries, &settings).await {
             Ok(name) => said.extend(name.map(|name| format!("The event trigger {name} is dropped."))),
-            Err(error) => said.push(format!("The event trigger of the slot {slot} stays: {error}")),
+            Err(error) => said.push(format!("The event trigger of the slot {slot} was not dropped: {error}")),
         }
         Ok(said)
     })

@@ -29,8 +29,8 @@ pub(super) fn conditions(survey: &Survey, types: &Types, settings: &Settings) ->
     }
     for table in survey.tables.values().filter(|table| refuses_changes(survey, table)) {
         let text = format!(
-            "{} has no primary key or other replica identity, so PostgreSQL refuses the application's UPDATE and DELETE while the \
-             publication {} has the table: run ALTER TABLE {} REPLICA IDENTITY FULL, or use a publication without it",
+            "{} has no primary key or other replica identity, so PostgreSQL rejects the application's UPDATE and DELETE while the \
+             publication {} includes the table: run ALTER TABLE {} REPLICA IDENTITY FULL, or use a publication without it",
             table.full_name(),
             settings.publication,
             table.quoted()
@@ -53,7 +53,10 @@ pub(super) fn unreadable(table: &Listed, settings: &Settings) -> Option<String> 
     let remedy = if settings.snapshot_queries.contains_key(&name) {
         return None;
     } else if !table.may_select {
-        format!("the role {role} may not read {name}: run GRANT SELECT ON {} TO {role}", table.quoted())
+        format!(
+            "the role {role} does not have permission to read {name}: run GRANT SELECT ON {} TO {role}",
+            table.quoted()
+        )
     } else if table.has_policies {
         format!(
             "row level security hides rows of {name} from the role {role}: run ALTER ROLE {role} BYPASSRLS"
@@ -61,7 +64,7 @@ pub(super) fn unreadable(table: &Listed, settings: &Settings) -> Option<String> 
     } else {
         return None;
     };
-    Some(format!("{remedy}, or name the table in table.exclude.list"))
+    Some(format!("{remedy}, or add the table to table.exclude.list"))
 }
 
 /// Tells a verification of the columns that events lack, although no setting excludes them.
@@ -106,8 +109,8 @@ fn coverage(survey: &Survey, table: &Listed, settings: &Settings) -> Vec<(&'stat
             format!("the partition {} of {name}", unlogged.full_name())
         };
         let text = format!(
-            "{whose} is unlogged or foreign, so its changes are not in PostgreSQL's log: run ALTER TABLE {} SET LOGGED, or name \
-             the table in table.exclude.list",
+            "{whose} is unlogged or foreign, so its changes are not in the WAL: run ALTER TABLE {} SET LOGGED, or add the table to \
+             table.exclude.list",
             unlogged.quoted()
         );
         found.push(("unlogged", text));
@@ -118,7 +121,7 @@ fn coverage(survey: &Survey, table: &Listed, settings: &Settings) -> Vec<(&'stat
         None if table.is_partitioned && !is_via_root => {
             if !(settings.is_consistent() && leaves.iter().all(|leaf| leaf.is_captured)) {
                 let text = format!(
-                    "{name} is partitioned, and its topic gets no changes, since they bear the names of its partitions: set \
+                    "{name} is partitioned, and its topic gets no changes, since they are published under the names of its partitions: set \
                      publish.via.partition.root=true, and run ALTER PUBLICATION {} SET (publish_via_partition_root = true)",
                     quoted(publication)
                 );
@@ -128,12 +131,13 @@ fn coverage(survey: &Survey, table: &Listed, settings: &Settings) -> Vec<(&'stat
         None => {
             let text = match survey.ancestors(table).find(|above| above.published.is_some()) {
                 Some(root) => format!(
-                    "{name} is a partition whose changes bear the name {}, which is not captured: name that table in table.include.list",
+                    "{name} is a partition whose changes are published under the name {}, which is not captured: add that table to \
+                     table.include.list",
                     root.full_name()
                 ),
                 None => format!(
-                    "{name} is not in the publication {publication}, so its topic gets no changes: let its owner run ALTER PUBLICATION {} \
-                     ADD TABLE {}, or name the table in table.exclude.list",
+                    "{name} is not in the publication {publication}, so its topic gets no changes: as the publication's owner, run ALTER \
+                     PUBLICATION {} ADD TABLE {}, or add the table to table.exclude.list",
                     quoted(publication),
                     table.alone()
                 ),
@@ -157,8 +161,8 @@ fn coverage(survey: &Survey, table: &Listed, settings: &Settings) -> Vec<(&'stat
             let skipped: Vec<_> = skipped.filter(is_wanted).collect();
             if !skipped.is_empty() {
                 let text = format!(
-                    "the publication {publication} sends no {} of {name}: run ALTER PUBLICATION {} SET (publish = 'insert, update, \
-                     delete, truncate'), or name them in skipped.operations",
+                    "the publication {publication} does not publish {} for {name}: run ALTER PUBLICATION {} SET (publish = 'insert, update, \
+                     delete, truncate'), or add the operations to skipped.operations",
                     skipped.join(", "),
                     quoted(publication)
                 );
@@ -171,7 +175,7 @@ fn coverage(survey: &Survey, table: &Listed, settings: &Settings) -> Vec<(&'stat
             found.iter_mut().filter(|(kind, _)| ["unlogged", "partitioned", "unpublished"].contains(kind))
         {
             text.push_str(
-                ". Until then, it gets a new snapshot after it has changed, unless another warning names an obstacle",
+                ". Until then, the table is re-snapshotted whenever it changes, unless another warning reports that this is not possible",
             );
         }
     }
@@ -181,7 +185,7 @@ fn coverage(survey: &Survey, table: &Listed, settings: &Settings) -> Vec<(&'stat
     if let Some(heir) = heirs.find(|heir| !heir.is_captured) {
         let heir = heir.full_name();
         let text = format!(
-            "{heir} inherits from {name} and is not captured, so no topic has its rows: name it in table.include.list"
+            "{heir} inherits from {name} and is not captured, so its rows are not in any topic: add it to table.include.list"
         );
         found.push(("inherited", text));
     }
@@ -212,8 +216,8 @@ fn shape(
     add(
         "unknown-type",
         table.left_out(&relation).filter(is_wanted).collect(),
-        "events lack these columns, for whose types Debezium's format has no place: set include.unknown.datatypes=true, or name \
-         them in column.exclude.list",
+        "events omit these columns, since Debezium's format does not support their types: set include.unknown.datatypes=true, or add them \
+         to column.exclude.list",
     );
     let has_lengths = settings.events.has_originals && !table.events.key_places().is_empty();
     let is_in_key = |name: &&str| facts.key.iter().any(|key| key == name);
@@ -221,7 +225,7 @@ fn shape(
     add(
         "bits",
         bits.into_iter().filter(|name| !has_lengths || is_in_key(name)).collect(),
-        "events have bit varying without its length, so that zeros at the front are lost: use bit(n), bytea or text",
+        "events do not include the length of bit varying values, so leading zeros are lost: use bit(n), bytea or text",
     );
     if settings.modes.rounds_money() {
         let digits = settings.modes.currency_digits;
@@ -229,15 +233,15 @@ fn shape(
             "money",
             of_type(MONEY),
             &format!(
-                "events round money, which has {digits} digits here: set money.fraction.digits={digits}"
+                "money values are rounded in events, since this database uses {digits} fractional digits: set money.fraction.digits={digits}"
             ),
         );
     }
     add(
         "mask",
         table.events.unmasked().collect(),
-        "masks and lengths change only text outside of keys, so these columns stay readable: name them in column.exclude.list, \
-         and choose a key without them with message.key.columns",
+        "masks and length limits apply only to text columns that are not part of the key, so these columns stay readable: add them to \
+         column.exclude.list, and choose a key without them with message.key.columns",
     );
     let key: Vec<_> = table.events.key_places().iter().map(|place| &*relation.columns[*place].name).collect();
     let is_chosen =
@@ -246,14 +250,14 @@ fn shape(
     let is_natural = key == natural;
     let choose = "choose a key with message.key.columns";
     if listed.identity == Identity::Index && !is_natural && !is_chosen {
-        let text = "records have this key in place of the primary key, since the log names deleted rows by their replica identity: set \
-                    that to DEFAULT or FULL, or confirm the key with message.key.columns";
+        let text = "records use this key instead of the primary key, since the WAL identifies deleted rows by their replica identity: set \
+         the replica identity to DEFAULT or FULL, or confirm the key with message.key.columns";
         add("key", key.clone(), text);
     } else if !is_natural && !is_chosen {
         add(
             "key",
             natural,
-            &format!("events lack columns of this key, so rows can replace each other: {choose}"),
+            &format!("events omit columns of this key, so rows can overwrite each other: {choose}"),
         );
     } else if is_natural
         && !settings.events.anew.is_on()
@@ -261,11 +265,11 @@ fn shape(
     {
         let text = match flaw {
             KeyFlaw::Deferrable => {
-                "the key is deferrable, so two rows can have it for a moment, and the deletion of one removes the other from target \
+                "the key is deferrable, so two rows can temporarily have the same key, and deleting one removes the other from target \
                  tables: make it NOT DEFERRABLE"
             }
             KeyFlaw::NotUnique => {
-                "the key is an index that is partial or allows NULL, so rows can replace each other: add a primary key"
+                "the key is an index that is partial or allows NULL, so rows can overwrite each other: add a primary key"
             }
         };
         add("key", key.clone(), &format!("{text}, or {choose}"));
@@ -276,7 +280,7 @@ fn shape(
         let effect = if settings.is_consistent() {
             "events lack them"
         } else {
-            "snapshots have them, and changes lack them"
+            "snapshots include them, but change events do not"
         };
         let alternative = if settings.computes_generated() {
             ". The connector computes a column outside the key if its types and functions belong to a superuser or to the connector's \
@@ -288,13 +292,13 @@ fn shape(
             "generated",
             generated.map(|column| &*column.name).filter(is_wanted).collect(),
             &format!(
-                "PostgreSQL does not send generated columns, so {effect}: compute them downstream, and name them in column.exclude.list{alternative}"
+                "PostgreSQL does not send generated columns, so {effect}: compute them downstream, and add them to column.exclude.list{alternative}"
             ),
         );
         if listed.has_identity && !table.has_logged_key {
             let text = format!(
-                "the replica identity lacks columns of this key, so deletes and changes of the key miss their row: run ALTER TABLE {} \
-                 REPLICA IDENTITY FULL",
+                "the replica identity does not include all columns of this key, so deletes and key changes cannot be matched to their row: \
+                 run ALTER TABLE {} REPLICA IDENTITY FULL",
                 listed.quoted()
             );
             add("identity", key, &text);

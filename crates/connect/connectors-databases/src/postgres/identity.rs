@@ -41,8 +41,9 @@ impl Identities {
 }
 
 fn read_one(part: &str) -> Result<Entry, String> {
-    let wrong =
-        || format!("'{part}' is not SCHEMA.TABLE: with DEFAULT, FULL, NOTHING or INDEX name after it");
+    let wrong = || {
+        format!("'{part}' is not of the form SCHEMA.TABLE: followed by DEFAULT, FULL, NOTHING or INDEX name")
+    };
     let (table, wanted) = part.rsplit_once(':').ok_or_else(wrong)?;
     let words: Vec<_> = wanted.split_whitespace().collect();
     let (identity, clause) = match (words.first().map(|word| word.to_uppercase()).as_deref(), words.get(1)) {

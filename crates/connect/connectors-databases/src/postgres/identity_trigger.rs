@@ -67,7 +67,7 @@ pub(super) async fn apply(queries: &mut Connection, settings: &Settings) -> Resu
 
     match outcome {
         Err(ConnectionError::Server(error)) => {
-            tracing::info!(%error, "the event trigger for replica identities stays as it is");
+            tracing::info!(%error, "the event trigger for replica identities was not changed");
             Ok(())
         }
         outcome => outcome,

@@ -110,7 +110,9 @@ impl Stream {
         if operation == "c" {
             self.deferred.insert(name);
         } else if operation == "d" && self.deferred.contains(&name) {
-            let cause = format!("{name} has a deferrable key, which two rows may have had for a moment");
+            let cause = format!(
+                "{name} has a deferrable key, which two rows may have had temporarily at the same time"
+            );
             self.position.requests.need(&name, Need::new(NeedKind::Rows, cause));
         }
     }

@@ -9,7 +9,7 @@ pub struct Lsn(pub u64);
 
 /// Text that is no position.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("'{0}' is not a position in PostgreSQL's log: expected text such as 0/16B3748")]
+#[error("'{0}' is not a valid log sequence number (LSN): expected a value such as 0/16B3748")]
 pub struct InvalidLsn(String);
 
 impl Lsn {

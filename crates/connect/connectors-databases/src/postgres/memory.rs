@@ -195,7 +195,7 @@ impl Memory {
         next.gone = self.gone[self.gone.len().saturating_sub(GONE_MAX)..].to_vec();
         for (id, before) in &self.tables {
             let cause = match survey.tables.get(&Oid(*id)).map(Listed::full_name) {
-                None => format!("{} was dropped, for which there is no event", before.name),
+                None => format!("{} was dropped, which produces no event", before.name),
                 Some(name) if name != before.name => {
                     format!("{} was renamed to {name}, and its old topic gets no more changes", before.name)
                 }
@@ -238,7 +238,7 @@ impl Memory {
                     gap(
                         "replaced",
                         Harm::Surplus,
-                        "is another table than the one whose rows its topic has",
+                        "was replaced, and its topic contains the rows of the previous table",
                         Vec::new(),
                     );
                 }
@@ -248,7 +248,7 @@ impl Memory {
                 None => gap(
                     "late",
                     Harm::Missing,
-                    "is captured only from now on, so its topic lacks the earlier rows",
+                    "is captured only from now on, so its earlier rows are missing from its topic",
                     Vec::new(),
                 ),
             }
@@ -432,7 +432,8 @@ impl Shape {
             .as_ref()
             .is_some_and(|sent| sent.channel == Channel::Main || before.coverage.is_none());
         if is_sent && self.coverage != before.coverage {
-            let what = "was not in the publication as it is now, or had no replica identity, so its topic lacks changes of that time";
+            let what = "was temporarily not in the publication as currently defined, or had no replica identity, so changes from that \
+             period are missing from its topic";
             add("gap", Harm::Missing, what);
             add("gap", Harm::Surplus, what);
         }
@@ -440,7 +441,7 @@ impl Shape {
             add(
                 "key",
                 Harm::Outdated,
-                "has another key now, so new records do not replace the earlier ones of their rows",
+                "has a different key now, so new records do not replace earlier records of the same rows",
             );
         }
         if !table.is_partitioned {
@@ -449,8 +450,7 @@ impl Shape {
 
         let lost = Vec::from_iter(before.files.keys().filter(|leaf| !self.files.contains_key(leaf)));
         if !lost.is_empty() {
-            let what =
-                "has lost a partition that was detached or dropped, for whose rows there are no events";
+            let what = "has lost a partition that was detached or dropped, which produces no events for the partition's rows";
             gap("detached", Harm::Surplus, what, before.deletions(&lost, survey, table).unwrap_or_default());
         }
 
@@ -458,7 +458,7 @@ impl Shape {
             let is_attached = leaf.is_attached || survey.ancestors(leaf).any(|above| above.is_attached);
             is_attached && !before.files.contains_key(&leaf.id.0)
         }) {
-            let what = "has a partition that was attached, for whose rows there are no events";
+            let what = "has a partition that was attached, which produces no events for the partition's rows";
             gap("attached", Harm::Outdated, what, Vec::new());
         }
 
@@ -466,8 +466,7 @@ impl Shape {
         // which has no event. A snapshot is right after both, while a warning would be wrong after the first.
         let (replaced, kept) = self.replaced_files(before);
         if !replaced.is_empty() && (kept > 0 || settings.events.anew.recovers()) {
-            let what =
-                "has a partition that was emptied by TRUNCATE or rewritten, for which there is no event";
+            let what = "has a partition that was emptied by TRUNCATE or rewritten, which produces no event";
             gap(
                 "partition",
                 Harm::Surplus,
@@ -549,7 +548,7 @@ impl Shape {
         let is_dropped = |old: &&Column| self.columns.iter().all(|column| column.0 != old.0);
         let dropped = Vec::from_iter(before.columns.iter().filter(is_dropped).map(|(_, name, ..)| name));
         if let Some(first) = dropped.first().filter(|_| settings.events.anew.is_on()) {
-            let what = format!("has lost the column {first}, whose values the target tables still have");
+            let what = format!("has lost the column {first}, whose values remain in the target tables");
             gap(
                 "altered",
                 Harm::Outdated,

@@ -149,13 +149,13 @@ impl PostgresSource {
     fn need_of(&self, Description { relation, previous }: &Description) -> Option<(String, Need)> {
         let name = relation.full_name();
         if let Some(column) = self.unknown_column(relation) {
-            let cause = format!("{name} had the column {column} only for a moment");
+            let cause = format!("{name} had the column {column} only temporarily");
             return Some((name, Need::new(NeedKind::Migration, cause)));
         }
 
         let root = previous.filter(|_| !self.watch.former_partitions.contains(&relation.id))?;
         let table = self.watch.memory.lacks_partition(root, relation.id)?;
-        let cause = format!("{table} had the partition {name} only for a moment");
+        let cause = format!("{table} had the partition {name} only temporarily");
         Some((table.to_owned(), Need::new(NeedKind::Migration, cause).with_surplus(true)))
     }
 

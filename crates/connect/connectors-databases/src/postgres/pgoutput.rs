@@ -196,7 +196,8 @@ impl Message {
             b'T' => ("Truncate", truncate),
             b'M' => ("Message", emitted),
             other => {
-                let problem = format!("'{}' is no kind of protocol version 1", other.escape_ascii());
+                let problem =
+                    format!("'{}' is not a message type of protocol version 1", other.escape_ascii());
                 return Err(reader.error("kind", problem));
             }
         };
@@ -238,7 +239,7 @@ fn relation(reader: &mut Reader) -> Result<Relation, DecodeError> {
         b'f' => Identity::Full,
         b'i' => Identity::Index,
         other => {
-            let problem = format!("'{}' is none of d, n, f and i", other.escape_ascii());
+            let problem = format!("'{}' is not one of d, n, f and i", other.escape_ascii());
             return Err(reader.error("replica identity", problem));
         }
     };
@@ -336,7 +337,7 @@ fn datum(reader: &mut Reader) -> Result<Datum, DecodeError> {
         b'u' => Ok(Datum::Unchanged),
         b't' => reader.text("value").map(Datum::Text),
         other => {
-            let problem = format!("'{}' is none of n, u and t", other.escape_ascii());
+            let problem = format!("'{}' is not one of n, u and t", other.escape_ascii());
             Err(reader.error("kind of value", problem))
         }
     }
@@ -418,11 +419,11 @@ mod tests {
         let error =
             |bytes: &'static [u8]| Message::decode(Bytes::from_static(bytes)).unwrap_err().to_string();
         assert_eq!(error(b""), "pgoutput: kind at byte 0: 1 bytes expected, 0 left");
-        assert_eq!(error(b"S"), "pgoutput: kind at byte 1: 'S' is no kind of protocol version 1");
+        assert_eq!(error(b"S"), "pgoutput: kind at byte 1: 'S' is not a message type of protocol version 1");
         let long = b"I\0\0\x40\x01N\0\x01t\x7f\xff\xff\xffx";
         assert_eq!(error(long), "Insert: value at byte 13: 2147483647 bytes expected, 1 left");
         let end = b"O\0\0\0\0\0\0\0\x09other\0x";
-        assert_eq!(error(end), "Origin: end at byte 15: 1 more bytes than the message has fields");
+        assert_eq!(error(end), "Origin: end at byte 15: 1 unexpected bytes after the last field");
     }
 
     #[test]

@@ -26,7 +26,7 @@ const CHECKSUM_AGE_MAX: Duration = Duration::from_secs(60);
 const POLL_TIME_MAX: Duration = Duration::from_millis(200);
 
 const WITHHELD: &str =
-    "the table was removed from the publication, or the publication has withheld rows or columns";
+    "the table was removed from the publication, or the publication has filtered out rows or columns";
 
 /// What the polls of this task have seen, by the names of the tables.
 #[derive(Debug, Default)]
@@ -91,7 +91,7 @@ fn is_offered(survey: &Survey, table: &Listed, settings: &Settings) -> bool {
 }
 
 fn snapshot_cause(name: &str) -> String {
-    format!("{name} may have changes that PostgreSQL's log does not send")
+    format!("{name} may have changes that logical replication does not send")
 }
 
 /// A server without these counts, such as a standby, returns the hour instead. The checksum alone would miss a row that exists only
@@ -288,7 +288,7 @@ impl PostgresSource {
             Ok(rows) => match rows.first().and_then(|row| row.first()?.as_deref()) {
                 Some(checksum) => Probe::Checksum(checksum.to_owned()),
                 None => Probe::Obstacle(format!(
-                    "it has more than {bytes_max} bytes: raise ottla.snapshot.poll.max.bytes"
+                    "it is larger than {bytes_max} bytes: increase ottla.snapshot.poll.max.bytes"
                 )),
             },
             Err(ConnectionError::Server(error)) if error.code == LOCK_TIMEOUT => return Ok(None),

@@ -101,7 +101,7 @@ impl PostgresSource {
         let mut settings = Settings::clone(&self.settings);
         let (server, mut survey) = Box::pin(examine(&mut self.queries, &mut settings)).await?;
         if settings.streams() && stored.as_ref().is_some_and(|stored| server.is_catching_up(stored)) {
-            let cause = "the server is a standby, and has not replayed its log up to the stored position yet"
+            let cause = "the server is a standby, and has not replayed the WAL up to the stored position yet"
                 .to_owned();
             return Err(TaskError::retriable(cause));
         }
@@ -122,8 +122,8 @@ impl PostgresSource {
             survey = Box::pin(self.publish(survey, &plan)).await?;
         } else if self.server.slot.is_some() {
             let text = format!(
-                "snapshot.mode=initial_only reads no changes, but PostgreSQL keeps its log for the slot {}: unless another connector \
-                 reads it, run SELECT pg_drop_replication_slot({})",
+                "snapshot.mode=initial_only reads no changes, but PostgreSQL keeps WAL for the slot {}: unless another connector reads it, \
+                 run SELECT pg_drop_replication_slot({})",
                 self.settings.slot,
                 literal(&self.settings.slot)
             );
@@ -168,7 +168,7 @@ impl PostgresSource {
             .filter_map(|table| settings.identities.statement(&survey.relation(table, settings)))
             .collect();
         for statement in &identities {
-            tracing::info!(statement, "set the replica identity");
+            tracing::info!(statement, "setting the replica identity");
             queries.query(statement).await?;
         }
         if give_identities(queries, &survey, settings, &self.server).await? || !identities.is_empty() {
@@ -179,7 +179,7 @@ impl PostgresSource {
         if let Some(statement) = &statement {
             queries.query(statement).await.map_err(|error| match error.server() {
                 Some(server) if server.code == "42501" => {
-                    TaskError::Stop(format!("{error}: let the owner of the database run {statement}"))
+                    TaskError::Stop(format!("{error}: as the database owner, run {statement}"))
                 }
                 _ => passing_if_altered(error),
             })?;
@@ -192,7 +192,7 @@ impl PostgresSource {
                     &survey,
                     settings,
                     "publication",
-                    &format!("{cause}: read the tables again with ottla connector snapshot"),
+                    &format!("{cause}: re-snapshot the tables with ottla connector snapshot"),
                 );
             }
         }
@@ -226,7 +226,8 @@ impl PostgresSource {
             anew.report_loss(loss, &self.settings.warnings);
         } else if let Some(loss) = &plan.loss {
             let text = format!(
-                "{loss}. The tables are read again, but rows that are gone from them stay in topics and target tables: compare them"
+                "{loss}. The tables are read again, but rows that are no longer in the source remain in topics and target tables: compare \
+                 the target tables with the source"
             );
             warn_of_all(survey, &self.settings, "loss", &text);
         }
@@ -319,8 +320,8 @@ impl PostgresSource {
             && !self.settings.events.anew.starts_in_chunks()
             && !self.queries.query(&waiting).await.is_ok_and(|rows| rows.is_empty())
         {
-            let text = "a new snapshot has replaced changes that the slot still had, so rows that these deleted stay in topics and target \
-                tables: compare them";
+            let text = "a new snapshot has replaced changes that were still pending in the slot, so rows deleted by those changes remain in \
+             topics and target tables: compare the target tables with the source";
             warn_of_all(survey, &self.settings, "replaced", text);
         }
         Ok(Some(exported))
@@ -427,7 +428,7 @@ async fn lock(
     );
     match queries.query(&changed).await?.first() {
         Some(row) => Err(TaskError::retriable(format!(
-            "the table {} was altered while the snapshot began",
+            "the table {} was altered while the snapshot was starting",
             text(row, 0)
         ))),
         None => Ok(()),

@@ -133,7 +133,7 @@ pub(super) fn prepare(
             return Ok((Some(add), after));
         }
         if has_none && settings.publication_mode != PublicationMode::NoTables {
-            return Err(format!("the publication {name} has none of the tables to read: run {add}"));
+            return Err(format!("the publication {name} includes none of the tables to read: run {add}"));
         }
         return Ok((None, after));
     }
@@ -182,7 +182,7 @@ pub(super) fn prepare(
             (inserts_name(&settings.publication), literal(&format!("{MARK}{}", settings.slot)));
         if survey.is_inserts_taken {
             return Err(format!(
-                "the publication {inserts} exists, and is not this connector's: choose another publication.name"
+                "the publication {inserts} exists, and does not belong to this connector: choose another publication.name"
             ));
         }
         // A user who has dropped the publication may have missed its companion.
@@ -203,11 +203,11 @@ pub(super) fn prepare(
     if is_filtered && !may_create(survey, server) {
         let lack = match members.iter().find(|(table, _)| !table.is_owned) {
             Some((table, _)) => format!("does not own {}", table.full_name()),
-            None => "lacks the CREATE privilege on the database".to_owned(),
+            None => "does not have the CREATE privilege on the database".to_owned(),
         };
         return Err(format!(
-            "the role {} cannot create the publication, since it {lack}: choose tables with table.include.list, name an \
-             existing publication in publication.name, or let a superuser run {statement}",
+            "the role {} cannot create the publication, since it {lack}: choose tables with table.include.list, specify an existing \
+             publication in publication.name, or as a superuser, run {statement}",
             settings.address.user
         ));
     }

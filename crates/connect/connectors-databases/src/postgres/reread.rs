@@ -49,7 +49,7 @@ const ESTIMATES: &str = "SELECT n.nspname || '.' || r.relname, pg_catalog.sum(gr
 
 const NO_KEY: &str = "it has no primary key, and no unique index whose columns are NOT NULL: add one, or send the signal with the type blocking";
 
-const RESTRICTED_PARTITION: &str = "the publication withholds rows or columns of its partitions: capture the partitions, or publish the table with publish_via_partition_root";
+const RESTRICTED_PARTITION: &str = "the publication filters out rows or columns of its partitions: capture the partitions, or publish the table with publish_via_partition_root";
 
 /// Begins a transaction, and returns what it sees behind a place in the log that all those transactions have passed.
 const BEGIN_SEEING: [&str; 2] = [
@@ -99,9 +99,10 @@ impl PostgresSource {
                 self.queries.query("ROLLBACK").await?;
                 let name = &request.name;
                 if problem != GONE || !self.settings.events.anew.is_on() {
-                    self.settings
-                        .warnings
-                        .incident(format!("unread:{name}"), format!("{name} is not read again: {problem}"));
+                    self.settings.warnings.incident(
+                        format!("unread:{name}"),
+                        format!("{name} cannot be re-snapshotted: {problem}"),
+                    );
                 }
                 self.incremental = None;
                 if let Phase::Streaming(streaming) = &mut self.phase {
@@ -404,7 +405,7 @@ pub(super) fn mark_statement(
     }
     let table = signals.and_then(|table| table.split_once('.')).ok_or_else(|| {
         SnapshotError::Table(
-            "before PostgreSQL 14, this needs a signal table: set signal.data.collection".to_owned(),
+            "before PostgreSQL 14, this requires a signal table: set signal.data.collection".to_owned(),
         )
     })?;
     let (schema, table) = (quoted(table.0), quoted(table.1));

@@ -93,8 +93,8 @@ impl<'a> Lacking<'a> {
             let columns: Vec<_> =
                 self.wanted.iter().map(|place| &*self.relation.columns[*place].name).collect();
             let text = format!(
-                "{table} ({}): an update has no event, since the log lacks large values that it left unchanged, and a later \
-                 change has removed the row: run ALTER TABLE {} REPLICA IDENTITY FULL",
+                "{table} ({}): an update produced no event, since the WAL does not contain the large (TOAST) values that it left unchanged, \
+                 and a later change has removed the row: run ALTER TABLE {} REPLICA IDENTITY FULL",
                 columns.join(", "),
                 name(self.relation)
             );
@@ -123,8 +123,8 @@ impl<'a> Lacking<'a> {
         for place in self.places.iter().filter(|place| is_harmful && row.0[**place] == Datum::Unchanged) {
             let column = &self.relation.columns[*place].name;
             let text = format!(
-                "{table}.{column}: a whole row was sent with a placeholder for a large value that the log lacks{cause}: run ALTER \
-                 TABLE {} REPLICA IDENTITY FULL, and ottla connector snapshot {} {table}",
+                "{table}.{column}: a whole row was sent with a placeholder for a large (TOAST) value that is not in the WAL{cause}: run \
+                 ALTER TABLE {} REPLICA IDENTITY FULL, and ottla connector snapshot {} {table}",
                 name(self.relation),
                 settings.connector
             );

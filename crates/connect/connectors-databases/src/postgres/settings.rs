@@ -243,7 +243,7 @@ fn slot(keys: &KeyValues<'_>) -> String {
     let slot = keys.string("slot.name");
     let is_name = slot.bytes().all(|c| matches!(c, b'a'..=b'z' | b'0'..=b'9' | b'_'));
     if !is_name || slot.is_empty() || slot.len() > 63 {
-        let problem = "a slot's name has 1 to 63 lowercase letters, digits and underscores";
+        let problem = "a slot name must consist of 1 to 63 lowercase letters, digits and underscores";
         keys.wrong("slot.name", problem.to_owned());
     }
     slot
@@ -296,12 +296,8 @@ mod tests {
             "exact",
             "decimal.handling.mode: 'exact' is none of precise, double, string",
         );
-        check(
-            "skipped.operations",
-            "x",
-            "skipped.operations: 'x' is neither none nor a list of c, u, d and t",
-        );
-        let slot = "slot.name: a slot's name has 1 to 63 lowercase letters, digits and underscores";
+        check("skipped.operations", "x", "skipped.operations: 'x' must be 'none' or a list of c, u, d and t");
+        let slot = "slot.name: a slot name must consist of 1 to 63 lowercase letters, digits and underscores";
         check("slot.name", "My-Slot", slot);
     }
 

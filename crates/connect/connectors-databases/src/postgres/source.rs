@@ -380,7 +380,7 @@ impl PostgresSource {
                 )));
             }
             if let Err(error) = self.queries.query(&end_fenced).await {
-                tracing::debug!(%error, "the connection of the fenced task stays");
+                tracing::debug!(%error, "cannot terminate the connection of the fenced task");
             }
             if waited.is_zero() {
                 tracing::info!(slot = settings.slot, "waiting for another process that reads the slot");
@@ -611,8 +611,8 @@ pub(super) async fn drop_slot(queries: &mut Connection, slot: &str) -> Result<()
 pub(super) fn feed_error(error: ConnectionError) -> TaskError {
     if error.has_code("42704") {
         return TaskError::Stop(format!(
-            "{error}: the slot has changes from a time without the publication, which are lost; stop the connector, reset its \
-             offsets and resume it, to read the tables again"
+            "{error}: the slot has changes from a period when the publication did not exist, and these changes are lost; stop the \
+             connector, reset its offsets and resume it, to read the tables again"
         ));
     }
     error.into()

@@ -62,13 +62,13 @@ impl Stamps {
             (
                 has_new_key,
                 Harm::Surplus,
-                "has got its primary key again, and rows may have shared a key meanwhile",
+                "has a primary key again, and rows may have shared the same key while it had none",
             ),
             (is_attached_again, Harm::Surplus, "has a partition that was detached and attached again"),
             (
                 has_lost_expression,
                 Harm::Outdated,
-                "has a column that is no longer generated, whose earlier values the log lacks",
+                "has a column that is no longer generated, whose earlier values are not in the WAL",
             ),
             (before.is_hidden && !self.is_hidden, Harm::Missing, "has become readable"),
         ];

@@ -99,8 +99,8 @@ pub(super) fn with_remedy(loss: &str) -> String {
 /// The loss of a server whose log is no longer the one that was read.
 pub(super) fn went_back(how: &str) -> String {
     format!(
-        "PostgreSQL's log was rewound to before the stored position, as after a restore or a failover to a standby that lagged, so topics \
-         may have changes that it has lost ({how})"
+        "PostgreSQL's WAL was rewound to before the stored position, for example after a restore or a failover to a lagging standby, so \
+         topics may contain changes that the database has lost ({how})"
     )
 }
 
@@ -189,7 +189,7 @@ impl ServerFacts {
         let name = &settings.slot;
         if slot.plugin != "pgoutput" {
             return Err(format!(
-                "the slot {name} has the decoder {}, not pgoutput: choose another slot.name, or run SELECT pg_drop_replication_slot({})",
+                "the slot {name} uses the output plugin {}, not pgoutput: choose another slot.name, or run SELECT pg_drop_replication_slot({})",
                 slot.plugin,
                 literal(name)
             ));
@@ -208,7 +208,7 @@ impl ServerFacts {
         if stored.system.as_deref().is_some_and(|system| system != self.system) {
             let address = &settings.address;
             return Some(format!(
-                "{}:{} is another database cluster than the one that was read before, unless database.hostname is wrong",
+                "{}:{} belongs to another database cluster, not to the one that was read before (check database.hostname)",
                 address.host, address.port
             ));
         }
@@ -219,7 +219,8 @@ impl ServerFacts {
         let what = match &self.slot {
             None => "does not exist any more".to_owned(),
             Some(slot) if slot.status == "lost" => {
-                "has lost its log, since max_slot_wal_keep_size was reached".to_owned()
+                "has lost its log, since max_slot_wal_keep_size was reached and the required WAL was removed"
+                    .to_owned()
             }
             Some(SlotFacts { confirmed: Some(confirmed), .. }) if *confirmed > position => {
                 format!("now starts at {confirmed}")
@@ -243,7 +244,7 @@ impl ServerFacts {
             match self.forks.iter().flatten().find(|(earlier, _)| *earlier == timeline) {
                 Some((_, fork)) if position > *fork => {
                     return Some(format!(
-                        "timeline {timeline} was read up to {position}, and the server has left it at {fork}"
+                        "timeline {timeline} was read up to {position}, and the server has switched to a new timeline at {fork}"
                     ));
                 }
                 None if self.forks.is_some() || timeline > self.timeline => {
@@ -349,7 +350,7 @@ mod tests {
         let forks = Some(forks("1\t0/5\tno recovery target specified\n\n"));
         let promoted = ServerFacts { timeline: 2, forks, end: Some(Lsn(9)), ..restored };
         let on = |timeline, commit| Position { timeline, ..stored(commit) };
-        stops(&promoted, Some(&on(Some(1), 6)), "the server has left it at 0/5");
+        stops(&promoted, Some(&on(Some(1), 6)), "the server has switched to a new timeline at 0/5");
         stops(&promoted, Some(&on(Some(3), 4)), "does not descend");
         for fine in [on(Some(1), 5), on(Some(2), 8), on(None, 8)] {
             assert!(promoted.plan(&test_settings(&[]), Some(&fine), None).unwrap().keeps_position);

@@ -68,7 +68,8 @@ pub struct Stream {
 }
 
 /// How streaming finds that the log went back.
-pub(super) const OTHER_TRANSACTIONS: &str = "it has other transactions where the connector has read before";
+pub(super) const OTHER_TRANSACTIONS: &str =
+    "it contains different transactions at positions that the connector has already read";
 
 #[derive(Debug)]
 struct Known {
@@ -102,7 +103,7 @@ pub enum StreamError {
     #[error(transparent)]
     Column(#[from] ColumnError),
     /// Debezium refuses such tables, since their events would lose a value.
-    #[error("{table} has columns that differ in capitals only: {column}; rename one of them")]
+    #[error("{table} has column names that differ only in case: {column}; rename one of them")]
     SameColumns {
         /// The table.
         table: String,
@@ -110,7 +111,7 @@ pub enum StreamError {
         column: ByteString,
     },
     /// A row without its table.
-    #[error("the server sent a row of table {0} before its columns")]
+    #[error("the server sent a row of table {0} before its column definitions")]
     UnknownTable(Oid),
     /// The log is not the one of the stored position.
     #[error("{}", with_remedy(&went_back(OTHER_TRANSACTIONS)))]
@@ -531,8 +532,8 @@ impl Stream {
         if !table.has_logged_key && matches!(row.old(), Some(Old::Key(_))) {
             let name = table_id(table);
             let text = format!(
-                "{name}: a delete was sent without its row's key, which the replica identity lacks: set that to FULL, empty the target \
-                 tables, and run ottla connector snapshot {} {name}",
+                "{name}: a delete was sent without its row's key, since the replica identity does not include it: set the replica identity \
+                 to FULL, empty the target tables, and run ottla connector snapshot {} {name}",
                 settings.connector
             );
             settings.warnings.incident(format!("unlogged-key:{name}"), text);
@@ -619,7 +620,7 @@ impl Stream {
             for Known { relation, .. } in known.filter(|_| !self.resume.is_done()) {
                 let table = relation.full_name();
                 let text = format!(
-                    "{table} was emptied by TRUNCATE, which skipped.operations leaves out, so topic and target tables keep the old rows: \
+                    "{table} was emptied by TRUNCATE, which skipped.operations skips, so the topic and the target tables keep the old rows: \
                      empty the target tables, run ottla connector snapshot {} {table}, and set skipped.operations=none",
                     self.settings.connector
                 );
@@ -985,7 +986,7 @@ mod tests {
         let mut relation = relation();
         relation.columns[1].name = "ID".into();
         let error = stream.learn_table(relation, facts()).unwrap_err().to_string();
-        assert_eq!(error, "public.orders has columns that differ in capitals only: id; rename one of them");
+        assert_eq!(error, "public.orders has column names that differ only in case: id; rename one of them");
     }
 
     /// A stream with a signal table, and two rows of another table that wait for the mark `m`.
@@ -1098,7 +1099,9 @@ mod tests {
         assert!(matches!(stream.handle(Lsn(1), &update, Timestamp(9)), Ok(Outcome::NeedsValues(_))));
         stream.learn_values(Selected::Gone);
         last(&mut stream, &update);
-        assert!(stream.settings.warnings.texts()[0].starts_with("public.orders.note: an event has null"));
+        assert!(
+            stream.settings.warnings.texts()[0].starts_with("public.orders.note: an event contains null")
+        );
     }
 
     #[test]
@@ -1115,7 +1118,8 @@ mod tests {
             assert_eq!(handle(&mut stream, &[(10, update)]), expected);
         }
         assert!(
-            stream.settings.warnings.texts()[0].starts_with("public.orders (note): an update has no event")
+            stream.settings.warnings.texts()[0]
+                .starts_with("public.orders (note): an update produced no event")
         );
     }
 

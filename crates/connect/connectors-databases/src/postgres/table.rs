@@ -97,7 +97,7 @@ struct Column {
 
 /// A value that cannot become part of an event.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{table}.{column}: {problem}; or leave the column out with column.exclude.list")]
+#[error("{table}.{column}: {problem}; or exclude the column with column.exclude.list")]
 pub struct ColumnError {
     table: String,
     column: ByteString,
@@ -240,7 +240,7 @@ impl Table {
             self.warn(
                 "value",
                 column,
-                &format!("an event has {substitute} in place of a value: {problem}"),
+                &format!("an event contains {substitute} instead of a value: {problem}"),
                 settings,
             );
             Ok(column.absent(settings))

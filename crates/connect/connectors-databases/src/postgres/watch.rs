@@ -106,7 +106,7 @@ impl PostgresSource {
                 }
                 if error.code != LOCK_TIMEOUT {
                     let text = format!(
-                        "new and altered tables go unnoticed, since the catalogue cannot be read: {error}"
+                        "new and altered tables are not detected, since the system catalog cannot be read: {error}"
                     );
                     self.settings.warnings.condition("catalogue", text);
                 }
@@ -240,7 +240,7 @@ impl PostgresSource {
                     return;
                 }
                 format!(
-                    "{name} has no key and was read while its changes came, so its topic may have rows twice: add a primary key"
+                    "{name} has no key and was read while it was being modified, so its topic may have duplicate rows: add a primary key"
                 )
             }
             (Harm::Surplus, ..) if *kind == "gone" => {
@@ -285,12 +285,12 @@ async fn attempt(queries: &mut Connection, transactions: Vec<String>) -> Result<
     for statements in transactions {
         match queries.query(&format!("{BEGIN}; {statements}; COMMIT")).await {
             Ok(_) => {
-                tracing::info!(statements, "changed what the database publishes");
+                tracing::info!(statements, "updated the publication or replica identity");
                 has_changed = true;
             }
             // The table has a warning until a later attempt works.
             Err(ConnectionError::Server(error)) => {
-                tracing::debug!(%error, statements, "the publication is corrected later");
+                tracing::debug!(%error, statements, "cannot update the publication; will retry later");
                 queries.query("ROLLBACK").await?;
             }
             Err(error) => return Err(error),

@@ -17,16 +17,16 @@ pub(super) fn read<'a>(schema: Option<&'a Schema>, value: &'a Value) -> Result<D
         Value::String(text) => extended_json::document(text),
         Value::Bytes(bytes) => {
             let raw = RawDocument::from_bytes(bytes)
-                .map_err(|_| "its bytes are not BSON; name the converter of their format")?;
+                .map_err(|_| "the data is not valid BSON; set value.converter or key.converter to match the topic's format")?;
             decode(raw, 0)
         }
-        _ => {
-            match convert(schema, value, 0)? {
-                Bson::Document(document) => Ok(document),
-                _ => Err("it is not a struct, map, JSON or BSON; the transform HoistField gives it a name"
-                    .to_owned()),
-            }
-        }
+        _ => match convert(schema, value, 0)? {
+            Bson::Document(document) => Ok(document),
+            _ => Err(
+                "it is not a struct, map, JSON or BSON; use the HoistField transform to wrap it in a field"
+                    .to_owned(),
+            ),
+        },
     }
 }
 
@@ -90,7 +90,7 @@ fn convert<'a>(schema: Option<&'a Schema>, value: &'a Value, depth: usize) -> Re
 fn decode(raw: &RawDocument, depth: usize) -> Result<Document<'_>, String> {
     check_depth(depth)?;
     let fields = raw.iter().map(|field| {
-        let (name, value) = field.map_err(|error| format!("its bytes are not BSON: {error}"))?;
+        let (name, value) = field.map_err(|error| format!("the data is not valid BSON: {error}"))?;
         Ok((name.as_str().into(), decode_value(value, depth + 1)?))
     });
     fields.collect()
@@ -126,7 +126,7 @@ fn decode_value(value: RawBsonRef<'_>, depth: usize) -> Result<Bson<'_>, String>
         RawBsonRef::MinKey => Bson::MinKey,
         RawBsonRef::MaxKey => Bson::MaxKey,
         RawBsonRef::DbPointer(_) => {
-            return Err("it has a DBPointer, which only ottla.runtime=java reads from BSON".to_owned());
+            return Err("it contains a BSON DBPointer, which requires ottla.runtime=java".to_owned());
         }
     })
 }

@@ -158,7 +158,10 @@ impl Rules {
             keys.wrong("delete.on.null.values", problem);
         }
         if rules.database.as_ref().is_some_and(|name| name.contains(['/', '\\', '.', ' ', '"', '$', '\0'])) {
-            keys.wrong("database", "MongoDB allows none of / \\ . \" $ and the space in it".to_owned());
+            keys.wrong(
+                "database",
+                "a MongoDB database name cannot contain / \\ . \" $ or a space".to_owned(),
+            );
         }
         rules
     }

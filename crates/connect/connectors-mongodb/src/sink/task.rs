@@ -78,7 +78,7 @@ impl MongoSink {
             Some(Acknowledgment::Nodes(1)) => {
                 context.warnings.condition(
                     "concern",
-                    format!("{CONNECTION}: with w=1 an election can undo writes; set w=majority"),
+                    format!("{CONNECTION}: with w=1 a primary election can roll back writes; set w=majority"),
                 );
             }
             _ => {}
@@ -102,8 +102,9 @@ impl MongoSink {
             let topic = &*record.record.topic;
             let rules = self.settings.rules(topic);
             let database = rules.database.as_deref();
-            let database = database
-                .ok_or_else(|| TaskError::Stop(format!("the topic {topic} has no database: set database")))?;
+            let database = database.ok_or_else(|| {
+                TaskError::Stop(format!("no database is configured for the topic {topic}: set database"))
+            })?;
             let is_ordered = self.ordered.contains(&record.original.0);
             match (Writer { record, rules, warnings: &self.warnings, is_ordered }).writes() {
                 Ok(writes) => {
@@ -156,14 +157,14 @@ impl MongoSink {
             if errors.iter().any(is_outdated) {
                 errors.retain(|error| !is_outdated(error));
                 let text = format!(
-                    "updates of fields that a document of {name} no longer has were skipped: have the source send whole documents"
+                    "updates of fields that a document of {name} no longer has were skipped: configure the source connector to send full documents"
                 );
                 self.warnings.incident(format!("outdated:{name}"), text);
             }
             let ends = !errors.is_empty() && !self.leaves_out;
             refused.extend(errors.into_iter().map(|WriteError { index, code, message }| Refused {
                 index: sent[index].0,
-                cause: format!("MongoDB refuses the document with error {code}: {message}"),
+                cause: format!("MongoDB rejected the document with error {code}: {message}"),
             }));
             writes = if ends { &[] } else { &writes[done..] };
         }
@@ -184,7 +185,7 @@ impl MongoSink {
 }
 
 fn failure(error: &Error, database: &str) -> TaskError {
-    failure_or_grant(error, &format!("give the user the role readWrite in {database}"))
+    failure_or_grant(error, &format!("grant the user the role readWrite in {database}"))
 }
 
 /// The statements that would be refused again.
@@ -197,7 +198,7 @@ fn write_errors(answer: &RawDocument) -> Result<Vec<WriteError>, TaskError> {
     };
     if let Ok(error) = answer.get_document("writeConcernError") {
         return Err(TaskError::retriable(format!(
-            "too few members of MongoDB have the writes: {}",
+            "too few members of the MongoDB replica set acknowledged the writes: {}",
             message(error)
         )));
     }
@@ -209,7 +210,7 @@ fn write_errors(answer: &RawDocument) -> Result<Vec<WriteError>, TaskError> {
         .filter_map(|error| error.as_document());
     let read = |error: &RawDocument| {
         let (code, message) = (error.get_i32("code").unwrap_or_default(), message(error));
-        let cause = || format!("MongoDB answers with error {code}: {message}");
+        let cause = || format!("MongoDB responded with error {code}: {message}");
         match error.get_i32("index").ok().and_then(|index| usize::try_from(index).ok()) {
             _ if is_passing(code) => Err(TaskError::retriable(cause())),
             Some(index) if !OF_THE_COLLECTION.contains(&code) => Ok(WriteError { index, code, message }),

@@ -73,7 +73,7 @@ impl<'a> Writer<'a> {
             Handler::None if value.is_null() => self.of_tombstone(),
             Handler::None => {
                 if is_event {
-                    self.warn("events", &format!("each change event becomes a document of its own; to apply them, set ottla.table.mode=auto or {HANDLER}"));
+                    self.warn("events", &format!("each change event is inserted as a separate document; to apply the changes instead, set ottla.table.mode=auto or {HANDLER}"));
                 }
                 Ok(vec![self.of_value()?])
             }
@@ -141,7 +141,7 @@ impl<'a> Writer<'a> {
         let key = self.key()?;
         let Some(Bson::Text(id)) = field(&key, "id") else {
             return Err(format!(
-                "the key lacks the text id that events of MongoDB have; choose another {HANDLER}"
+                "the key does not have the string field 'id' of MongoDB change events; choose another {HANDLER}"
             ));
         };
         let id = extended_json::value(id).map_err(|problem| format!("the key's id: {problem}"))?;
@@ -155,9 +155,9 @@ impl<'a> Writer<'a> {
                 Ok(vec![replace(Filter::Id(id), fields)?])
             }
             ("u", _, Some(Bson::Document(description))) => described(&id, description),
-            (operation, ..) => {
-                Err(format!("an event with op={operation} has neither after as text nor updateDescription"))
-            }
+            (operation, ..) => Err(format!(
+                "an event with op={operation} has neither a string field 'after' nor updateDescription"
+            )),
         }
     }
 
@@ -168,15 +168,15 @@ impl<'a> Writer<'a> {
         }
         let mut row = |name| match take(&mut event, name) {
             Some(Bson::Document(row)) if !row.is_empty() => Ok(row),
-            _ => {
-                Err(format!("the event has no row in {name}; for events of MongoDB choose another {HANDLER}"))
-            }
+            _ => Err(format!(
+                "the event has no row in {name}; for MongoDB change events, choose another {HANDLER}"
+            )),
         };
         let (before, after, operation) = (row("before"), row("after"), operation(&event)?);
         let key = match operation {
             "t" => return self.truncate(),
             "c" | "r" | "u" | "d" => self.key()?,
-            _ => return Err(format!("an event with op={operation} changes no row")),
+            _ => return Err(format!("an event with op={operation} is not a row change")),
         };
         let after = after.map(|mut row| {
             row.retain(|(name, _)| field(&key, name).is_none());
@@ -186,7 +186,7 @@ impl<'a> Writer<'a> {
             _ if !key.is_empty() => Filter::Id(Bson::Document(key)),
             "c" | "r" => Filter::Id(self.object_id()),
             _ => {
-                self.warn("no-key", "its events have no key, so changes that are repeated after a crash may double or delete documents; give the table a primary key");
+                self.warn("no-key", "its events have no key, so changes that are replayed after a crash may duplicate or delete documents; give the table a primary key");
                 Filter::Fields(
                     before.map_err(|_| {
                         format!("the event has neither a key nor the old row; {FULL_IDENTITY}")
@@ -209,7 +209,7 @@ impl<'a> Writer<'a> {
         if has_new_key(&self.record.record) {
             let (topic, names) = (&self.record.original.0, unavailable.join(", "));
             let text = format!(
-                "{topic}: a row got another key, and its new document lacks {names}, which the source did not send; {FULL_IDENTITY}"
+                "{topic}: the key of a row changed, and its new document is missing {names}, which the source did not send; {FULL_IDENTITY}"
             );
             self.warnings.incident(format!("unavailable:{topic}"), text);
         }
@@ -228,8 +228,8 @@ impl<'a> Writer<'a> {
             || self.rules.collection.is_some()
             || self.record.record.topic != self.record.original.0
         {
-            return Err("the table was truncated, which is only applied to a collection with the name of a topic of one partition; \
-                delete the old documents yourself"
+            return Err("the table was truncated, but TRUNCATE is applied only to a collection that has the name of a topic with one \
+             partition; delete the old documents manually"
                 .to_owned());
         }
         Ok(vec![write(
@@ -266,9 +266,9 @@ fn text<'a>(value: &'a Value, name: &str) -> Option<&'a str> {
 fn operation<'a>(event: &'a Document<'_>) -> Result<&'a str, String> {
     match field(event, "op") {
         Some(Bson::Text(operation)) => Ok(operation),
-        _ => {
-            Err(format!("the value has no op, so it is not a change event; remove {HANDLER} for this topic"))
-        }
+        _ => Err(format!(
+            "the value has no 'op' field, so it is not a change event; remove {HANDLER} for this topic"
+        )),
     }
 }
 
@@ -279,7 +279,7 @@ fn take<'a>(document: &mut Document<'a>, name: &str) -> Option<Bson<'a>> {
 
 fn provided<'a>(id: Option<Bson<'a>>, part: &str) -> Result<Bson<'a>, String> {
     id.filter(|id| *id != Bson::Null)
-        .ok_or_else(|| format!("the {part} has no _id, which document.id.strategy asks for"))
+        .ok_or_else(|| format!("the {part} has no _id, which document.id.strategy requires"))
 }
 
 fn one<'a>(name: impl Into<Cow<'a, str>>, value: Bson<'a>) -> Bson<'a> {
@@ -344,7 +344,7 @@ fn write(verb: Verb, statement: &Document<'_>, target: Option<Vec<u8>>) -> Resul
     let statement = encode::document(statement)?;
     match statement.as_bytes().len() {
         bytes if bytes > STATEMENT_BYTES_MAX => {
-            Err(format!("the document has about {bytes} bytes, and MongoDB stores at most 16 MiB"))
+            Err(format!("the document size of about {bytes} bytes exceeds MongoDB's maximum of 16 MiB"))
         }
         _ => Ok(Write { verb, statement, target }),
     }
@@ -367,7 +367,7 @@ impl<'a> Filter<'a> {
         };
         match self {
             Self::Id(Bson::Array(_) | Bson::Regex(..) | Bson::Undefined) => {
-                Err("MongoDB accepts no list, pattern or undefined as _id".to_owned())
+                Err("MongoDB does not accept an array, a regular expression or undefined as _id".to_owned())
             }
             Self::Id(id) => {
                 let target = target(&id)?;
@@ -497,7 +497,7 @@ mod tests {
             &settings,
             r#"{"id":1}"#,
             "null",
-            expect!["the key has no _id, which document.id.strategy asks for"],
+            expect!["the key has no _id, which document.id.strategy requires"],
         );
     }
 

@@ -280,13 +280,13 @@ impl Events {
         }
         if let ("drop" | "rename", Some(name)) = (change.operation, captured(change.namespace)) {
             let text = format!(
-                "{name} was dropped or renamed, and no events delete its documents; delete them in its topic and in each copy"
+                "{name} was dropped or renamed, and no delete events are sent for its documents; delete them from its topic and from each target"
             );
             self.warnings.incident(format!("dropped:{name}"), text);
         }
         if let Some(name) = captured(change.new_namespace) {
             let text = format!(
-                "another collection was renamed to {name}, whose topic lacks these documents; {}",
+                "another collection was renamed to {name}, and its documents are missing from the topic; {}",
                 super::READ_AGAIN
             );
             self.warnings.incident(format!("renamed:{name}"), text);
@@ -301,8 +301,8 @@ impl Events {
         if lacks_before || lacks_after {
             let Collection { database, name, .. } = collection;
             let text = format!(
-                "{database}.{name}: events lack the document before or after their change, since the server did not keep it or has \
-                 let it expire; {}",
+                "{database}.{name}: events are missing the document's pre-image or post-image, since the server did not store it or it has \
+                 expired; {}",
                 images_remedy(database, name)
             );
             self.warnings.incident(format!("no-image:{database}.{name}"), text);
@@ -311,7 +311,7 @@ impl Events {
 }
 
 fn lacks(field: &str) -> String {
-    format!("a change lacks its field {field}; let cursor.pipeline keep it")
+    format!("a change event is missing the field {field}; make sure that cursor.pipeline does not remove it")
 }
 
 fn origin(change: &Change<'_>, now: Timestamp) -> Origin {

@@ -150,7 +150,7 @@ impl Rule {
 
 fn add(document: &mut Document, name: String, value: Bson) -> Result<(), String> {
     if document.contains_key(&name) {
-        return Err(format!("the document has a field {name} already; choose another name in field.renames"));
+        return Err(format!("the document already has a field {name}; choose another name in field.renames"));
     }
     document.insert(name, value);
     Ok(())

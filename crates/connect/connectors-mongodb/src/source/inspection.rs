@@ -26,7 +26,7 @@ const LISTS: [&str; 7] = [
 /// What keeps collections from having right events.
 pub(super) fn report(settings: &Settings, collections: &[Listed], warnings: &Warnings) {
     if collections.is_empty() {
-        let text = "no collection is captured yet; check the include and exclude lists, which name collections as DATABASE.COLLECTION";
+        let text = "no collection is captured yet; check the include and exclude lists, which specify collections as DATABASE.COLLECTION";
         warnings.condition(NO_COLLECTION, text);
     }
     let needs_images = settings.has_before || settings.after == After::PostImage;
@@ -35,7 +35,8 @@ pub(super) fn report(settings: &Settings, collections: &[Listed], warnings: &War
         let name = format!("{database}.{collection}");
         if *is_view {
             let text = format!(
-                "{name} is left out, since MongoDB reports no changes of views and time series; add it to collection.exclude.list"
+                "{name} is left out, since MongoDB does not support change streams on views and time series collections; add it to \
+                 collection.exclude.list"
             );
             warnings.condition(format!("view:{name}"), text);
             continue;
@@ -43,14 +44,15 @@ pub(super) fn report(settings: &Settings, collections: &[Listed], warnings: &War
         if needs_images && !has_images {
             let remedy = images_remedy(database, collection);
             let text = format!(
-                "{name} does not keep the documents before and after its changes, which capture.mode asks for; {remedy}"
+                "{name} does not store document pre-images and post-images, which capture.mode requires; {remedy}"
             );
             warnings.condition(format!("images:{name}"), text);
         }
         let topic = settings.events.topic(database, collection);
         if let Some(other) = topics.insert(topic.clone(), name.clone()) {
             let text = format!(
-                "{other} and {name} share the topic {topic}, where their keys mix; give one a connector with another topic.prefix"
+                "{other} and {name} share the topic {topic}, where their keys can collide; read one of them with a separate connector that \
+                 has another topic.prefix"
             );
             warnings.condition(format!("shared:{name}"), text);
         }
@@ -63,8 +65,9 @@ pub(super) const NO_COLLECTION: &str = "no-collection";
 /// Advice for a user who validates the settings. The default is right for copies, so a running task does not repeat it.
 pub(super) fn advise(settings: &Settings, warnings: &Warnings) {
     if settings.after == After::Lookup {
-        let text = "an update's event has the document as it is when the change is read, which may be a later one; for the document \
-            that each update made, enable changeStreamPreAndPostImages in the collections and set capture.mode.full.update.type=post_image";
+        let text = "an update event contains the document version at the time the change is read, which may be a later one; to get the \
+         exact result of each update, enable changeStreamPreAndPostImages in the collections and set \
+         capture.mode.full.update.type=post_image";
         warnings.condition("lookup", text);
     }
 }
@@ -98,7 +101,7 @@ pub(super) fn report_gained(
                 continue;
             }
             let text = format!(
-                "{name} is captured since the lists changed, and its topic lacks its earlier documents; {READ_AGAIN}"
+                "{name} is captured since the include or exclude lists changed, and its earlier documents are missing from its topic; {READ_AGAIN}"
             );
             context.warnings.incident(format!("gained:{name}"), text);
         }

@@ -29,8 +29,8 @@ const UNKNOWN_STAGE: [i32; 2] = [115, 40324];
 /// The server is no member of a replica set.
 const STANDALONE: i32 = 40573;
 
-const GRANT: &str = "give the user the role readAnyDatabase, or the role read in one database and set capture.scope=database and \
-    capture.target to it";
+const GRANT: &str = "grant the user the readAnyDatabase role, or grant the read role on one database and set capture.scope=database and \
+ capture.target to that database";
 
 pub(super) struct Server {
     client: Client,
@@ -216,7 +216,7 @@ pub(super) fn documents(batch: &RawBatch) -> Result<VecDeque<RawDocumentBuf>, Er
 pub(super) fn failure(error: &Error) -> TaskError {
     if code(error) == Some(STANDALONE) {
         return TaskError::Stop(
-            "MongoDB reports changes only in a replica set, which may have one member: start mongod with --replSet rs0, and run \
+            "MongoDB change streams require a replica set, which may have a single member: start mongod with --replSet rs0, and run \
              rs.initiate() once"
                 .to_owned(),
         );

@@ -213,8 +213,10 @@ impl MongoSource {
         if let (Some(table), Some((_, Stage::Opening))) = (self.requests.due(), self.requests.copy()) {
             let (name, names) = (table.name.clone(), Box::pin(self.names()).await?);
             if !self.settings.events.has_own_topic(&name, names.iter().map(String::as_str)) {
-                self.warnings
-                    .incident(format!("unread:{name}"), format!("{name} is not read again: {SHARED_TOPIC}"));
+                self.warnings.incident(
+                    format!("unread:{name}"),
+                    format!("{name} cannot be re-snapshotted: {SHARED_TOPIC}"),
+                );
                 self.requests.give_up_table();
             }
         }
@@ -281,21 +283,21 @@ impl MongoSource {
                 if is_lost(error) && code(error) == Some(FATAL) =>
             {
                 TaskError::Stop(format!(
-                    "the stream lacks the change of the resume token. If you have narrowed the connector's filters, undo that, let it \
-                     store the token of an idle stream, and narrow them again. If the server was restored, changes are lost: set \
-                     snapshot.mode=when_needed to read the collections again. {cause}"
+                    "the change stream does not contain the event of the stored resume token. If you have narrowed the connector's filters, \
+                     undo that, wait until it has stored a resume token while the stream is idle, and narrow them again. If the server was \
+                     restored, changes are lost: set snapshot.mode=when_needed to read the collections again. {cause}"
                 ))
             }
             TaskError::Stop(cause) | TaskError::Again { cause, .. } if is_lost(error) => {
                 TaskError::Stop(format!(
-                    "{}: set snapshot.mode=when_needed to read the collections again, and let the oplog keep changes for longer \
-                 (minRetentionHours). {cause}",
+                    "{}: set snapshot.mode=when_needed to read the collections again, and increase the oplog retention (minRetentionHours). \
+                     {cause}",
                     gap(position)
                 ))
             }
             TaskError::Stop(cause) if code(error) == Some(TOO_LARGE) => TaskError::Stop(format!(
-                "a change is too large for this server to send: upgrade it to 6.0.9 or later, or choose a capture.mode with fewer \
-                 documents, or set cursor.oversize.handling.mode=skip. {cause}"
+                "a change is too large for this server to send: upgrade MongoDB to 6.0.9 or later, choose a capture.mode that includes \
+                 fewer documents, or set cursor.oversize.handling.mode=skip. {cause}"
             )),
             other => other,
         })
@@ -303,7 +305,7 @@ impl MongoSource {
 
     fn report_gap(&self, position: &Position) {
         let text = format!(
-            "{}. The collections were read again, but no events delete the documents that were deleted meanwhile",
+            "{}. The collections were read again, but no delete events were sent for documents that were deleted meanwhile",
             gap(position)
         );
         self.warnings.incident("gap", text);
@@ -335,7 +337,7 @@ fn stored(context: &TaskContext, settings: &Settings) -> Result<Option<Position>
         context.offsets.iter().filter(|(partition, _)| partition.get("server_id") == own.get("server_id"));
     match (older.next(), older.next()) {
         (Some(_), Some(_)) => Err(TaskError::Stop(
-            "an old Debezium has stored an offset for each shard: run the connector once with ottla.runtime=java, or reset its offsets"
+            "an older version of Debezium stored an offset for each shard: run the connector once with ottla.runtime=java, or reset its offsets"
                 .to_owned(),
         )),
         // Before version 2.6, the partition also named the replica set.

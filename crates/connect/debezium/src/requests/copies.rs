@@ -95,11 +95,12 @@ impl Requests {
 
         let effect = match need.is_first_read {
             true if running.overlaps() => {
-                "The topic may have some of them already, and no header says which. Streams of SQL and other consumers count these twice"
+                "The topic may have some of these rows already, and no header marks the duplicates. SQL streams and other consumers count \
+                 these twice"
             }
             false if is_unordered => {
-                "They have the header __ottla.repeat, and consumers that count records must skip them. Streams of SQL do, and so miss \
-                 rows that only this snapshot has. Tables and latest() apply them"
+                "The records have the header __ottla.repeat, and consumers that count records must skip them. SQL streams skip them, and \
+                 therefore miss rows that are only in this snapshot. SQL tables and latest() apply them"
             }
             _ => return None,
         };
@@ -274,7 +275,7 @@ impl Requests {
                 _ if need.kind == NeedKind::Announcement => continue,
                 Some(0) => "",
                 Some(_) => {
-                    "The re-snapshot is delayed, since ottla.snapshot.anew.per.hour is reached. To start it now, run"
+                    "The re-snapshot is delayed, since the limit ottla.snapshot.anew.per.hour is reached. To start it now, run"
                 }
                 None if events.anew.is_for_sinks => {
                     "The table is not sent again, since consumers would treat its rows as new. To send it anyway, run"
@@ -451,7 +452,7 @@ mod tests {
                 .repetition_warning(&test_events(&[]))
                 .unwrap()
                 .1
-                .contains("since public.t was altered. They have")
+                .contains("since public.t was altered. The records have")
         );
     }
 

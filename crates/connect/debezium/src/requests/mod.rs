@@ -142,7 +142,7 @@ impl Requests {
         match signal.read() {
             Ok(understood) => {
                 self.follow(id, understood, captured, events);
-                tracing::info!(id, kind, "a signal is taken");
+                tracing::info!(id, kind, "signal accepted");
                 for (name, problem) in &self.problems {
                     tracing::warn!(id, kind, name, "a name in a signal is ignored: {problem}");
                 }
@@ -167,7 +167,10 @@ impl Requests {
                     if !running.is_some_and(|running| running.table == *table && !running.has_first) {
                         self.need(
                             table,
-                            Need::new(NeedKind::Rows, format!("{reader} needs all of {table}: {cause}")),
+                            Need::new(
+                                NeedKind::Rows,
+                                format!("{reader} requires a full snapshot of {table}: {cause}"),
+                            ),
                         );
                     }
                 }
@@ -296,7 +299,7 @@ impl Requests {
             None if self.copies.running.is_some() => self.set_stage(Stage::Closing),
             None => {
                 if let Some(table) = self.tables.front() {
-                    tracing::info!(table = %table.name, "the table is read again");
+                    tracing::info!(table = %table.name, "re-snapshotting the table");
                 }
                 self.end_table();
             }

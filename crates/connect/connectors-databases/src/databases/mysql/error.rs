@@ -20,11 +20,12 @@ pub enum ConnectionError {
     Server(ServerError),
     /// The server wants to know the password in a way that we do not know.
     #[error(
-        "the server requires the login method {0}: give the user one of mysql_native_password, caching_sha2_password and client_ed25519"
+        "the server requires the unsupported authentication method {0}: configure the user with mysql_native_password, \
+         caching_sha2_password or client_ed25519"
     )]
     Login(String),
     /// Bytes that have no place here.
-    #[error("the server does not speak MySQL's protocol as expected: {0}")]
+    #[error("MySQL protocol error: {0}")]
     Protocol(String),
 }
 
@@ -44,7 +45,7 @@ const REFUSALS: [u16; 14] =
 impl ConnectionError {
     /// The server has ended the connection.
     pub(crate) fn closed() -> Self {
-        io::Error::new(io::ErrorKind::UnexpectedEof, "the server closed it").into()
+        io::Error::new(io::ErrorKind::UnexpectedEof, "the server closed the connection").into()
     }
 
     /// The error that the server reported, if it did.
@@ -85,7 +86,7 @@ impl std::error::Error for ServerError {}
 
 impl fmt::Display for ServerError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the database says: {} [{}]", self.message.trim_end_matches('.'), self.code)
+        write!(f, "the database returned an error: {} [{}]", self.message.trim_end_matches('.'), self.code)
     }
 }
 
@@ -96,7 +97,7 @@ mod tests {
     #[test]
     fn error_has_number_and_message() {
         let error = ServerError::read(b"\xff\x15\x04#28000Access denied");
-        assert_eq!(error.to_string(), "the database says: Access denied [1045]");
+        assert_eq!(error.to_string(), "the database returned an error: Access denied [1045]");
         assert!(error.is_refusal());
         assert_eq!(ServerError::read(b"\xff\x10\x04Too many connections").code, 1040);
         assert_eq!(ServerError::read(b"\xff"), ServerError::default());

@@ -92,11 +92,15 @@ impl Login<'_> {
             [MORE, key @ ..] => {
                 let secret = password::encrypted(&self.address.password, &self.salt, key);
                 let secret = secret.ok_or_else(|| {
-                    ConnectionError::Protocol("the server's key for the password cannot be read".to_owned())
+                    ConnectionError::Protocol(
+                        "the server's public key for password encryption cannot be read".to_owned(),
+                    )
                 })?;
                 self.connection.send(&secret).await
             }
-            _ => Err(ConnectionError::Protocol("an answer to the login has an unknown form".to_owned())),
+            _ => {
+                Err(ConnectionError::Protocol("the authentication response has an unknown format".to_owned()))
+            }
         }
     }
 }
@@ -105,7 +109,7 @@ fn read_greeting(packet: &Bytes) -> Result<Greeting, ConnectionError> {
     let mut reader = Reader::new("Handshake", packet.clone());
     let version = reader.u8("protocol")?;
     if version != 10 {
-        return Err(ConnectionError::Protocol(format!("its version is {version}, not 10")));
+        return Err(ConnectionError::Protocol(format!("the protocol version is {version}, expected 10")));
     }
     reader.terminated_bytes("version of the server")?;
     reader.low_first("thread", 4)?;

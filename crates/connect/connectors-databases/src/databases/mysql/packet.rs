@@ -105,7 +105,7 @@ pub(crate) fn read_packed(bytes: &mut Bytes) -> Result<Option<u64>, ConnectionEr
     };
     bytes.advance(1);
     if bytes.len() < size {
-        return Err(broken("a length breaks off"));
+        return Err(broken("a length field is incomplete"));
     }
     let number = bytes.split_to(size);
     Ok(Some(number.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte))))

@@ -80,8 +80,7 @@ pub(super) fn is_wanted(address: &Address, has_tls: bool) -> Result<bool, Connec
         SslMode::Preferred => Ok(has_tls),
         _ if has_tls => Ok(true),
         _ => {
-            let problem =
-                "the server has no TLS: set ssl_cert and ssl_key there, or turn database.ssl.mode off here";
+            let problem = "the server has TLS disabled: set ssl_cert and ssl_key on the server, or disable database.ssl.mode in the connector";
             Err(ConnectionError::Tls(problem.to_owned()))
         }
     }
@@ -97,7 +96,7 @@ pub(super) async fn encrypt(
     let stream = connector.connect(name, stream).await.map_err(|error| {
         let host = &address.host;
         ConnectionError::Tls(format!(
-            "{error}; check database.ssl.truststore, and that the certificate names {host}"
+            "{error}; check database.ssl.truststore, and that the certificate is valid for {host}"
         ))
     })?;
     Ok(Box::new(stream))

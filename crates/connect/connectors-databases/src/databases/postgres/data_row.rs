@@ -19,7 +19,7 @@ impl DataRow {
 
         if count != Some(row.cells().count()) {
             return Err(ConnectionError::Protocol(
-                "a row breaks off, or has a text that is not UTF-8".to_owned(),
+                "a row is incomplete or contains text that is not valid UTF-8".to_owned(),
             ));
         }
         Ok(row)

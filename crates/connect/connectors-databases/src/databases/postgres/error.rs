@@ -26,7 +26,7 @@ pub enum ConnectionError {
     #[error("the server sent a malformed message: {0}")]
     Decode(#[from] DecodeError),
     /// A message that has no place here.
-    #[error("the server does not speak PostgreSQL's protocol as expected: {0}")]
+    #[error("PostgreSQL protocol error: {0}")]
     Protocol(String),
 }
 
@@ -46,11 +46,11 @@ pub struct ServerError {
 impl ConnectionError {
     /// The server has ended the connection.
     pub(crate) fn closed() -> Self {
-        io::Error::new(io::ErrorKind::UnexpectedEof, "the server closed it").into()
+        io::Error::new(io::ErrorKind::UnexpectedEof, "the server closed the connection").into()
     }
 
     pub(super) fn unexpected(tag: u8) -> Self {
-        Self::Protocol(format!("a message '{}' has no place here", tag.escape_ascii()))
+        Self::Protocol(format!("unexpected message type '{}'", tag.escape_ascii()))
     }
 
     /// Whether the server reported this `SQLSTATE`.

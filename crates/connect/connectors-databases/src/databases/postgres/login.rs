@@ -52,8 +52,9 @@ pub(super) async fn log_in(connection: &mut Connection, address: &Address) -> Re
                 digest_message(&mut rest, &address.password, nonce.as_bytes(), &mut answer)?;
             }
             other => {
-                let problem =
-                    format!("it requires the login method {other}; use scram-sha-256 or md5 in pg_hba.conf");
+                let problem = format!(
+                    "the server requires the unsupported authentication method {other}; use scram-sha-256 or md5 in pg_hba.conf"
+                );
                 return Err(ConnectionError::Protocol(problem));
             }
         }
@@ -70,7 +71,7 @@ fn digest_message(
 ) -> Result<(), ConnectionError> {
     if let algorithm @ 1.. = request.u32("algorithm")? {
         return Err(ConnectionError::Protocol(format!(
-            "it requires the digest {algorithm}; give the user a password with md5 or sha256"
+            "the server requires the unsupported digest {algorithm}; set the user's password with md5 or sha256"
         )));
     }
     let mut sized = |name| request.u32(name).and_then(|length| request.bytes(name, length as usize));
@@ -105,7 +106,7 @@ fn refused(body: Bytes) -> ConnectionError {
 }
 
 fn out_of_order() -> ConnectionError {
-    ConnectionError::Protocol("the messages of SCRAM are out of order".to_owned())
+    ConnectionError::Protocol("the SCRAM messages are out of order".to_owned())
 }
 
 #[cfg(test)]

@@ -106,7 +106,7 @@ impl Connection {
             Err(ConnectionError::Server(mut error))
                 if error.message.starts_with("unsupported startup parameter") =>
             {
-                error.message += "; the address is that of a connection pooler such as PgBouncer, and a source needs the database's own host and port";
+                error.message += "; the address is that of a connection pooler such as PgBouncer, and a source connector requires the database's own host and port";
                 return Err(ConnectionError::Server(error));
             }
             opened => opened?,
@@ -313,7 +313,7 @@ fn take_message(input: &mut BytesMut) -> Result<Option<Message>, ConnectionError
     let Some([tag, length @ ..]) = input.first_chunk::<5>() else { return Ok(None) };
     let (tag, length) = (*tag, u32::from_be_bytes(*length) as usize);
     if length < 4 {
-        return Err(ConnectionError::Protocol("a message is shorter than its length".to_owned()));
+        return Err(ConnectionError::Protocol("a message has an invalid length field".to_owned()));
     }
     if input.len() <= length {
         return Ok(None);

@@ -61,7 +61,8 @@ pub(super) async fn open(address: &Address) -> Result<Box<dyn Stream>, Connectio
         (b'S', _) => {}
         (_, SslMode::Prefer | SslMode::Allow) => return Ok(Box::new(socket)),
         _ => {
-            let problem = "the server has no TLS: set ssl=on there, or sslmode=disable here";
+            let problem =
+                "the server has TLS disabled: set ssl=on on the server, or sslmode=disable in the connector";
             return Err(ConnectionError::Tls(problem.to_owned()));
         }
     }
@@ -70,7 +71,9 @@ pub(super) async fn open(address: &Address) -> Result<Box<dyn Stream>, Connectio
     let name = name.map_err(|_| ConnectionError::Tls(format!("'{}' is not a host name", address.host)))?;
     let stream = TlsConnector::from(config).connect(name, socket).await.map_err(|error| {
         let host = &address.host;
-        ConnectionError::Tls(format!("{error}; check sslrootcert, and that the certificate names {host}"))
+        ConnectionError::Tls(format!(
+            "{error}; check sslrootcert, and that the certificate is valid for {host}"
+        ))
     })?;
     Ok(Box::new(stream))
 }
@@ -88,7 +91,7 @@ fn settings(mode: SslMode, files: &TlsFiles) -> Result<TlsSettings, ConnectionEr
         let text = path.as_ref().map(fs::read_to_string).transpose();
         text.map_err(|error| {
             let path = path.as_deref().unwrap_or_default();
-            ConnectionError::Tls(format!("{key}={path}: {error}; it must be a file in PEM"))
+            ConnectionError::Tls(format!("{key}={path}: {error}; the file must be in PEM format"))
         })
     };
     let root = read("sslrootcert", &files.root_certificate)?;

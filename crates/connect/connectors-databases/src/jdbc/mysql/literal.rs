@@ -23,21 +23,21 @@ pub(in crate::jdbc) fn literal(form: &Form, text: &str) -> Result<String, String
         Form::Bits if !text.is_empty() && text.bytes().all(|digit| matches!(digit, b'0' | b'1')) => {
             format!("b'{text}'")
         }
-        Form::Bits => return Err(format!("'{text}' does not suit a column of bits")),
+        Form::Bits => return Err(format!("'{text}' is not valid for a bit column")),
         Form::Bytes => match text.strip_prefix("\\x").filter(|digits| bytes_of(digits).is_some()) {
             Some(digits) => format!("x'{digits}'"),
-            None => return Err("text does not suit a column of bytes".to_owned()),
+            None => return Err("a string is not valid for a binary column".to_owned()),
         },
         Form::Geometry => match bytes_of(text).and_then(|wkb| with_leading_srid(&wkb)) {
             Some(bytes) => format!("x'{}'", hexadecimal(&bytes)),
-            None => return Err("the value does not suit a column of shapes".to_owned()),
+            None => return Err("the value is not valid for a geometry column".to_owned()),
         },
         Form::Vector => match vector(text) {
             Some(bytes) => format!("x'{}'", hexadecimal(&bytes)),
-            None => return Err("the value does not suit a column of vectors".to_owned()),
+            None => return Err("the value is not valid for a vector column".to_owned()),
         },
         Form::Date | Form::Timestamp(_) if text.ends_with("infinity") || text.ends_with(" BC") => {
-            return Err(format!("the database has no date such as '{text}'"));
+            return Err(format!("the database does not support the date '{text}'"));
         }
         Form::Timestamp(_) => text_literal(&timestamp(text)),
         Form::Time(_) => {

@@ -64,8 +64,10 @@ impl Session {
 /// Explains the overflow by which an upsert stops before a row with another key.
 fn failure(step: &Step<'_>, error: ConnectionError) -> Failure {
     if step.table.is_ambiguous && error.is(OVERFLOW) && error.to_string().contains('~') {
-        let cause =
-            format!("a row of {} with another key has the same values in a unique index", step.table.name);
+        let cause = format!(
+            "a row of {} with a different key has the same values in a unique index",
+            step.table.name
+        );
         return Failure { kind: FailureKind::Row, cause };
     }
     error.into()

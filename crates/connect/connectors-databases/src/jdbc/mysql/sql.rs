@@ -55,7 +55,7 @@ impl Builder<'_> {
             return Err(Failure {
                 kind: FailureKind::Row,
                 cause: format!(
-                    "the row needs a statement of {} bytes, and the server accepts {}: raise its max_allowed_packet",
+                    "the row requires a statement of {} bytes, and the server accepts at most {}: increase max_allowed_packet",
                     statement.len(),
                     self.length_max
                 ),

@@ -56,10 +56,10 @@ pub(super) fn pgvector(rows: &[Row]) -> Extension {
     match rows.first().map(|row| [0, 1, 2, 3].map(|place| text(row, place))) {
         Some([name, "t", ..]) => Extension::Usable(name.strip_suffix("vector").unwrap_or_default().to_owned()),
         Some([_, _, schema, role]) => Extension::Unusable(format!(
-            "pgvector is in the schema {schema}, which the role may not use: run GRANT USAGE ON SCHEMA {schema} TO {role}"
+            "pgvector is in the schema {schema}, on which the role has no USAGE privilege: run GRANT USAGE ON SCHEMA {schema} TO {role}"
         )),
         None => Extension::Unusable(
-            "the database lacks pgvector: install it on the server, and run CREATE EXTENSION vector in this database".to_owned(),
+            "the pgvector extension is not installed: install it on the server, and run CREATE EXTENSION vector in this database".to_owned(),
         ),
     }
 }

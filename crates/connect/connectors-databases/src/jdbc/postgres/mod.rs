@@ -148,7 +148,7 @@ impl From<ConnectionError> for Failure {
             "42P10" => {
                 "; give the table a primary key or a unique constraint with the columns of the record's key"
             }
-            "42704" => "; create the extension that has it",
+            "42704" => "; create the extension that provides it",
             _ => "",
         };
         Self { kind: kind(code), cause: error.to_string() + remedy }

@@ -23,7 +23,7 @@ FOR found IN SELECT a.*, '' AS part FROM pg_class c, aclexplode(c.relacl) a WHER
     CASE WHEN found.grantee = 0 THEN 'PUBLIC' ELSE found.grantee::regrole::text END, CASE WHEN found.is_grantable THEN 'WITH GRANT OPTION' END);
 END LOOP;
 IF (SELECT relrowsecurity FROM pg_class WHERE oid = old) THEN
-  RAISE 'it has row level security, which a new table would lack: give the policies to a view of it';
+  RAISE 'it has row level security, which a replacement table would not have: apply the policies to a view of the table instead';
 END IF;
 FOR found IN SELECT DISTINCT v.oid, v.reloptions FROM pg_depend d JOIN pg_rewrite r ON r.oid = d.objid JOIN pg_class v ON v.oid = r.ev_class
   WHERE d.classid = 'pg_rewrite'::regclass AND d.refobjid = old AND v.relkind = 'v' LOOP

@@ -28,8 +28,8 @@ pub(in crate::jdbc) fn target(parts: Parts) -> Result<Target, String> {
     let needs_binding =
         parts.parameter("channelBinding").is_some_and(|value| value.eq_ignore_ascii_case("require"));
     if needs_binding && ssl_mode(&parts)? != SslMode::VerifyFull {
-        let problem = "connection.url: channelBinding=require is not supported. Set sslmode=verify-full, so that the \
-                       server's certificate proves who it is, or ottla.runtime=java";
+        let problem = "connection.url: channelBinding=require is not supported. Set sslmode=verify-full, to verify the server's \
+         certificate, or set ottla.runtime=java";
         return Err(problem.to_owned());
     }
     let plain = Address {
@@ -62,5 +62,7 @@ fn ssl_mode(parts: &Parts) -> Result<SslMode, String> {
     };
     let found = SslMode::CHOICES.iter().find(|(text, _)| *text == mode);
     let names = SslMode::NAMES.join(", ");
-    found.map(|(_, mode)| *mode).ok_or_else(|| format!("connection.url: sslmode '{mode}' is none of {names}"))
+    found
+        .map(|(_, mode)| *mode)
+        .ok_or_else(|| format!("connection.url: sslmode '{mode}' must be one of {names}"))
 }

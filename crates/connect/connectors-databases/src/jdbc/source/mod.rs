@@ -122,7 +122,7 @@ impl JdbcSource {
         let mut names = HashSet::new();
         if let Some((schema, table)) = wanted.iter().find(|(_, table)| !names.insert(table)) {
             let problem = format!(
-                "{schema}.{table} has the name of another table, and so the same topic: choose one in table.whitelist"
+                "{schema}.{table} has the same name as another table, and therefore the same topic: specify only one of them in table.whitelist"
             );
             return Err(TaskError::Stop(problem));
         }
@@ -163,11 +163,11 @@ impl JdbcSource {
     fn report_missing(&self, found: &[(String, String)]) {
         let missing = match self.settings.unmatched(found).join(", ") {
             names if !names.is_empty() => names,
-            _ if found.is_empty() => "that the connector is to read".to_owned(),
+            _ if found.is_empty() => "that matches the connector's settings".to_owned(),
             _ => return self.warnings.end_condition("tables"),
         };
         let text = format!(
-            "the database has no table {missing}: check the names, the user's permissions, and table.types, which must name VIEW and \
+            "the database has no table {missing}: check the names, the user's permissions, and table.types, which must include VIEW and \
              PARTITIONED TABLE for these to be read"
         );
         self.warnings.condition("tables", text);
@@ -222,7 +222,7 @@ impl JdbcSource {
         }
         let names = names.join(", ");
         let text = format!(
-            "{table}: records have no place for the types of {names}, which are left out: cast them to text in a query"
+            "{table}: the columns {names} have unsupported types and are omitted: cast them to text in a query"
         );
         self.warnings.condition(key, text);
     }

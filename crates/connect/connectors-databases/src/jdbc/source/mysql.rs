@@ -57,7 +57,7 @@ impl Reader for Session {
             let rows = self.connection.query(sql).await?;
             let text = rows.first().and_then(|row| str::from_utf8(row.first()?.as_deref()?).ok());
             text.and_then(|text| text.parse().ok())
-                .ok_or_else(|| Failure::other("the server does not report its time"))
+                .ok_or_else(|| Failure::other("the server did not return its current time"))
         })
     }
 
@@ -109,7 +109,7 @@ const BINARY: u16 = 63;
 
 /// Reads the description of a column: catalogue, database, table and its alias, name and its alias, then fields of fixed length.
 fn column_of(mut packet: Bytes, driver: Product) -> Result<ResultColumn, ConnectionError> {
-    let broken = || ConnectionError::Protocol("the description of a column breaks off".to_owned());
+    let broken = || ConnectionError::Protocol("a column definition is incomplete".to_owned());
     let mut texts = Vec::with_capacity(6);
     for _ in 0..6 {
         let length = usize::try_from(read_packed(&mut packet)?.unwrap_or_default()).unwrap_or(usize::MAX);

@@ -71,7 +71,7 @@ impl Reader for Session {
             let sql = "SELECT (extract(epoch FROM pg_catalog.now()) * 1000000)::bigint";
             let rows = self.connection.query(sql).await?;
             let time = rows.first().and_then(|row| row.first()?.as_ref()?.parse().ok());
-            time.ok_or_else(|| Failure::other("the server does not report its time"))
+            time.ok_or_else(|| Failure::other("the server did not return its current time"))
         })
     }
 

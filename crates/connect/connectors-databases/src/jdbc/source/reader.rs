@@ -75,7 +75,7 @@ impl Reader for Limited {
 
 /// Connects to the first host that answers.
 pub(super) async fn connect(target: &Target, view: &View) -> Result<(Dialect, Box<dyn Reader>), Failure> {
-    let mut problem = Failure::other("connection.url names no host");
+    let mut problem = Failure::other("connection.url does not specify a host");
     let limit = |reader| Box::new(Limited { reader, timeout: target.timeout }) as Box<dyn Reader>;
     match &target.place {
         Place::Postgres { addresses, session } => {

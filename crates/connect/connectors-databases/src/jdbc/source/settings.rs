@@ -63,7 +63,7 @@ impl Settings {
         let query = keys.optional("query").map(str::to_owned);
         let names = names(&keys).map_err(TaskError::Stop)?;
         if query.is_some() && names.are_chosen() {
-            return Err(stop("query", "it is used instead of tables, so no table list may be set"));
+            return Err(stop("query", "a query cannot be combined with a table list"));
         }
         let settings = Self {
             view: View {
@@ -95,7 +95,7 @@ impl Settings {
         if settings.uses_times && settings.times.is_empty() && settings.times_mapping.is_empty() {
             return Err(stop(
                 "timestamp.column.name",
-                &format!("mode={mode} needs the columns with the time of a change"),
+                &format!("mode={mode} requires at least one timestamp column"),
             ));
         }
         Ok(settings)
@@ -153,7 +153,7 @@ fn names(keys: &KeyValues<'_>) -> Result<Names, String> {
     if !include.is_empty() || !exclude.is_empty() {
         if !white.is_empty() || !black.is_empty() {
             return Err(format!(
-                "{} and {} do not go together with {} and {}",
+                "{} and {} cannot be combined with {} and {}",
                 KEYS[0], KEYS[1], KEYS[2], KEYS[3]
             ));
         }
@@ -198,7 +198,7 @@ fn zone(name: &str) -> Result<TimeZone, TaskError> {
     }
     TimeZone::get(name).map_err(|_| {
         TaskError::Stop(format!(
-            "db.timezone: '{name}' is not a time zone that this machine knows, such as Europe/Berlin"
+            "db.timezone: '{name}' is not a known time zone; specify a name such as Europe/Berlin"
         ))
     })
 }
@@ -261,11 +261,11 @@ mod tests {
         };
         assert_eq!(
             error(&[("query", "SELECT 1"), ("table.whitelist", "a")]),
-            "query: it is used instead of tables, so no table list may be set"
+            "query: a query cannot be combined with a table list"
         );
         assert_eq!(
             error(&[("mode", "timestamp")]),
-            "timestamp.column.name: mode=timestamp needs the columns with the time of a change"
+            "timestamp.column.name: mode=timestamp requires at least one timestamp column"
         );
         assert!(error(&[("db.timezone", "Mars/Olympus")]).starts_with("db.timezone: 'Mars/Olympus'"));
     }

@@ -118,13 +118,16 @@ impl SourceTable {
         if settings.uses_number {
             let column = match settings.number_of(&title) {
                 "" => columns.iter().find(|column| column.is_numbered).ok_or_else(|| {
-                    format!("the server numbers no column of {title}: name one in incrementing.column.name")
+                    format!(
+                        "{title} has no auto-increment column: specify a column in incrementing.column.name"
+                    )
                 })?,
                 name => find(name)?,
             };
             if checks_nulls && column.is_nullable {
                 return Err(format!(
-                    "the column '{}' of {title} may be null, and such rows would never be read: make it NOT NULL, or set validate.non.null=false",
+                    "the column '{}' of {title} is nullable, and rows with null would never be read: make it NOT NULL, or set \
+                     validate.non.null=false",
                     column.name
                 ));
             }
@@ -135,7 +138,8 @@ impl SourceTable {
             let found = times.iter().map(|name| find(name)).collect::<Result<Vec<_>, _>>()?;
             if checks_nulls && found.iter().all(|column| column.is_nullable) {
                 return Err(format!(
-                    "all of the columns {} of {title} may be null, and such rows would never be read: make one NOT NULL, or set validate.non.null=false",
+                    "all of the columns {} of {title} are nullable, and rows with only nulls in them would never be read: make one NOT \
+                     NULL, or set validate.non.null=false",
                     times.join(", ")
                 ));
             }
@@ -194,7 +198,7 @@ impl RowReader {
             if let Some(place) = self.number {
                 let number = text(place).and_then(|text| text.parse().ok());
                 let number = number.ok_or_else(|| {
-                    format!("{} has a row without an integer in its incrementing column", table.title())
+                    format!("{} has a row whose incrementing column is not an integer", table.title())
                 })?;
                 table.position.number = Some(number);
             }
@@ -222,7 +226,7 @@ impl RowReader {
             match row.get(*place) {
             Some(Some(bytes)) => form.value(bytes, zone).ok_or_else(|| {
                 format!(
-                    "the column '{name}' has the value '{}', for which {} has no place: leave the column out by a query, or convert it there",
+                    "the column '{name}' has the value '{}', which {} cannot represent: use a query that omits or converts the column",
                     String::from_utf8_lossy(&bytes[..bytes.len().min(100)]),
                     form.schema().kind().name(),
                 )
@@ -289,9 +293,9 @@ mod tests {
             table(&settings, &[]).criteria(&settings, &columns).unwrap_err()
         };
         assert_eq!(error(&[("incrementing.column.name", "x")]), "public.ev has no column 'x'");
-        assert!(error(&[]).starts_with("the column 'id' of public.ev may be null"));
+        assert!(error(&[]).starts_with("the column 'id' of public.ev is nullable"));
         let times = [("mode", "timestamp"), ("timestamp.column.name", "at")];
-        assert!(error(&times).starts_with("all of the columns at of public.ev may be null"));
+        assert!(error(&times).starts_with("all of the columns at of public.ev are nullable"));
         let settings = test_settings(&[("validate.non.null", "false")]).unwrap();
         assert_eq!(
             table(&settings, &[]).criteria(&settings, &columns).unwrap().number.as_deref(),

@@ -23,7 +23,7 @@ pub(super) fn column(bytes: &Bytes) -> Result<Bytes, DecodeError> {
         return Ok(reader.rest());
     }
     if head >> 4 != 8 {
-        return Err(reader.error("compression", format!("its method {head:#x} is unknown")));
+        return Err(reader.error("compression", format!("the compression method {head:#x} is unknown")));
     }
     let size = sized(&mut reader, head)?;
     let compressed = reader.rest();
@@ -46,7 +46,7 @@ pub(super) fn inflate(event: &'static str, bytes: &Bytes) -> Result<Bytes, Decod
     let mut reader = Reader::new(event, bytes.clone());
     let head = reader.u8("compression")?;
     if head & 0xF0 != 0x80 {
-        return Err(reader.error("compression", format!("its method {head:#x} is unknown")));
+        return Err(reader.error("compression", format!("the compression method {head:#x} is unknown")));
     }
     let size = sized(&mut reader, head)?;
     let compressed = reader.rest();
@@ -60,14 +60,14 @@ pub(super) fn payload(method: u64, size: Option<usize>, bytes: Bytes) -> Result<
     match method {
         NONE => Ok(bytes),
         ZSTD if size.is_some_and(|size| size as u64 >= SIZE_MAX) => Err(failed(
-            "the transaction has more than 1 GiB: write such transactions with binlog_transaction_compression=OFF".to_owned(),
+            "the transaction exceeds the maximum of 1 GiB: write such transactions with binlog_transaction_compression=OFF".to_owned(),
         )),
         ZSTD => {
             let decoder =
                 zstd::stream::read::Decoder::new(&*bytes).map_err(|error| failed(error.to_string()))?;
             read(EVENT, decoder, size.map_or(SIZE_MAX, |size| size as u64))
         }
-        other => Err(failed(format!("its method {other} is unknown"))),
+        other => Err(failed(format!("the compression method {other} is unknown"))),
     }
 }
 
@@ -77,7 +77,7 @@ fn read(event: &'static str, source: impl Read, size: u64) -> Result<Bytes, Deco
     let read = source.take(size.min(SIZE_MAX)).read_to_end(&mut bytes);
     let problem = match read {
         Ok(length) if length as u64 == size || size == SIZE_MAX => return Ok(bytes.into()),
-        Ok(length) => format!("{length} bytes came out, not {size}"),
+        Ok(length) => format!("decompressed to {length} bytes, expected {size}"),
         Err(error) => error.to_string(),
     };
     Err(Reader::new(event, Bytes::new()).error("compressed bytes", problem))

@@ -63,7 +63,7 @@ pub(super) fn tagged(body: Bytes) -> Result<LogGtid, DecodeError> {
     let mut reader = Reader::new("Gtid_tagged", body);
     let version = unsigned(&mut reader)?;
     if version != 1 {
-        return Err(reader.error("version", format!("it is {version}, not 1")));
+        return Err(reader.error("version", format!("found {version}, expected 1")));
     }
     unsigned(&mut reader)?;
     unsigned(&mut reader)?;

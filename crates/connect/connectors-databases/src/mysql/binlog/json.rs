@@ -87,7 +87,8 @@ impl Document {
             let length = packed_size(&mut reader, "path")?;
             let path =
                 json_path::read(&reader.utf8_of("path", length)?).filter(|path| path.len() <= DEPTH_MAX);
-            let path = path.ok_or_else(|| error("the path of a difference has an unknown form"))?;
+            let path =
+                path.ok_or_else(|| error("the path of a partial JSON update has an unknown format"))?;
             let length = if operation == REMOVE { 0 } else { packed_size(&mut reader, "value")? };
             self.change(operation, &path, Self::new(&reader.bytes("value", length)?))?;
         }
@@ -95,7 +96,7 @@ impl Document {
     }
 
     fn change(&mut self, operation: u8, path: &[Step], value: Self) -> Result<(), DecodeError> {
-        let misfit = || error("a difference does not fit the old value");
+        let misfit = || error("a partial JSON update does not fit the old value");
         let Some((step, rest)) = path.split_first() else {
             *self = value;
             return if operation == REPLACE { Ok(()) } else { Err(misfit()) };
@@ -357,7 +358,7 @@ fn length(reader: &mut Reader) -> Result<usize, DecodeError> {
 /// The bytes from `place` on.
 fn behind(bytes: &Bytes, place: usize) -> Result<Bytes, DecodeError> {
     if place > bytes.len() {
-        return Err(error("a part extends beyond its end"));
+        return Err(error("an element extends beyond the end of the value"));
     }
     Ok(bytes.slice(place..))
 }

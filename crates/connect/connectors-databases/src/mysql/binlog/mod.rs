@@ -185,7 +185,7 @@ impl Decoder {
             _ if is_intact(bytes) => without_checksum(&reader.rest()),
             _ => {
                 return Err(
-                    reader.error("checksum", "the event was damaged on its way or on the server's disk")
+                    reader.error("checksum", "the event was corrupted in transit or on the server's disk")
                 );
             }
         };
@@ -324,7 +324,7 @@ fn payload(body: Bytes) -> Result<Event, DecodeError> {
         let length = length.ok_or_else(|| events.error("length", "the event is shorter than its header"))?;
         let body = events.bytes("event", length)?;
         if header.kind == kind::TRANSACTION_PAYLOAD {
-            return Err(events.error("event", "a compressed transaction within another"));
+            return Err(events.error("event", "nested compressed transactions are not supported"));
         }
         decoded.push((header, Event::decode(header.kind, body, is_ignorable)?));
     }

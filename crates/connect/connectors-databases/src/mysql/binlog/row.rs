@@ -142,7 +142,11 @@ fn print_json(
     let document = match before {
         _ if !is_partial => Document::new(bytes),
         Some(before) => before.changed(bytes)?,
-        None => return Err(Reader::new("Rows", Bytes::new()).error("JSON", "differences to no value")),
+        None => {
+            return Err(
+                Reader::new("Rows", Bytes::new()).error("JSON", "a partial update has no previous value")
+            );
+        }
     };
     *bytes = document.text(format)?.into();
     Ok(())
@@ -155,9 +159,10 @@ fn has_bit(bits: &Bytes, at: usize) -> bool {
 fn image(reader: &mut Reader, table: &TableMap, present: &Bytes) -> Result<Vec<Datum>, DecodeError> {
     let count = (0..table.columns.len()).filter(|at| has_bit(present, *at)).count();
     if count < table.columns.len() {
-        return Err(
-            reader.error("columns", "the server left some out; all its sessions need binlog_row_image=FULL")
-        );
+        return Err(reader.error(
+            "columns",
+            "the server omitted some columns; all sessions must use binlog_row_image=FULL",
+        ));
     }
     let nulls = reader.bytes("nulls", count.div_ceil(8))?;
     let value = |(at, column): (usize, &LogColumn)| {

@@ -39,15 +39,17 @@ pub struct Modes {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ValueError {
     /// The value is not what the type promises.
-    #[error("the value has an unknown form")]
+    #[error("the value has an unknown format")]
     Form,
     /// The range of nanoseconds in 64 bits ends.
     #[error(
-        "nanoseconds reach from 1677 to 2262 only; time.precision.mode=adaptive_time_microseconds has all dates"
+        "nanosecond timestamps only cover the years 1677 to 2262; set time.precision.mode=adaptive_time_microseconds to support all dates"
     )]
     Nanoseconds,
     /// Times can be negative, or longer than a day.
-    #[error("it is not a time of day; time.precision.mode=adaptive_time_microseconds has all times")]
+    #[error(
+        "the value is not a time of day; set time.precision.mode=adaptive_time_microseconds to support all TIME values"
+    )]
     Duration,
 }
 
@@ -99,8 +101,8 @@ impl Kind {
 
     /// Why the event's value differs from the server's, and the remedy; none if it is the same.
     pub(super) fn flaw(&self, datum: &Datum, modes: &Modes) -> Option<&'static str> {
-        const NO_DATE: &str = "a date that does not exist, such as 0000-00-00, became null, a default or another day in events: \
-                               correct such dates in the table, or leave the column out with column.exclude.list";
+        const NO_DATE: &str = "a date that does not exist, such as 0000-00-00, became null, a default or another day in events: correct \
+         such dates in the table, or exclude the column with column.exclude.list";
         match datum {
             Datum::Timestamp(None, _) => Some(NO_DATE),
             Datum::Date(day) | Datum::DateTime(day, _) => {
@@ -108,12 +110,13 @@ impl Kind {
                     return Some(NO_DATE);
                 }
                 (day.year < 100 && modes.adjusts_years).then_some(
-                    "a year below 100 became one of 1970 to 2069 in events: set enable.time.adjuster=false, and read the table again",
+                    "a year below 100 was converted to a year between 1970 and 2069 in events: set enable.time.adjuster=false, and read the \
+                     table again",
                 )
             }
             Datum::Unsigned(number) if matches!(self, Self::Integer { .. }) && !modes.has_precise_bigints => {
                 i64::try_from(*number).is_err().then_some(
-                    "a number of 64 bits became negative in events: set bigint.unsigned.handling.mode=precise, and read the table again",
+                    "a BIGINT UNSIGNED value became negative in events: set bigint.unsigned.handling.mode=precise, and read the table again",
                 )
             }
             _ => None,

@@ -29,20 +29,23 @@ use self::text::Element;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ValueError {
     /// The text is not what the type promises.
-    #[error("the server's text has an unknown form")]
+    #[error("the value from the server has an unknown format")]
     Form,
     /// Connect's `Decimal` has no such value.
-    #[error("NaN and infinity need decimal.handling.mode=string or double")]
+    #[error("NaN and infinity require decimal.handling.mode=string or double")]
     NotFinite,
     /// The range of nanoseconds in 64 bits ends.
-    #[error("nanoseconds reach from 1677 to 2262 only; time.precision.mode=microseconds has all dates")]
+    #[error(
+        "nanosecond timestamps only cover the years 1677 to 2262; set time.precision.mode=microseconds to support all dates"
+    )]
     Nanoseconds,
     /// Some lists have elements that cannot be null, in Debezium's schema.
-    #[error("the list has a null, for which Debezium's format has no place")]
+    #[error("the array contains a null, which Debezium's format cannot represent")]
     NullElement,
     /// An update left a large value as it was, and its type has no text to say so.
     #[error(
-        "the log lacks large values that an update did not touch, and the row could not be selected; ALTER TABLE … REPLICA IDENTITY FULL adds them"
+        "the WAL does not contain large (TOAST) values that an update did not modify, and the row could not be selected; run ALTER TABLE … \
+         REPLICA IDENTITY FULL to include them"
     )]
     Unavailable,
 }
