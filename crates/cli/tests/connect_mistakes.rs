@@ -65,7 +65,7 @@ fn missing_java_error_names_packages() -> io::Result<()> {
 fn old_java_error_names_version() -> io::Result<()> {
     let machine = machine(&[("java", r#"echo 'openjdk version "11.0.2" 2019-01-15' >&2"#)])?;
     let said = refusal(&machine, &[&worker_file(&machine)?])?;
-    assert!(said.contains("java is Java 11, and connectors need 17 or newer"), "{said}");
+    assert!(said.contains("java is Java 11, but connectors require 17 or newer"), "{said}");
     assert!(said.contains("JAVA_HOME"), "{said}");
     Ok(())
 }

@@ -16,7 +16,7 @@ pub trait Choice: Copy + Default + 'static {
         let found = Self::CHOICES.iter().find(|(text, _)| text.eq_ignore_ascii_case(name.trim()));
         found
             .map(|(_, choice)| *choice)
-            .ok_or_else(|| format!("'{name}' is none of {}", Self::NAMES.join(", ")))
+            .ok_or_else(|| format!("'{name}' is not one of {}", Self::NAMES.join(", ")))
     }
 }
 

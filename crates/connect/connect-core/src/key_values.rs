@@ -166,7 +166,7 @@ impl<'a> KeyValues<'a> {
 
     /// A number; zero if there is none.
     pub fn number<T: FromStr + Default>(&self, name: &str) -> T {
-        let wrong = |value: &str| format!("'{value}' is not a whole number that is not negative");
+        let wrong = |value: &str| format!("'{value}' is not a non-negative integer");
         self.parse(name, |value| value.trim().parse().map_err(|_| wrong(value)))
     }
 
@@ -218,7 +218,7 @@ mod tests {
                 values.wrong("port", "it must be at least 1".to_owned());
             }
         });
-        let read = "host: it must be set; port: 'x' is not a whole number that is not negative";
+        let read = "host: it must be set; port: 'x' is not a non-negative integer";
         assert_eq!(TaskError::from(errors.unwrap_err()), TaskError::Stop(read.to_owned()));
     }
 

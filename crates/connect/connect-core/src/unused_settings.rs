@@ -41,7 +41,7 @@ fn cause(key: &str, connector: &Settings) -> Option<String> {
     ["transforms", "predicates"].into_iter().find_map(|list| {
         let rest = below(key, list)?;
         let is_listed = names(connector, list).any(|name| below(rest, name).is_some());
-        (!is_listed).then(|| format!("the list {list} lacks this name"))
+        (!is_listed).then(|| format!("this name is not listed in the setting {list}"))
     })
 }
 
@@ -76,7 +76,7 @@ mod tests {
                 "threads has no effect in this connector",
                 "value.converter.schemas.enable has no effect, since value.converter is not set: the worker's converter applies, \
                  with its own settings",
-                "transforms.rows.type has no effect, since the list transforms lacks this name"
+                "transforms.rows.type has no effect, since this name is not listed in the setting transforms"
             ]
         );
     }

@@ -83,8 +83,9 @@ impl Warnings {
         tables.sort_by_key(|(_, text)| text.starts_with("waits for"));
 
         let shown = tables.iter().take(SHOWN_MAX).map(|(topic, text)| ((*topic).clone(), (*text).clone()));
-        let rest = (tables.len() > SHOWN_MAX)
-            .then(|| (MORE_TABLES.to_owned(), format!("{} more tables wait", tables.len() - SHOWN_MAX)));
+        let rest = (tables.len() > SHOWN_MAX).then(|| {
+            (MORE_TABLES.to_owned(), format!("{} more tables are waiting", tables.len() - SHOWN_MAX))
+        });
         shown.chain(rest).collect()
     }
 

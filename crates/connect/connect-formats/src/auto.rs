@@ -192,8 +192,8 @@ impl AutoConverter {
         if first.take_if(|first| *first != is_number).is_some() {
             self.warnings.of_topic(topic).add("mixed-keys", |prefix| {
                 format!(
-                    "only some keys look like binary integers, so the sink may misread keys; set {prefix} to their format, such as \
-                     IntegerConverter, LongConverter, ByteArrayConverter or io.confluent.connect.avro.AvroConverter"
+                    "only some keys look like binary integers, so the sink may misread keys; set {prefix} to the converter for their \
+                     format, such as IntegerConverter, LongConverter, ByteArrayConverter or io.confluent.connect.avro.AvroConverter"
                 )
             });
         }
@@ -226,7 +226,8 @@ impl AutoConverter {
         }
         let Some(line) = str::from_utf8(bytes).ok().filter(|line| !line.starts_with('\0')) else {
             return Err(DataError::new(
-                "its bytes are not text, and name no schema of the registry: set value.converter to their format, or to ByteArrayConverter",
+                "the data is not text and does not reference a schema in the registry: set value.converter to match the topic's format, or \
+                 to ByteArrayConverter",
             ));
         };
         let start = line.trim_start_matches('\u{feff}').trim_start();

@@ -48,7 +48,9 @@ fn integer(number: i64, kind: &Kind) -> Result<Value, DataError> {
     };
     let name = kind.json_name();
     value.map_err(|_| {
-        DataError::new(format!("the number {number} does not fit into {name}; give the schema a wider type"))
+        DataError::new(format!(
+            "the number {number} does not fit into {name}; use a wider type in the schema"
+        ))
     })
 }
 
@@ -93,7 +95,7 @@ impl From<RegistryError> for ConverterError {
             | RegistryError::Address(_)
             | RegistryError::Tls(_) => Self::Task(TaskError::Stop(cause)),
             RegistryError::Refused { code: 409 | 40_900..41_000, .. } => Self::Data(DataError::new(format!(
-                "{cause}; if the change is meant, set the subject's compatibility to NONE and restart the connector"
+                "{cause}; if the change is intended, set the subject's compatibility to NONE and restart the connector"
             ))),
             // The schema is unknown, invalid or too large.
             RegistryError::Refused { code: 413 | 422 | 40_400..40_500 | 42_200..42_300, .. }
@@ -203,7 +205,7 @@ impl AnyConverter {
             Converters::Plain(converter) => Ok(converter.write(schema.as_ref(), value)?),
             Converters::Text(_) => Ok(PlainConverter::String.write(schema.as_ref(), value)?),
             Converters::Auto(_) => Err(ConverterError::Task(TaskError::Stop(
-                "AutoConverter only reads: give a source the converter of the format to write".to_owned(),
+                "AutoConverter only reads records: for a source connector, set the converter of the format to write".to_owned(),
             ))),
             Converters::Avro(converter) => converter.write(topic, schema.as_ref(), value).await,
             Converters::Protobuf(converter) => converter.write(topic, schema.as_ref(), value).await,
@@ -236,7 +238,7 @@ fn read_text(
 ) -> Result<SchemaAndValue, DataError> {
     if bytes.is_some_and(|bytes| str::from_utf8(bytes).is_err()) {
         warnings.of_topic(topic).add("not-text", |prefix| {
-            format!("bytes that are not UTF-8 become U+FFFD; set {prefix} to the topic's format, or to ByteArrayConverter")
+            format!("bytes that are not UTF-8 are replaced with U+FFFD; set {prefix} to match the topic's format, or to ByteArrayConverter")
         });
     }
     PlainConverter::String.read(bytes)

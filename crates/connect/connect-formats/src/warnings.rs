@@ -45,8 +45,8 @@ impl TopicWarnings {
     pub(super) fn add_left_out(&self, field: &str) {
         self.add("left-out", |prefix| {
             format!(
-                "the field {field} is left out, since the subject's latest schema lacks it; register a schema with it and restart \
-                 the connector, or set {prefix}.auto.register.schemas=true"
+                "the field {field} is omitted, since the subject's latest schema does not contain it; register a schema with the field and \
+                 restart the connector, or set {prefix}.auto.register.schemas=true"
             )
         });
     }

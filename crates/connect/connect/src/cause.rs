@@ -7,8 +7,8 @@ type KnownError = (&'static str, &'static str);
 
 const FULL_DISK: &str =
     "the disk is full; free some space and run the command again, which resumes the download";
-const NO_REPOSITORY: &str = "no repository answers; a mirror or proxy stands in Maven's settings.xml, and --from FOLDER does without \
-                             a network";
+const NO_REPOSITORY: &str = "no Maven repository is reachable; configure a mirror or proxy in Maven's settings.xml, or install offline with \
+                             --from FOLDER";
 
 const MAVEN_ERRORS: &[KnownError] = &[
     ("No space left on device", FULL_DISK),
@@ -30,46 +30,49 @@ pub fn maven_cause(output: &str) -> String {
     let first = errors
         .find(|error| !error.is_empty())
         .or_else(|| output.lines().find(|line| !line.trim().is_empty()));
-    let first = first.unwrap_or("it ended without a word");
+    let first = first.unwrap_or("the process exited without output");
     first.split(" -> [Help").next().unwrap_or(first).to_owned()
 }
 
 const WORKER_ERRORS: &[KnownError] = &[
-    ("Address already in use", "its port is taken; stop the program there, or choose another with --port"),
-    ("Failed to connect to and describe Kafka cluster", "it does not reach the node at bootstrap.servers"),
+    (
+        "Address already in use",
+        "its port is in use; stop the program that uses the port, or choose another with --port",
+    ),
+    ("Failed to connect to and describe Kafka cluster", "it cannot reach the node at bootstrap.servers"),
     ("No space left on device", "the disk is full"),
-    ("OutOfMemoryError", "its memory ran out; give it more with --heap 512, in MiB"),
+    ("OutOfMemoryError", "it ran out of memory; increase the heap size, in MiB, for example with --heap 512"),
 ];
 
 const NO_DATABASE: &str =
-    "the database does not answer; see that it runs, and that the connector has its host and port";
-const NO_LOGIN: &str = "the database refuses user or password; see database.user and database.password, or connection.username and connection.password. \
-                        ${env:NAME} needs the variable NAME where the worker was started";
+    "the database does not answer; see that it runs, and check the connector's host and port";
+const NO_LOGIN: &str = "the database rejected the user or password; check database.user and database.password, or connection.username and \
+                        connection.password. ${env:NAME} requires the variable NAME in the worker's environment";
 
 const CONNECTOR_ERRORS: &[(&[&str], &str)] = &[
     (
         &["database.server.name"],
-        "database.server.name is Debezium's old name for topic.prefix: set topic.prefix in its place",
+        "database.server.name is Debezium's old name for topic.prefix: set topic.prefix instead",
     ),
     (
         &["'topic.prefix' value is invalid"],
-        "set topic.prefix, the first part of the topics' names; before Debezium 2 it was database.server.name",
+        "set topic.prefix, the prefix of the topic names; before Debezium 2 it was database.server.name",
     ),
     (&["password authentication failed"], NO_LOGIN),
     (&["Access denied for user", "using password"], NO_LOGIN),
     (
         &["MySQL version", "MariaDB"],
-        "the database is MariaDB, which has a connector of its own: ottla connect install debezium-mariadb, and create the connector \
-         with debezium-mariadb",
+        "the database is MariaDB, which requires a different connector: run ottla connect install debezium-mariadb, and create the \
+         connector with debezium-mariadb",
     ),
     (
         &["must be superuser or replication role"],
-        "the user may not follow changes; in PostgreSQL: alter role NAME replication",
+        "the user does not have the replication permission; in PostgreSQL, run: alter role NAME replication",
     ),
     (
         &["is no longer available on the server"],
-        "the database no longer has the changes since this connector ran last. To copy all rows again and continue: ottla connector stop \
-         NAME, then reset-offsets NAME and resume NAME",
+        "the database no longer has the changes made since this connector last ran. To re-snapshot all rows and continue, run: ottla \
+         connector stop NAME, then reset-offsets NAME and resume NAME",
     ),
     // In this order: PostgreSQL down or its host unknown, MariaDB, MySQL.
     (&["Check that the hostname and port are correct"], NO_DATABASE),
@@ -79,8 +82,8 @@ const CONNECTOR_ERRORS: &[(&[&str], &str)] = &[
     // The JDBC sink reports no more than this; the database's answer is in its log.
     (
         &["Unable to determine Dialect without JDBC metadata"],
-        "the sink does not get into the database: it is down, or refuses the user, the password or the name of the database. See \
-         connection.url, connection.username and connection.password; the worker's log has the database's own words above this error",
+        "the sink cannot connect to the database: it is down, or rejects the user, password or database name. Check connection.url, \
+         connection.username and connection.password; the worker's log shows the database's message above this error",
     ),
     (
         &["was expecting (JSON"],
@@ -88,16 +91,16 @@ const CONNECTOR_ERRORS: &[(&[&str], &str)] = &[
     ),
     (
         &["JsonConverter with schemas.enable requires"],
-        "the records have no schemas, which this connector needs; create their source with --with-schemas",
+        "the records have no schemas, which this connector needs; create the source connector with --with-schemas",
     ),
     (
         &["Only Struct objects supported", "found: java.lang.String"],
-        "a transform looks for fields, and the records arrive as text; if they are JSON, set \
+        "a transform requires fields, but the records arrive as text; if they are JSON, set \
          value.converter=org.apache.kafka.connect.json.JsonConverter and value.converter.schemas.enable=false",
     ),
     (
         &["Only Map objects supported", "found: java.lang.String"],
-        "a transform looks for fields, and the records arrive as text; if they are JSON, set \
+        "a transform requires fields, but the records arrive as text; if they are JSON, set \
          value.converter=org.apache.kafka.connect.json.JsonConverter and value.converter.schemas.enable=false",
     ),
     (
@@ -107,7 +110,7 @@ const CONNECTOR_ERRORS: &[(&[&str], &str)] = &[
     (&["must be in the STOPPED state"], "stop it first with: ottla connector stop NAME"),
     (
         &["wal_level"],
-        "PostgreSQL does not log changes; set wal_level=logical in postgresql.conf and restart it",
+        "PostgreSQL is not configured for logical replication; set wal_level=logical in postgresql.conf and restart it",
     ),
 ];
 
@@ -157,7 +160,7 @@ const FRAME: [&str; 2] = ["Connector configuration is invalid", "You can also fi
 
 /// Workers look for connectors only when they start.
 const RESTART: &str =
-    "\nIf it is installed already, it came after the worker's start: start the worker again";
+    "\nIf it is already installed, it was installed after the worker started: restart the worker";
 
 /// What helps against an error of a connector, if that is known.
 pub fn connector_remedy(error: &str) -> Option<String> {
@@ -200,7 +203,7 @@ mod tests {
             "Failed to execute goal on project x: Could not find artifact a:b:jar:1 in central"
         );
         assert_eq!(maven_cause("[ERROR] a.jar (No space left on device)"), FULL_DISK);
-        assert_eq!(maven_cause(""), "it ended without a word");
+        assert_eq!(maven_cause(""), "the process exited without output");
     }
 
     #[test]
@@ -208,7 +211,7 @@ mod tests {
         let trace = "org.apache.kafka.connect.errors.ConnectException: Unable\n\tat a.B\nCaused by: java.net.BindException: Address \
                      already in use\n\tat c.D";
         assert_eq!(root_cause(trace), "Address already in use");
-        assert!(worker_cause(trace).starts_with("its port is taken"), "{}", worker_cause(trace));
+        assert!(worker_cause(trace).starts_with("its port is in use"), "{}", worker_cause(trace));
         assert_eq!(root_cause("Invalid value: none"), "Invalid value: none");
     }
 
@@ -253,7 +256,7 @@ mod tests {
         let remedy = connector_remedy(&said("io.debezium.connector.postgresql.PostgresConnector"));
         let remedy = remedy.unwrap();
         assert!(remedy.starts_with("install it with: ottla connect install debezium-postgres\n"), "{remedy}");
-        assert!(remedy.ends_with("start the worker again"), "{remedy}");
+        assert!(remedy.ends_with("restart the worker"), "{remedy}");
         assert!(
             connector_remedy(&said("io.example.X")).is_some_and(|remedy| remedy.contains("GROUP:ARTIFACT"))
         );

@@ -78,7 +78,9 @@ pub struct ConnectorConfig {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     /// A file is neither of the two formats.
-    #[error("a connector's file is a JSON object with its settings, or properties with connector.class")]
+    #[error(
+        "a connector file must be a JSON object with the connector's settings, or a properties file with connector.class"
+    )]
     Format,
     /// An argument after the name is no setting.
     #[error("{0:?} is not a setting, expected KEY=VALUE")]
@@ -87,10 +89,10 @@ pub enum ConfigError {
     #[error("{}", .0.join("\n"))]
     Variables(Vec<String>),
     /// There is no name.
-    #[error("the connector has no name; give it one before the file")]
+    #[error("the connector has no name; specify a name before the file")]
     Nameless,
     /// There is no class.
-    #[error("connector.class is missing; name a connector of ottla connect list, or a class")]
+    #[error("connector.class is missing; specify a connector from ottla connect list, or a class")]
     Classless,
 }
 
@@ -297,8 +299,8 @@ impl ConnectorConfig {
         let problem = |(key, value): (&String, &Value)| {
             let name = shell_variable(value.as_str()?)?;
             Some(format!(
-                "{key}: ${{{name}}} is taken as it stands; add \"{key}=${name}\" to the command for the value in your shell, or write \
-                 ${{env:{name}}} for the one in the node's environment"
+                "{key}: ${{{name}}} is used literally; add \"{key}=${name}\" to the command for the value in your shell, or write \
+                 ${{env:{name}}} for the value in the node's environment"
             ))
         };
         let problems: Vec<String> = self.settings.iter().filter_map(problem).collect();
@@ -314,7 +316,8 @@ impl ConnectorConfig {
             self.settings.keys().filter(|_| is_debezium).filter_map(|key| renamed(key)).collect();
         let rename = |(old, new): (String, String)| {
             let value = self.settings.shift_remove(&old).unwrap_or_default();
-            let fate = if self.settings.contains_key(&new) { "is left out for" } else { "is taken as" };
+            let fate =
+                if self.settings.contains_key(&new) { "is ignored in favor of" } else { "is taken as" };
             let note = format!("Debezium's old name {old} {fate} {new}");
             self.settings.entry(new).or_insert(value);
             note
@@ -552,8 +555,8 @@ mod tests {
         let said = check("connection.password=${DB_PASSWORD}").unwrap_err();
         assert_eq!(
             said,
-            "connection.password: ${DB_PASSWORD} is taken as it stands; add \"connection.password=$DB_PASSWORD\" to the command for \
-             the value in your shell, or write ${env:DB_PASSWORD} for the one in the node's environment"
+            "connection.password: ${DB_PASSWORD} is used literally; add \"connection.password=$DB_PASSWORD\" to the command for \
+             the value in your shell, or write ${env:DB_PASSWORD} for the value in the node's environment"
         );
         for fine in
             ["collection.name.format=${topic}", "connection.password=${env:DB_PASSWORD}", "a=$X", "a=${}"]

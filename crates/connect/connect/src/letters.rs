@@ -60,15 +60,15 @@ pub fn retry_summary(status: &Value) -> Option<String> {
     let retry = &status["dead_letters"]["retry"];
     let fates = [
         ("written", "written"),
-        ("superseded", "left out for a newer record of the same key"),
-        ("uncommitted", "left to the sink, which reads their offsets again"),
+        ("superseded", "skipped because a newer record has the same key"),
+        ("uncommitted", "skipped because the sink will read their offsets again"),
         ("failed", "failed again"),
-        ("unknown", "left out for lack of headers that name the record"),
+        ("unknown", "skipped because no headers identify the original record"),
     ];
     let part =
         |(key, fate)| retry[key].as_i64().filter(|count| *count > 0).map(|count| format!("{count} {fate}"));
     let mut parts: Vec<String> = fates.into_iter().filter_map(part).collect();
-    parts.extend(retry["failure"].as_str().map(|cause| format!("broken off until the next retry: {cause}")));
+    parts.extend(retry["failure"].as_str().map(|cause| format!("interrupted until the next retry: {cause}")));
     parts.extend((retry["running"] == true).then(|| "under way".to_owned()));
     (!parts.is_empty()).then(|| parts.join("; "))
 }

@@ -23,7 +23,7 @@ const NOT_FOUND: &str = "Not Found";
 #[derive(Debug, thiserror::Error)]
 pub enum RestError {
     /// No worker answers.
-    #[error("no Connect worker answers at {url}: {source}")]
+    #[error("no Connect worker responds at {url}: {source}")]
     Unreachable {
         /// Its address.
         url: String,

@@ -116,7 +116,7 @@ def expected(name, keeps, topic, start):
 
 
 def remedy(refusal):
-    if "read a view of SQL that gives each one a vector" in refusal:
+    if "read a SQL view that adds a vector to each line" in refusal:
         statements = """
             SET 'auto.offset.reset'='earliest';
             CREATE STREAM texts (line STRING) WITH (KAFKA_TOPIC='texts', VALUE_FORMAT='KAFKA');

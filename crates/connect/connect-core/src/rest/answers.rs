@@ -11,7 +11,7 @@ use crate::plugins::is_name_of;
 use crate::validation::{definition, keys_of};
 use crate::{ConnectorEntry, ConnectorKind, Runtime};
 
-const HIDDEN_CAUSE: &str = "There is a problem whose text may show hidden fields, so it needs the role administer: see ottla.console.masks";
+const HIDDEN_CAUSE: &str = "the error message is hidden because it may contain masked fields; viewing it requires the role administer (see ottla.console.masks)";
 
 /// An answer.
 #[derive(Debug, Clone, PartialEq)]

@@ -295,7 +295,7 @@ fn create(request: &Request<'_>, view: View<'_>) -> Result {
         _ => {
             return Err(Answer::error(
                 400,
-                "the body has no object \"config\" with the settings of the connector",
+                "the request body must contain a \"config\" object with the connector's settings",
             ));
         }
     };
@@ -362,7 +362,7 @@ fn transfer(name: &str, body: &[u8], view: View<'_>) -> Result {
     if let Runtime::Java { reason } = view.plugins.runtime(&settings) {
         return Err(Answer::error(
             400,
-            &format!("{reason} needs Java, so the connector stays with its administrator"),
+            &format!("{reason} needs Java, so the connector cannot be transferred from its administrator"),
         ));
     }
 
@@ -444,7 +444,7 @@ fn settings_of(members: serde_json::Map<String, Value>) -> std::result::Result<S
     let mut settings = Settings::with_capacity(members.len());
     for (key, value) in members {
         let missing =
-            || Answer::error(400, &format!("the setting {key} is null: leave it out, or give it a value"));
+            || Answer::error(400, &format!("the setting {key} is null: remove it, or specify a value"));
         let value = text(&key, value)?.ok_or_else(missing)?;
         settings.insert(key, value);
     }
@@ -458,7 +458,7 @@ fn text(key: &str, value: Value) -> std::result::Result<Option<String>, Answer> 
         Value::String(text) => Ok(Some(text)),
         Value::Bool(_) | Value::Number(_) => Ok(Some(value.to_string())),
         Value::Array(_) | Value::Object(_) => {
-            Err(Answer::error(400, &format!("the setting {key} must be text, and not a list or an object")))
+            Err(Answer::error(400, &format!("the setting {key} must be a string, not a list or an object")))
         }
     }
 }

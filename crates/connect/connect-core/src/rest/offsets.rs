@@ -20,8 +20,12 @@ pub(super) fn read_offsets(
 
 fn read_offset(connector: &str, json: &Value) -> Result<(OffsetKey, Option<SourceOffset>), Answer> {
     let fields = |part: &str| {
-        let wrong =
-            || Answer::error(400, &format!("\"{part}\" must be an object with numbers, text or words"));
+        let wrong = || {
+            Answer::error(
+                400,
+                &format!("\"{part}\" must be an object whose values are numbers, strings, booleans or null"),
+            )
+        };
         let is_flat = |value: &Value| !value.is_array() && !value.is_object();
         let fields =
             json[part].as_object().filter(|fields| fields.values().all(is_flat)).ok_or_else(wrong)?;

@@ -141,7 +141,7 @@ fn wrong_requests_get_a_reason() {
     let mut worker = Worker::default();
     for (line, body, status, message) in [
         ("POST /connectors", "{", 400, "not JSON"),
-        ("POST /connectors", r#"{"name":"a"}"#, 400, "no object"),
+        ("POST /connectors", r#"{"name":"a"}"#, 400, "must contain a \"config\" object"),
         ("PUT /connectors/a/config", "{}", 400, "no connector type"),
         ("PUT /connectors/a/config", r#"{"name":"b"}"#, 400, "doesn't match connector name in the URL (a)"),
         (
@@ -150,7 +150,7 @@ fn wrong_requests_get_a_reason() {
             400,
             "1 error(s)",
         ),
-        ("PUT /connectors/a/config", r#"{"topics":["a"]}"#, 400, "the setting topics must be text"),
+        ("PUT /connectors/a/config", r#"{"topics":["a"]}"#, 400, "the setting topics must be a string"),
         ("PUT /connectors/a/config", r#"{"topics":null}"#, 400, "the setting topics is null"),
         ("GET /connectors/a", "", 404, "Connector a not found"),
         ("PUT /connectors/a/pause", "", 404, "Unknown connector a"),

@@ -69,7 +69,7 @@ fn read_spec(spec: &str) -> Result<Target, String> {
     let mut fields: Vec<(String, Kind)> = Vec::new();
     for item in items {
         let (field, name) = item.split_once(':').ok_or_else(|| {
-            format!("{item} is not of the form FIELD:TYPE; only a single entry may be a type")
+            format!("{item} is not of the form FIELD:TYPE; a TYPE without a field is allowed only as the sole entry")
         })?;
         let kind = kind(name)?;
         match fields.iter_mut().find(|(known, _)| known == field.trim()) {
@@ -86,7 +86,7 @@ fn kind(name: &str) -> Result<Kind, String> {
     let found = TYPES.iter().find(|(known, _)| known.eq_ignore_ascii_case(name.trim()));
     found.map(|(_, kind)| kind.clone()).ok_or_else(|| {
         let valid = TYPES.map(|(name, _)| name).join(", ");
-        format!("Invalid type found in casting spec: {}; valid are {valid}", name.trim())
+        format!("Invalid type found in casting spec: {}; the valid types are {valid}", name.trim())
     })
 }
 

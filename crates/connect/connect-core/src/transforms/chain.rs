@@ -182,12 +182,14 @@ impl Condition {
         };
         let Some(name) = settings.get(&key).map(|name| name.trim()).filter(|name| !name.is_empty()) else {
             return match is_negated {
-                true => Err(vec![error(&negate, format!("there is no {key} to negate"))]),
+                true => {
+                    Err(vec![error(&negate, format!("{key} is not set, so there is no predicate to negate"))])
+                }
                 false => Ok(None),
             };
         };
         if !names(settings, "predicates").any(|known| known == name) {
-            return Err(vec![error(&key, format!("{name} is not among the predicates"))]);
+            return Err(vec![error(&key, format!("{name} is not listed in the setting predicates"))]);
         }
         let prefix = format!("predicates.{name}.");
         let PredicateClass { keys, build, .. } =

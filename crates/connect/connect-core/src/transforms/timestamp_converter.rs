@@ -151,7 +151,7 @@ fn with_milliseconds(text: &str, dots: usize) -> Option<String> {
 fn scaled(time: i64, factor: i64, unit: TimeUnit) -> Outcome<i64> {
     time.checked_mul(factor).ok_or_else(|| {
         Failure::data(format!(
-            "the time {time} is out of range with {PRECISION}={}; choose another",
+            "the time {time} is out of range with {PRECISION}={}; set a different precision",
             unit.name()
         ))
     })
@@ -212,11 +212,9 @@ impl TimestampConverter {
             _ => self.read(form, Some(schema), value, now_ms)?,
         };
         Ok(match self.to {
-            Form::Date => {
-                Value::Int32(time_ms.div_euclid(DAY_MS).try_into().map_err(|_| {
-                    Failure::data(format!("the time is too far for a date; check {PRECISION}"))
-                })?)
-            }
+            Form::Date => Value::Int32(time_ms.div_euclid(DAY_MS).try_into().map_err(|_| {
+                Failure::data(format!("the time is out of range for a date; check {PRECISION}"))
+            })?),
             Form::Time => Value::Int32(time_ms.rem_euclid(DAY_MS) as i32),
             _ => self.written(time_ms)?,
         })

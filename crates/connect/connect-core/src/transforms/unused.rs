@@ -40,7 +40,7 @@ fn remedy(settings: &Settings, key: &str) -> Option<String> {
         return None;
     }
     Some(match REPLACED.iter().find(|(old, new)| *old == own && is_known(new)) {
-        Some((_, new)) => format!("set transforms.{name}.{new} in its place"),
+        Some((_, new)) => format!("set transforms.{name}.{new} instead"),
         None => format!("{class} has no such setting; correct or remove it"),
     })
 }
@@ -67,7 +67,7 @@ mod tests {
         texts.sort_unstable();
         let expected = [
             "transforms.a.b.replace has no effect: RegexRouter has no such setting; correct or remove it",
-            "transforms.a.blacklist has no effect: set transforms.a.exclude in its place",
+            "transforms.a.blacklist has no effect: set transforms.a.exclude instead",
             "transforms.mask.type has no effect: add mask to the setting transforms",
         ];
         assert_eq!(texts, expected);

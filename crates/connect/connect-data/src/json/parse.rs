@@ -125,12 +125,12 @@ fn describe(problem: Problem) -> Cow<'static, str> {
     Cow::Borrowed(match problem {
         Problem::MissingValue => "a value is missing",
         Problem::UnknownWord => "no value begins",
-        Problem::MissingKey => "a name in quotes is missing",
+        Problem::MissingKey => "a quoted field name is missing",
         Problem::MissingColon => "a colon is missing",
         Problem::UnclosedArray | Problem::UnclosedObject => "a comma or the closing bracket is missing",
         Problem::UnclosedString => "the closing quote is missing",
-        Problem::ControlCharacter => "a control character in a text is not escaped",
-        Problem::UnknownEscape => "no known escape follows the backslash",
+        Problem::ControlCharacter => "a control character in a string is not escaped",
+        Problem::UnknownEscape => "a backslash is followed by an unknown escape sequence",
         _ => return problem.to_string().into(),
     })
 }
@@ -182,11 +182,11 @@ mod tests {
         for (text, message) in [
             ("", "a value is missing at byte 0"),
             ("[1,]", "no value begins at byte 3"),
-            ("{a:1}", "a name in quotes is missing at byte 1"),
+            ("{a:1}", "a quoted field name is missing at byte 1"),
             ("1 2", "more text follows the value at byte 2"),
-            ("\"a\nb\"", "a control character in a text is not escaped at byte 2"),
+            ("\"a\nb\"", "a control character in a string is not escaped at byte 2"),
             ("\"\\u12g4\"", "four hexadecimal digits must follow \\u at byte 2"),
-            ("\"\\x\"", "no known escape follows the backslash at byte 2"),
+            ("\"\\x\"", "a backslash is followed by an unknown escape sequence at byte 2"),
             ("1.", "a digit is missing at byte 2"),
             ("[1", "a comma or the closing bracket is missing at byte 2"),
         ] {

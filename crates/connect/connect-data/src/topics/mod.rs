@@ -30,7 +30,7 @@ pub type Settings = IndexMap<String, String>;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// The key is none of this topic.
-    #[error("the key {0:?} has an unknown form")]
+    #[error("the key {0:?} has an unknown format")]
     Key(String),
     /// The value lacks what the key promises.
     #[error("the value of the key {key:?} has no valid {missing}")]

@@ -83,9 +83,10 @@ impl Format for AvroFormat {
         let avro = avro_of(schema)?;
         match &avro.types[avro.root].kind {
             Kind::Record { named, .. } => Ok(named.name.full()),
-            other => {
-                Err(DataError::new(format!("the subject's strategy needs records, not {}", other.word())))
-            }
+            other => Err(DataError::new(format!(
+                "the subject name strategy requires a record schema, not {}",
+                other.word()
+            ))),
         }
     }
 

@@ -63,7 +63,7 @@ impl<'a> SchemaReader<'a> {
         if self.open.contains(&id) {
             let name = ty.kind.named().map_or_else(String::new, |named| named.name.full());
             return Err(DataError::new(format!(
-                "the Avro type {name} contains itself, which needs Java: ottla.runtime=java runs the connector there"
+                "the Avro type {name} is recursive, which needs Java: ottla.runtime=java runs the connector there"
             )));
         }
         self.open.push(id);

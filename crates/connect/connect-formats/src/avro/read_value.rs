@@ -64,7 +64,7 @@ fn invalid(error: InvalidData) -> DataError {
 impl Input<'_> {
     pub(super) fn count_value(&mut self) -> Result<(), DataError> {
         self.values += 1;
-        let too_many = || DataError::new(format!("the record holds more than {VALUES_MAX} values"));
+        let too_many = || DataError::new(format!("the record contains more than {VALUES_MAX} values"));
         (self.values <= VALUES_MAX).then_some(()).ok_or_else(too_many)
     }
 
@@ -99,13 +99,13 @@ impl Input<'_> {
     pub(super) fn text(&mut self) -> Result<Value, DataError> {
         let bytes = self.source.slice_ref(self.reader.sized().map_err(invalid)?);
         let text = ByteString::try_from(bytes);
-        text.map(Value::String).map_err(|_| DataError::new("a string is not UTF-8"))
+        text.map(Value::String).map_err(|_| DataError::new("a string is not valid UTF-8"))
     }
 }
 
 fn read(avro: &Avro, id: usize, schema: &Arc<Schema>, input: &mut Input<'_>) -> Result<Value, DataError> {
     input.count_value()?;
-    let unsuited = || DataError::new("the schema does not suit Avro's");
+    let unsuited = || DataError::new("the Connect schema does not match the Avro schema");
     Ok(match &avro.types[id].kind {
         AvroKind::Null => Value::Null,
         AvroKind::Boolean => input.boolean()?,

@@ -177,7 +177,7 @@ fn types_that_contain_themselves_need_java() {
     let parsed = ParsedSchema::parse(SchemaType::Avro, text, &[]).unwrap();
     let options = AvroOptions::read(&|_| None).unwrap();
     let error = read_schema::connect_schema(options, avro_of(&parsed).unwrap(), None).unwrap_err();
-    assert!(error.to_string().starts_with("the Avro type Node contains itself"), "{error}");
+    assert!(error.to_string().starts_with("the Avro type Node is recursive"), "{error}");
 }
 
 #[test]
@@ -213,7 +213,8 @@ fn wrong_values_are_errors() {
     let name = Schema::of_fields([Field::new("a-b", schema)]).named("R");
     let error = write_schema::avro_schema(options, Some(&name)).unwrap_err().to_string();
     assert!(
-        error.contains("'a-b'") && error.ends_with("scrub.invalid.names=true makes names valid"),
+        error.contains("'a-b'")
+            && error.ends_with("set scrub.invalid.names=true to replace invalid characters"),
         "{error}"
     );
 }
@@ -237,7 +238,7 @@ fn latest_schema_with_another_scale_or_unit() {
             .map_err(|error| error.to_string())
     };
     let cents = r#"{"type":"bytes","logicalType":"decimal","precision":9,"scale":2}"#;
-    assert!(prepared(Some(decimal(2)), cents).unwrap()[0].starts_with("t: the field b is left out"));
+    assert!(prepared(Some(decimal(2)), cents).unwrap()[0].starts_with("t: the field b is omitted"));
     assert!(prepared(Some(decimal(4)), cents).unwrap_err().starts_with("a: the record has the scale 4, but"));
     let micros = r#"{"type":"long","logicalType":"timestamp-micros"}"#;
     assert!(prepared(Some(timestamp()), micros).unwrap_err().contains("has microseconds"));

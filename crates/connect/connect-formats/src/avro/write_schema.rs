@@ -30,8 +30,8 @@ pub(super) fn avro_schema(options: AvroOptions, schema: Option<&Schema>) -> Resu
     };
     ParsedSchema::parse(SchemaType::Avro, &json.to_string(), &[]).map_err(|error| {
         let remedy = match options.scrubs_names {
-            true => "; if two names have become the same, set field.name.adjustment.mode=avro_unicode in Debezium's source",
-            false => "; scrub.invalid.names=true makes names valid",
+            true => "; if two names collide after scrubbing, set field.name.adjustment.mode=avro_unicode in Debezium's source",
+            false => "; set scrub.invalid.names=true to replace invalid characters in names",
         };
         DataError::new(format!("the schema cannot be written as Avro: {error}{remedy}"))
     })

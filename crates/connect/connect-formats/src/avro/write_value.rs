@@ -112,8 +112,9 @@ impl ValueWriter<'_> {
             (AvroKind::String, Kind::String, Value::String(text)) => put_avro_bytes(text.as_bytes(), out),
             (AvroKind::Enum { symbols, .. }, Kind::String, Value::String(text)) => {
                 let index = symbols.iter().position(|symbol| symbol == &**text);
-                let unknown =
-                    || DataError::new(format!("{text} is none of the enum's {}", symbols.join(", ")));
+                let unknown = || {
+                    DataError::new(format!("{text} is not one of the enum symbols {}", symbols.join(", ")))
+                };
                 put_avro_long(index.ok_or_else(unknown)? as i64, out);
             }
             (AvroKind::Bytes, Kind::Bytes, Value::Bytes(bytes)) => put_avro_bytes(bytes, out),
@@ -299,7 +300,11 @@ impl ValueWriter<'_> {
         };
         let place = place.ok_or_else(|| {
             let names: Vec<_> = types.iter().map(|id| kind(*id).word()).collect();
-            DataError::new(format!("{} suits none of the union's {}", java_class(value), names.join(", ")))
+            DataError::new(format!(
+                "{} does not match any of the union types {}",
+                java_class(value),
+                names.join(", ")
+            ))
         })?;
         put_avro_long(place as i64, out);
         self.write(types[place], schema, value, out)
@@ -363,6 +368,9 @@ fn fixed(bytes: &[u8], size: usize, is_decimal: bool) -> Result<Cow<'_, [u8]>, D
             let sign = if bytes.first().is_some_and(|first| *first >= 0x80) { 0xff } else { 0 };
             Ok([&vec![sign; missing], bytes].concat().into())
         }
-        _ => Err(DataError::new(format!("{} bytes do not suit a fixed type of {size}", bytes.len()))),
+        _ => Err(DataError::new(format!(
+            "a value of {} bytes does not match a fixed type of size {size}",
+            bytes.len()
+        ))),
     }
 }

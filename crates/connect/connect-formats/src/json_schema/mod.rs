@@ -85,14 +85,17 @@ impl Format for JsonSchemaFormat {
     }
 
     fn schema(&self, schema: Option<&Schema>) -> Result<ParsedSchema, DataError> {
-        let needed =
-            || DataError::new("JsonSchemaConverter needs values with a schema; JsonConverter writes others");
+        let needed = || {
+            DataError::new(
+                "JsonSchemaConverter requires values with a schema; use JsonConverter for schemaless values",
+            )
+        };
         write_schema::json_schema(self.options, &self.values, schema.ok_or_else(needed)?)
     }
 
     fn record_name(&self, schema: &ParsedSchema, _prefix: &[u8]) -> Result<String, DataError> {
         let title = json_of(schema)?.document().get("title").and_then(|title| title.as_str());
-        let missing = || DataError::new("the subject's strategy needs a schema with a title");
+        let missing = || DataError::new("the subject name strategy requires a schema with a title");
         title.map(str::to_owned).ok_or_else(missing)
     }
 
@@ -110,8 +113,7 @@ impl Format for JsonSchemaFormat {
         match target.differences(own, Policy::Strict, sides).first() {
             None => Ok(()),
             Some(difference) => Err(DataError::new(format!(
-                "the subject's latest schema does not accept the record: {difference}; \
-                 latest.compatibility.strict=false writes it all the same"
+                "the subject's latest schema does not accept the record: {difference}; set latest.compatibility.strict=false to write it anyway"
             ))),
         }
     }
@@ -123,7 +125,7 @@ impl Format for JsonSchemaFormat {
         value: &Value,
         out: &mut Vec<u8>,
     ) -> Result<(), DataError> {
-        let needed = || DataError::new("JsonSchemaConverter needs values with a schema");
+        let needed = || DataError::new("JsonSchemaConverter requires values with a schema");
         write_value(&self.values, schema.ok_or_else(needed)?, value, out)
     }
 
@@ -137,7 +139,7 @@ impl Format for JsonSchemaFormat {
         let schema = read_schema::connect_schema(self.options, &self.values, json_of(&schema)?, version)?;
         if let Some(name) = object_without_properties("the record", &schema) {
             warnings.add("no-properties", |_| {
-                format!("the content of {name} is left out, since the JSON Schema names none of its properties; add them to the schema")
+                format!("the content of {name} is omitted, since the JSON Schema declares none of its properties; add them to the schema")
             });
         }
         Ok(schema)

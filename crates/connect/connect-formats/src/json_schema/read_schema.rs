@@ -64,10 +64,10 @@ impl<'a> SchemaReader<'a> {
     fn schema(&mut self, id: usize, place: Place) -> Result<Schema> {
         let id = self.shapes.target(id);
         self.left = self.left.checked_sub(1).ok_or_else(|| {
-            DataError::new(format!("the JSON Schema has more than {TYPES_MAX} types within it"))
+            DataError::new(format!("the JSON Schema exceeds the maximum of {TYPES_MAX} nested types"))
         })?;
         if self.open.contains(&id) {
-            return Err(java("a part of the JSON Schema contains itself"));
+            return Err(java("a part of the JSON Schema is recursive"));
         }
         self.open.push(id);
         let schema = self.made(id, place);
@@ -107,7 +107,11 @@ impl<'a> SchemaReader<'a> {
                     ShapeKind::Object(entry) if connect_type == Some("map") => {
                         let mut part = |name: &str| {
                             let id = entry.properties.get(name);
-                            let missing = || DataError::new(format!("the entries of a map have no '{name}'"));
+                            let missing = || {
+                                DataError::new(format!(
+                                    "the entries of a map do not have the property '{name}'"
+                                ))
+                            };
                             self.schema(*id.ok_or_else(missing)?, Place::default())
                         };
                         Schema::map_of(part("key")?, part("value")?)
@@ -127,9 +131,7 @@ impl<'a> SchemaReader<'a> {
             | ShapeKind::Not(_)
             | ShapeKind::Conditional
             | ShapeKind::Reference(_) => {
-                return Err(DataError::new(
-                    "a part of the JSON Schema does not say what type its values have",
-                ));
+                return Err(DataError::new("a part of the JSON Schema does not declare a type"));
             }
         };
         self.finish(shape, schema, place)
@@ -156,7 +158,7 @@ impl<'a> SchemaReader<'a> {
         }
         if let Some(default) = own("default").filter(|default| **default != Json::Null) {
             let wrong =
-                |error| DataError::new(format!("the default {default} does not suit its type: {error}"));
+                |error| DataError::new(format!("the default {default} does not match its type: {error}"));
             let json = Bytes::from(default.to_string());
             schema =
                 schema.clone().with_default(read_value(self.values, &schema.shared(), &json).map_err(wrong)?);
@@ -230,8 +232,9 @@ impl<'a> SchemaReader<'a> {
             (_, _, Some(symbols)) => string.map(|_| symbols).or(number),
             _ => number.or(string).or_else(|| members.iter().copied().find(|id| shapes.target(*id) != *id)),
         };
-        let found =
-            found.ok_or_else(|| DataError::new("Connect has no type for one of the JSON Schema's allOf"))?;
+        let found = found.ok_or_else(|| {
+            DataError::new("an allOf in the JSON Schema cannot be mapped to a Connect type")
+        })?;
         let is_part = is_part(shape, shapes.get(found));
         self.schema(found, Place { is_part, ..place })
     }

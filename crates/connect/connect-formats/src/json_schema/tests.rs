@@ -39,9 +39,9 @@ fn schemas_without_a_type_in_connect_are_errors() {
     let object = |part: &str| format!(r##"{{"type":"object","properties":{{"a":{part}}}}}"##);
     for (part, problem) in [
         ("{}", "a: a part of the JSON Schema allows values of any type, which needs Java"),
-        (r##"{"$ref":"#"}"##, "a: a part of the JSON Schema contains itself, which needs Java"),
+        (r##"{"$ref":"#"}"##, "a: a part of the JSON Schema is recursive, which needs Java"),
         (r#"{"type":"array"}"#, "a: Array schema did not specify the items type"),
-        (r#"{"type":"integer","default":"x"}"#, "a: the default \"x\" does not suit its type"),
+        (r#"{"type":"integer","default":"x"}"#, "a: the default \"x\" does not match its type"),
     ] {
         let error = read(&format(&[]), &object(part), "{}").unwrap_err().to_string();
         assert!(error.starts_with(problem), "{error}");
@@ -57,7 +57,7 @@ fn latest_schema_must_accept_the_record() {
     let own = lenient.schema(Some(&schema)).unwrap();
     assert_eq!(lenient.writer(Arc::clone(&latest), &own, None, TopicWarnings::default()), Ok(()));
     let error = format(&[]).writer(latest, &own, None, TopicWarnings::default()).unwrap_err().to_string();
-    assert!(error.ends_with("latest.compatibility.strict=false writes it all the same"), "{error}");
+    assert!(error.ends_with("latest.compatibility.strict=false to write it anyway"), "{error}");
 }
 
 #[test]
@@ -94,5 +94,5 @@ fn object_without_properties_is_named() {
     let schema = Arc::new(ParsedSchema::parse(SchemaType::Json, schema, &[]).unwrap());
     let (warnings, given) = TopicWarnings::watched();
     format(&[]).reader(schema, &[], None, warnings).unwrap();
-    assert!(given.texts()[0].starts_with("t: the content of details is left out"));
+    assert!(given.texts()[0].starts_with("t: the content of details is omitted"));
 }

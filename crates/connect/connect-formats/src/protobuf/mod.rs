@@ -61,13 +61,15 @@ impl Format for ProtobufFormat {
         schema: Option<&Arc<Schema>>,
         warnings: TopicWarnings,
     ) -> Result<Writer, DataError> {
-        let schema = schema.ok_or_else(|| DataError::new("ProtobufConverter needs values with a schema"))?;
+        let schema =
+            schema.ok_or_else(|| DataError::new("ProtobufConverter requires values with a schema"))?;
         let target = protobuf_of(&target)?;
         let name = match schema.kind() {
             Kind::Struct(_) => protobuf_of(own)?.message_name(&[0]).map_err(invalid)?,
             kind => wrapper_of(kind).unwrap_or_default().to_owned(),
         };
-        let missing = || DataError::new(format!("the schema in the registry has no message {name}"));
+        let missing =
+            || DataError::new(format!("the schema in the registry does not define the message {name}"));
         let positions = target.position(&name).ok_or_else(missing)?;
         Writer::new(self.options, target, &positions, schema, warnings)
     }
@@ -83,7 +85,7 @@ impl Format for ProtobufFormat {
     }
 
     fn prefix_length(payload: &[u8]) -> Result<usize, DataError> {
-        let missing = || DataError::new("the place of the value's message is missing after the schema's id");
+        let missing = || DataError::new("the Protobuf message index is missing after the schema ID");
         let (_, rest) = split_message_index(payload).ok_or_else(missing)?;
         Ok(payload.len() - rest.len())
     }

@@ -94,7 +94,7 @@ impl<'a> SchemaReader<'a> {
         let message = &self.messages.messages[place];
         if self.open.contains(&place) {
             return Err(DataError::new(format!(
-                "the Protobuf message {} contains itself, which needs Java: ottla.runtime=java runs the connector there",
+                "the Protobuf message {} is recursive, which needs Java: ottla.runtime=java runs the connector there",
                 message.name
             )));
         }

@@ -256,7 +256,7 @@ impl Reader {
                 }
                 let scaled = decimal.with_scale(*scale).ok_or_else(|| {
                     DataError::new(format!(
-                        "the decimal's scale is {found}, but that of its schema is {scale}"
+                        "the decimal's scale is {found}, but the schema's scale is {scale}"
                     ))
                 })?;
                 scaled.unscaled().into()
@@ -298,8 +298,8 @@ impl Reader {
     fn check_nanos(&self, nanos: i64) {
         if nanos % 1_000_000 != 0 {
             self.warnings.add("finer-time", |_| {
-                "times lose the digits beyond their milliseconds, which are all that Connect keeps of Protobuf's Timestamp and TimeOfDay; \
-                 write exact times as int64 or as text"
+                "Protobuf Timestamp and TimeOfDay values are truncated to milliseconds, the precision that Connect supports; write more \
+                 precise times as int64 or as text"
                     .to_owned()
             });
         }
@@ -342,7 +342,7 @@ fn scalar_of(scalar: Scalar, raw: Raw<'_>, kind: &Kind, source: &Bytes) -> Resul
     let whole = match (scalar, raw) {
         (Scalar::String, Raw::Bytes(text)) => {
             let text = ByteString::try_from(source.slice_ref(text));
-            return text.map(Value::String).map_err(|_| DataError::new("a string is not UTF-8"));
+            return text.map(Value::String).map_err(|_| DataError::new("a string is not valid UTF-8"));
         }
         (Scalar::Bytes, Raw::Bytes(bytes)) => return Ok(source.slice_ref(bytes).into()),
         (Scalar::Double, Raw::Fixed64(bits)) => return Ok(f64::from_bits(bits).into()),
@@ -357,7 +357,7 @@ fn scalar_of(scalar: Scalar, raw: Raw<'_>, kind: &Kind, source: &Bytes) -> Resul
             }
             bits.try_into().map_err(|_| {
                 DataError::new(format!(
-                    "the number {bits} does not fit into int64; ottla.long.numbers=text reads such fields as text"
+                    "the number {bits} does not fit into int64; set ottla.long.numbers=text to read such fields as text"
                 ))
             })?
         }
@@ -391,9 +391,9 @@ fn at(field: &Field, error: &DataError) -> DataError {
 }
 
 fn cut_off() -> DataError {
-    DataError::new("the bytes end too early: were they written with this schema?")
+    DataError::new("the Protobuf data ends unexpectedly; check that it was written with this schema")
 }
 
 fn unsuited() -> DataError {
-    DataError::new("the bytes do not suit the schema")
+    DataError::new("the Protobuf data does not match the schema")
 }

@@ -84,11 +84,13 @@ async fn records_in_another_language_are_named() {
 fn schemas_without_a_message_name_the_remedy() {
     let format = ProtobufFormat::new(&|_| None).unwrap();
     let error = |schema: Option<Schema>| format.schema(schema.as_ref()).unwrap_err().to_string();
-    assert!(error(None).ends_with("JsonConverter writes others"));
+    assert!(error(None).ends_with("use JsonConverter for schemaless values"));
     assert!(error(Some(ottla_connect_data::logical::date())).contains("HoistField"));
     let field =
         |name: &'static str| Schema::of_fields([Field::new(name, Schema::new(Kind::Int32))]).named("A");
-    assert!(error(Some(field("a-b"))).ends_with("scrub.invalid.names=true makes names valid"));
+    assert!(
+        error(Some(field("a-b"))).ends_with("set scrub.invalid.names=true to replace invalid characters")
+    );
     assert!(error(Some(field("a = 1; } message B { int32 b"))).contains("is not allowed in Protobuf"));
 }
 
@@ -108,7 +110,7 @@ fn messages_that_contain_themselves_need_java() {
     let format = ProtobufFormat::new(&|_| None).unwrap();
     let error =
         format.reader(Arc::new(schema), &[0], None, TopicWarnings::default()).unwrap_err().to_string();
-    assert!(error.starts_with("the Protobuf message Node contains itself"), "{error}");
+    assert!(error.starts_with("the Protobuf message Node is recursive"), "{error}");
 }
 
 /// The values of a struct after it was written and read, and the warnings.
@@ -147,7 +149,9 @@ fn null_that_is_lost_is_named() {
     let optional = ["optional.for.nullables"];
     assert_eq!(round_trip(&optional, row(Kind::Int32), vec![Value::Null]), (vec![Value::Null], vec![]));
     let list = row(Kind::Array(Schema::new(Kind::Int32).shared()));
-    assert!(round_trip(&optional, list, vec![Value::Null]).1[0].contains("lists and maps have no null"));
+    assert!(
+        round_trip(&optional, list, vec![Value::Null]).1[0].contains("lists and maps cannot contain null")
+    );
 }
 
 #[test]
@@ -191,5 +195,5 @@ fn message_in_two_parts() {
 fn time_finer_than_milliseconds() {
     let text = "import \"google/protobuf/timestamp.proto\"; message A { google.protobuf.Timestamp a = 1; }";
     assert_eq!(read(text, "fail", &[10, 2, 8, 1]).unwrap(), (vec![1000_i64.into()], vec![]));
-    assert!(read(text, "fail", &[10, 4, 8, 1, 16, 1]).unwrap().1[0].contains("beyond their milliseconds"));
+    assert!(read(text, "fail", &[10, 4, 8, 1, 16, 1]).unwrap().1[0].contains("truncated to milliseconds"));
 }

@@ -25,7 +25,9 @@ type Result<T> = std::result::Result<T, DataError>;
 /// Protobuf does not allow a name, or has no such values.
 pub(super) fn protobuf_schema(options: ProtobufOptions, schema: Option<&Schema>) -> Result<ParsedSchema> {
     let schema = schema.ok_or_else(|| {
-        DataError::new("ProtobufConverter needs values with a schema; JsonConverter writes others")
+        DataError::new(
+            "ProtobufConverter requires values with a schema; use JsonConverter for schemaless values",
+        )
     })?;
     let text = match schema.kind() {
         Kind::Struct(_) => SchemaWriter { options, imports: Vec::new(), unnamed: 0 }.file(schema)?,
@@ -40,7 +42,7 @@ pub(super) fn protobuf_schema(options: ProtobufOptions, schema: Option<&Schema>)
 
 fn single(what: &str) -> DataError {
     DataError::new(format!(
-        "a value of the type {what} is not a Protobuf message; the transform HoistField puts it into one"
+        "a value of the type {what} is not a Protobuf message; use the transform HoistField to wrap it in a message"
     ))
 }
 
@@ -121,7 +123,7 @@ impl SchemaWriter {
             && !name.is_empty();
         let invalid = || {
             DataError::new(format!(
-                "the name '{name}' is not allowed in Protobuf; scrub.invalid.names=true makes names valid"
+                "the name '{name}' is not allowed in Protobuf; set scrub.invalid.names=true to replace invalid characters"
             ))
         };
         is_valid.then(|| name.to_string()).ok_or_else(invalid)
@@ -247,7 +249,7 @@ impl SchemaWriter {
             Kind::Boolean => "bool",
             Kind::String => "string",
             Kind::Bytes => "bytes",
-            Kind::Array(_) => return Err(DataError::new("Protobuf has no lists of lists")),
+            Kind::Array(_) => return Err(DataError::new("Protobuf does not support lists of lists")),
             Kind::Map(key, value) => {
                 let name = self.name_of(schema);
                 let name = self.valid(&entry_name(&self.valid(short(&name))?))?;

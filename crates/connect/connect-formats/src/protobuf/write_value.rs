@@ -128,7 +128,7 @@ impl Writer {
             (Type::Date, Value::Int32(days)) => {
                 let (year, month, day) = calendar_date((*days).into());
                 if year < 1 {
-                    return Err(DataError::new("google.type.Date has no dates before the year 1"));
+                    return Err(DataError::new("google.type.Date does not support dates before the year 1"));
                 }
                 put_numbers(&[year, month, day]);
             }
@@ -146,7 +146,7 @@ impl Writer {
                 let seconds = time.div_euclid(1000);
                 if !SECONDS.contains(&seconds) {
                     return Err(DataError::new(
-                        "google.protobuf.Timestamp has times of the years 1 to 9999 only",
+                        "google.protobuf.Timestamp supports only the years 1 to 9999",
                     ));
                 }
                 put_numbers(&[seconds, time.rem_euclid(1000) * 1_000_000]);
@@ -200,7 +200,7 @@ impl Writer {
         };
         if is_lost {
             self.warnings.add("null-list", |_| {
-                format!("null in {name} becomes empty or 0, since Protobuf's lists and maps have no null; Avro and JSON keep it")
+                format!("null in {name} becomes empty or 0, since Protobuf's lists and maps cannot contain null; use Avro or JSON to preserve nulls")
             });
         }
     }
@@ -208,9 +208,9 @@ impl Writer {
     fn field(&self, field: &Field, value: &Value, out: &mut Vec<u8>) -> Result<()> {
         match (&field.ty, value) {
             (_, Value::Null) => Ok(()),
-            (Type::List(_), Value::Array(values)) if values.iter().any(Value::is_null) => {
-                Err(DataError::new("a list in Protobuf cannot contain null; Avro and JSON keep it"))
-            }
+            (Type::List(_), Value::Array(values)) if values.iter().any(Value::is_null) => Err(
+                DataError::new("a list in Protobuf cannot contain null; use Avro or JSON to preserve nulls"),
+            ),
             (Type::List(element), Value::Array(values)) if field.is_packed => {
                 let start = out.len();
                 for value in values {
@@ -360,7 +360,7 @@ fn unsuited(ty: &Type, value: &Value) -> DataError {
         Type::Timestamp => "google.protobuf.Timestamp",
     };
     if let (Type::Scalar(_), Some(number)) = (ty, value.as_i64()) {
-        return DataError::new(format!("the number {number} does not suit Protobuf's {expected}"));
+        return DataError::new(format!("the number {number} is not valid for the Protobuf type {expected}"));
     }
     DataError::new(format!("Invalid type for Protobuf's {expected}: {}", java_class(value)))
 }
@@ -395,7 +395,7 @@ impl Planner<'_> {
             (name, kind) => {
                 let own = schema.name().unwrap_or_else(|| kind.name());
                 let unsuited =
-                    || DataError::new(format!("a value of {own} does not suit the message {name}"));
+                    || DataError::new(format!("a value of type {own} does not match the message {name}"));
                 Type::Wrapper(wrapped(name).ok_or_else(unsuited)?)
             }
         })
@@ -448,14 +448,17 @@ impl Planner<'_> {
             }
             (Kind::Map(key, value), FieldKind::Message(entry)) if found.is_repeated => {
                 let [first, second] = &*messages.messages[entry].fields else {
-                    return Err(at(DataError::new("the message is not an entry of a map")));
+                    return Err(at(DataError::new("the message is not a map entry")));
                 };
                 let key = (self.ty(first.kind, key).map_err(at)?, first.has_presence);
                 Type::Map(Box::new([key, (self.ty(second.kind, value).map_err(at)?, second.has_presence)]))
             }
             (_, kind) if !found.is_repeated => self.ty(kind, schema).map_err(at)?,
             (kind, _) => {
-                return Err(at(DataError::new(format!("a value of {} does not suit a list", kind.name()))));
+                return Err(at(DataError::new(format!(
+                    "a value of type {} cannot be written as a list",
+                    kind.name()
+                ))));
             }
         };
         let (number, has_presence, is_packed) = (found.number, found.has_presence, found.is_packed);

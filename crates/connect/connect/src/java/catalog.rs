@@ -117,7 +117,7 @@ pub const FILE_CONNECTORS: [&str; 2] = ["FileStreamSource", "FileStreamSink"];
 pub const CONNECTORS: &[Connector] = &[
     Connector {
         name: "debezium-postgres",
-        about: "changed rows of PostgreSQL to topics",
+        about: "change data capture from PostgreSQL to topics",
         classes: &["io.debezium.connector.postgresql.PostgresConnector"],
         artifact: Artifact::archive(Coordinates::new(
             "io.debezium",
@@ -130,7 +130,7 @@ pub const CONNECTORS: &[Connector] = &[
     },
     Connector {
         name: "debezium-mysql",
-        about: "changed rows of MySQL to topics",
+        about: "change data capture from MySQL to topics",
         classes: &["io.debezium.connector.mysql.MySqlConnector"],
         artifact: Artifact::jar(Coordinates::new("io.debezium", "debezium-connector-mysql", "3.7.1.Final")),
         sha256: "2722d2f785d1030bb38bb7296a1e4f5aad1eb65d4e41e3ec3555cf56be2d9a89",
@@ -139,7 +139,7 @@ pub const CONNECTORS: &[Connector] = &[
     },
     Connector {
         name: "debezium-mariadb",
-        about: "changed rows of MariaDB to topics",
+        about: "change data capture from MariaDB to topics",
         classes: &["io.debezium.connector.mariadb.MariaDbConnector"],
         artifact: Artifact::jar(Coordinates::new("io.debezium", "debezium-connector-mariadb", "3.7.1.Final")),
         sha256: "2fd449a77e61f0644217dd9430f4ae937d8054f663ebec6c6d01de41c2144aa7",
@@ -148,7 +148,7 @@ pub const CONNECTORS: &[Connector] = &[
     },
     Connector {
         name: "debezium-mongodb",
-        about: "changed documents of MongoDB to topics",
+        about: "change data capture from MongoDB to topics",
         classes: &["io.debezium.connector.mongodb.MongoDbConnector"],
         artifact: Artifact::archive(Coordinates::new(
             "io.debezium",
@@ -186,7 +186,7 @@ pub const CONNECTORS: &[Connector] = &[
     },
     Connector {
         name: "snowflake",
-        about: "topics to Snowflake, with the old class",
+        about: "topics to Snowflake, with the legacy connector class",
         classes: &["com.snowflake.kafka.connector.SnowflakeSinkConnector"],
         artifact: Artifact::jar_without(
             "io.confluent",
@@ -198,7 +198,7 @@ pub const CONNECTORS: &[Connector] = &[
     },
     Connector {
         name: "pubsub",
-        about: "topics to and from Google Cloud Pub/Sub; has not met the real service",
+        about: "topics to and from Google Cloud Pub/Sub; not tested against the real service",
         classes: &[
             "com.google.pubsub.kafka.sink.CloudPubSubSinkConnector",
             "com.google.pubsub.kafka.source.CloudPubSubSourceConnector",

@@ -34,7 +34,7 @@ pub enum Source<'a> {
 #[derive(Debug, thiserror::Error)]
 pub enum InstallError {
     /// Maven is not installed.
-    #[error("Maven is missing, which fetches the jars; install it with: apt-get install maven")]
+    #[error("Maven is missing, and is required to download the jars; install it with: apt-get install maven")]
     NoMaven,
     /// Maven has failed.
     #[error("Maven cannot fetch {what}: {cause}")]
@@ -46,7 +46,7 @@ pub enum InstallError {
     },
     /// The files differ from the ones that we have tested.
     #[error(
-        "the checksum of {what} is {found}, not {expected}; the files were damaged or replaced on their way, and nothing was installed"
+        "the checksum of {what} is {found}, not {expected}; the files were damaged or replaced in transit, and nothing was installed"
     )]
     Checksum {
         /// The connector, or `worker`.
@@ -57,7 +57,7 @@ pub enum InstallError {
         found: String,
     },
     /// The folder lacks a connector or the worker.
-    #[error("{} has no {what}; fill it on a machine with a network by: ottla connect download FOLDER {what}", folder.display())]
+    #[error("{} does not contain {what}; download it on a machine with network access: ottla connect download FOLDER {what}", folder.display())]
     NotInFolder {
         /// The folder.
         folder: PathBuf,
@@ -65,7 +65,7 @@ pub enum InstallError {
         what: String,
     },
     /// A folder has no jars, so it is no connector.
-    #[error("{} has no jars; unpack the connector and name the folder that holds them", folder.display())]
+    #[error("{} contains no jars; unpack the connector and specify the folder that contains its jars", folder.display())]
     NoJars {
         /// The folder.
         folder: PathBuf,

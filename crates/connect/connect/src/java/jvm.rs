@@ -12,13 +12,13 @@ pub const OLDEST: u32 = 17;
 pub enum JavaError {
     /// Java is not installed.
     #[error(
-        "Java {OLDEST} or newer is missing, which runs connectors; install it with: apt-get install openjdk-17-jre-headless maven"
+        "Java {OLDEST} or newer is missing, and is required to run Java connectors; install it with: apt-get install openjdk-17-jre-headless maven"
     )]
     Missing,
     /// It is too old.
     #[error(
-        "{} is Java {found}, and connectors need {OLDEST} or newer; install it with: apt-get install openjdk-17-jre-headless, or set \
-         JAVA_HOME to one that is there",
+        "{} is Java {found}, but connectors require {OLDEST} or newer; install it with: apt-get install openjdk-17-jre-headless, or set \
+         JAVA_HOME to a newer installation",
         path.display()
     )]
     TooOld {
@@ -28,7 +28,7 @@ pub enum JavaError {
         found: u32,
     },
     /// It does not print its version.
-    #[error("{} does not run: {output}", path.display())]
+    #[error("cannot run {}: {output}", path.display())]
     Broken {
         /// Where it is.
         path: PathBuf,

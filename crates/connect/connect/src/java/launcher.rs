@@ -12,14 +12,14 @@ pub const LAUNCH: &str = "__launch";
 
 /// Replaces this process by the program. Returns only if that fails, with the reason.
 pub fn launch(arguments: &[String]) -> String {
-    let [parent, program, arguments @ ..] = arguments else { return "a program is missing".to_owned() };
+    let [parent, program, arguments @ ..] = arguments else { return "no program was specified".to_owned() };
     if let Err(error) = set_parent_process_death_signal(Some(Signal::KILL)) {
-        return format!("cannot tie {program} to its supervisor: {error}");
+        return format!("cannot attach {program} to its supervisor: {error}");
     }
     // The kernel sends no signal for a parent that ended before the call above.
     let is_orphan = getppid().map(Pid::as_raw_nonzero).map(|pid| pid.to_string()).as_ref() != Some(parent);
     if is_orphan {
-        return format!("the supervisor of {program} has ended");
+        return format!("the supervisor of {program} has exited");
     }
     format!("cannot start {program}: {}", Command::new(program).args(arguments).exec())
 }

@@ -76,7 +76,7 @@ pub enum WorkerError {
         source: std::io::Error,
     },
     /// It has ended before it was ready.
-    #[error("the worker does not start: {cause}")]
+    #[error("the worker failed to start: {cause}")]
     Ended {
         /// The cause.
         cause: String,
@@ -122,11 +122,7 @@ impl Supervisor {
             match restarts.handle_end(ran) {
                 AfterEnd::GiveUp => return Err(WorkerError::Ended { cause }),
                 AfterEnd::Restart(delay) => {
-                    tracing::warn!(
-                        status,
-                        delay_s = delay.as_secs(),
-                        "the worker has ended and is started again"
-                    );
+                    tracing::warn!(status, delay_s = delay.as_secs(), "the worker exited; restarting it");
                     tokio::select! {
                         () = stop.as_mut() => return Ok(()),
                         () = sleep(delay) => {}
@@ -237,9 +233,9 @@ async fn keep_connectors(rest: &Rest, kept: &mut KeptConnectors) {
     let Ok(list) = rest.exchange("GET", target, None, HEALTH_TIMEOUT).await else { return };
     for Step { name, method, target, body } in kept.handle_list(&list) {
         match rest.exchange(method, &target, body.as_ref(), HEALTH_TIMEOUT).await {
-            Ok(_) => tracing::info!("connector {name} is again as it was before the worker ended"),
+            Ok(_) => tracing::info!("connector {name} was restored to its state before the worker exited"),
             Err(error) if kept.is_first_try() => {
-                tracing::warn!("connector {name} cannot be created again yet: {error}");
+                tracing::warn!("connector {name} cannot be recreated yet: {error}");
             }
             Err(_) => {}
         }
@@ -262,10 +258,10 @@ async fn restart_failed(rest: &Rest, restarts: &mut ConnectorRestarts, now: Dura
         match restarts.handle_failed(now, name) {
             AfterFailure::Wait => {}
             AfterFailure::GiveUp => {
-                tracing::error!("connector {name} fails again and again, and stays so: {cause}")
+                tracing::error!("connector {name} failed repeatedly and will not be restarted: {cause}")
             }
             AfterFailure::Restart => {
-                tracing::warn!("connector {name} has failed and is restarted: {cause}");
+                tracing::warn!("connector {name} failed and is being restarted: {cause}");
                 let target =
                     format!("/connectors/{}/restart?includeTasks=true&onlyFailed=true", escape(name));
                 let _ = rest.exchange("POST", &target, None, HEALTH_TIMEOUT).await;
@@ -313,7 +309,7 @@ impl Run {
                 () = &mut hang => break,
             }
         }
-        tracing::error!("the worker hangs and is killed; its threads:");
+        tracing::error!("the worker is unresponsive and will be killed; thread dump:");
         self.signal(Signal::QUIT);
         let _ = timeout(DUMP_TIME, self.forward_rest()).await;
         let _ = self.child.kill().await;
@@ -328,7 +324,7 @@ impl Run {
             self.child.wait().await
         });
         if stopped.await.is_err() {
-            tracing::warn!("the worker did not stop within {} s and is killed", STOP_TIMEOUT.as_secs());
+            tracing::warn!("the worker did not stop within {} s and will be killed", STOP_TIMEOUT.as_secs());
             let _ = self.child.kill().await;
         }
     }
@@ -376,7 +372,7 @@ impl Run {
     fn cause(&self, status: &str) -> String {
         match &self.first_error {
             Some(error) => worker_cause(error),
-            None => format!("it ended with {status}"),
+            None => format!("it exited with {status}"),
         }
     }
 }

@@ -95,7 +95,7 @@ impl Writing {
             let place = TopicPartition::new(&*topic, index);
             if self.topics.is_gone(&place) {
                 let text = format!(
-                    "{topic} was deleted before refused records could be written to the dead-letter topic, so they are lost"
+                    "{topic} was deleted before rejected records could be written to the dead-letter topic, so they are lost"
                 );
                 self.topics.warnings.incident(format!("deleted-letters:{topic}"), text);
                 continue;
@@ -114,7 +114,7 @@ impl Writing {
                 // If the topic has lost the record, the next start does not meet it either.
                 if let Some(cause) = causes.get(&first) {
                     return Err(TaskError::retriable(format!(
-                        "record {first} of {topic}-{index} is refused: {cause}"
+                        "record {first} of {topic}-{index} was rejected: {cause}"
                     )));
                 }
             }
@@ -133,8 +133,8 @@ async fn check_positions(admin: &Admin, found: &[FoundPosition]) -> Result<(), T
         let end = ends.into_values().next().transpose().map_err(|error| kafka_error(error.code(), &error))?;
         if let Some(end) = end.map(|end| end.offset).filter(|end| end.0 < *offset) {
             return Err(TaskError::Stop(format!(
-                "the table {table} has the records of {topic}-{index} up to offset {offset}, but that partition ends at {}: the topic was \
-                 recreated, or is in another cluster; give the connector another name",
+                "the table {table} contains the records of {topic}-{index} up to offset {offset}, but that partition ends at {}: the topic \
+                 was recreated, or is in another cluster; use a different connector name",
                 end.0
             )));
         }

@@ -63,8 +63,14 @@ pub(super) async fn validate(
                 Trial { worker, caller: &owner.caller, clients, built_in }.run(&context).await
             })
         };
-        check(worker, settings, &mut validation, ("the first records were not tried", TRIAL_TIMEOUT), trial)
-            .await;
+        check(
+            worker,
+            settings,
+            &mut validation,
+            ("the first records were not checked", TRIAL_TIMEOUT),
+            trial,
+        )
+        .await;
     }
     Answer::ok(validation.to_json())
 }
@@ -93,7 +99,7 @@ async fn check<'a>(
                     None
                 }
                 Ok(Err(TaskError::Again { cause, .. })) => Some(cause),
-                Err(_) => Some(format!("no answer within {} s", limit.as_secs())),
+                Err(_) => Some(format!("no response within {} s", limit.as_secs())),
             }
         }
         // The worker that runs the task may have the variable.
@@ -108,7 +114,8 @@ async fn check<'a>(
 pub(super) async fn drop_resources(worker: &Worker, settings: &Settings) -> Result<Answer, Answer> {
     let built_in = settings.get("connector.class").and_then(|class| worker.config.plugins.built_in(class));
     let Some(built_in) = built_in else {
-        let problem = "the class of this connector is not built in: remove by hand what it has created";
+        let problem =
+            "the class of this connector is not built in: remove the resources that it created manually";
         return Err(Answer::error(400, problem));
     };
     let Some(drop_resources) = built_in.checks.drop_resources else {
@@ -127,7 +134,7 @@ pub(super) async fn drop_resources(worker: &Worker, settings: &Settings) -> Resu
             Ok(Err(TaskError::Again { cause, .. } | TaskError::Stop(cause))) => {
                 return Err(Answer::error(400, &variables.hide(&cause)));
             }
-            Err(_) => return Err(Answer::error(400, "the other system does not answer")),
+            Err(_) => return Err(Answer::error(400, "the external system does not respond")),
         }
     }
 }

@@ -153,7 +153,7 @@ impl<'a> ConnectorOffsets<'a> {
     fn in_use(&self, error: &ClientError) -> String {
         match error.code() {
             ErrorCode::NonEmptyGroup | ErrorCode::UnknownMemberId | ErrorCode::GroupSubscribedToTopic => {
-                format!("the tasks of {} still end: try again in a moment", self.name)
+                format!("the tasks of {} are still stopping: try again in a moment", self.name)
             }
             _ => error.to_string(),
         }

@@ -52,21 +52,21 @@ fn incident(
     let offsets = format!("offsets {first} to {}", end - 1);
     let cause = match reset.from {
         Some(_) => format!(
-            "has skipped {offsets}, since retention or a deletion has removed records that it had not read"
+            "has skipped {offsets}, since retention or a deletion removed records that it had not read"
         ),
         None => format!(
             "had no committed offset and starts at {end}, since retention or a deletion has removed {offsets}"
         ),
     };
     let text = format!(
-        "{topic}, partition {index}: the sink {cause}. The target may lack rows, or keep deleted ones. Have the source send its \
-         data again (ottla connector snapshot), remove deleted rows from the target, and consider a longer retention for the topic"
+        "{topic}, partition {index}: the sink {cause}. The target may lack rows, or keep deleted ones. Re-snapshot the source (ottla \
+         connector snapshot), remove deleted rows from the target, and consider a longer retention for the topic"
     );
     let key = format!("gap:{topic}:{index}");
     match known.incidents.get(&key) {
         None => Some((key, text)),
         Some(earlier) if earlier.text.starts_with(&text) => None,
-        Some(_) => Some((key, text + ". The node's log has earlier gaps of this partition")),
+        Some(_) => Some((key, text + ". The node's log lists earlier gaps in this partition")),
     }
 }
 

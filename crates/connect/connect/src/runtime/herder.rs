@@ -119,7 +119,7 @@ impl Herder {
         let is_settled = match leader.settle().await {
             Ok(is_settled) => is_settled,
             Err(error) => {
-                tracing::warn!(error, "the tasks of connectors cannot be written at the moment");
+                tracing::warn!(error, "cannot write the task configurations at the moment");
                 return false;
             }
         };
@@ -210,7 +210,7 @@ impl Herder {
 
             // A bug in a connector ends its task, and nothing else.
             if let Err(error) = tokio::spawn(running).await {
-                failed.trace = Some(format!("the connector has a bug: {error}"));
+                failed.trace = Some(format!("internal error in the connector: {error}"));
                 worker.report_task(&id, failed).await;
             }
         });

@@ -141,7 +141,7 @@ impl Leader {
         producer
             .init_transactions()
             .await
-            .map_err(|error| format!("the leader cannot write tasks: {error}"))?;
+            .map_err(|error| format!("the leader cannot write the task configurations: {error}"))?;
         self.producer = Some(producer.clone());
         Ok(producer)
     }

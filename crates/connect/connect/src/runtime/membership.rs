@@ -117,7 +117,7 @@ impl Member {
         let problem = match error.code() {
             ErrorCode::InconsistentGroupProtocol => {
                 let group = &self.group_id;
-                format!("Apache's workers still run as group {group}: stop them first")
+                format!("Java Connect workers are still running in the group {group}: stop them first")
             }
             ErrorCode::RebalanceInProgress | ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration => {
                 return;

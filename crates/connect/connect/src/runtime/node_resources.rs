@@ -59,12 +59,10 @@ const STORE_LOGINS: &[(&str, &[&str])] = &[
 pub(super) fn first_use(class: &str, settings: &Settings, servers: &str) -> Option<String> {
     let simple = class.rsplit('.').next().unwrap_or(class);
     if simple.starts_with("FileStream") {
-        return Some(format!("{simple} uses the files of the node"));
+        return Some(format!("{simple} accesses the node's files"));
     }
     if simple == "IcebergSinkConnector" {
-        return Some(format!(
-            "a catalog can lead {simple} to the files and the cloud credentials of the node"
-        ));
+        return Some(format!("a catalog can give {simple} access to the node's files and cloud credentials"));
     }
     if simple == "BigQuerySinkConnector"
         && settings.get("keySource").is_none_or(|source| !source.trim().eq_ignore_ascii_case("JSON"))
@@ -86,12 +84,12 @@ fn use_of(key: &str, value: &str, servers: &str) -> Option<&'static str> {
     let own_servers = format!("${{env:{SERVERS}}}");
     let of_client = CLIENT_PREFIXES.iter().find_map(|prefix| key.strip_prefix(prefix));
     if has_variable(&value.replace(&own_servers, "x").replace(&format!("${{env:{DECIMAL_FORMAT}}}"), "x")) {
-        Some("reads a variable of the node")
+        Some("reads an environment variable of the node")
     } else if of_client
         .is_some_and(|key| KafkaLogin::is_connection_key(key) || key.starts_with("config.providers"))
     {
         // Listeners may trust connections from the node's address.
-        Some("makes the node connect to Kafka with another login")
+        Some("makes the node connect to Kafka with different credentials")
     } else if value.is_empty() {
         None
     } else if key == HISTORY_SERVERS && value != own_servers && value != servers {
@@ -102,7 +100,7 @@ fn use_of(key: &str, value: &str, servers: &str) -> Option<&'static str> {
         || key.ends_with(".url") && url_names_file(value)
         || value.starts_with("mongodb") && uri_names_file(value)
     {
-        Some("names a file of the node")
+        Some("refers to a file on the node")
     } else {
         None
     }

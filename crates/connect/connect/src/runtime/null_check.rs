@@ -8,7 +8,7 @@ use ottla_connect_data::topics::Settings;
 use ottla_connect_data::{ByteString, Record, Schema};
 
 /// The setting mends no record that was written without it.
-const AGAIN: &str = "and read the table again with ottla connector snapshot";
+const AGAIN: &str = "and re-snapshot the table with ottla connector snapshot";
 
 /// Looks at each new schema of a topic's values.
 #[derive(Default)]
@@ -35,8 +35,10 @@ impl NullCheck {
         }
         self.checked.insert(topic.clone(), Arc::clone(schema));
         if let Some(field) = nullable_field_with_default(schema) {
-            let text =
-                format!("{topic}: null in {field} becomes the field's default; set {}, {AGAIN}", self.remedy);
+            let text = format!(
+                "{topic}: null in {field} is replaced by the field's default; set {}, {AGAIN}",
+                self.remedy
+            );
             self.warnings.condition(format!("null-default:{topic}"), text);
         }
     }
@@ -62,7 +64,7 @@ mod tests {
         let remedy = "set value.converter.replace.null.with.default=false";
         assert_eq!(
             texts("JsonConverter"),
-            [format!("orders: null in state becomes the field's default; {remedy}, {AGAIN}")]
+            [format!("orders: null in state is replaced by the field's default; {remedy}, {AGAIN}")]
         );
         assert_eq!(texts("StringConverter"), [""; 0]);
     }

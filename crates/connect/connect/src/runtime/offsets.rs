@@ -98,7 +98,7 @@ async fn read(
         }
     };
     let read: Result<(), ConsumerError> = timeout_at(deadline, read).await.unwrap_or_else(|_| {
-        Err(ClientError::Invalid(format!("the topic {} has a transaction that does not end", topic.name))
+        Err(ClientError::Invalid(format!("the topic {} has a transaction that remains open", topic.name))
             .into())
     });
     let _ = consumer.close(Duration::from_secs(1)).await;

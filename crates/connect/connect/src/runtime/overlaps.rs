@@ -25,8 +25,8 @@ const POLL: Duration = Duration::from_millis(5);
 /// The time limit for looking at one topic. The task's transaction is open meanwhile.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-const WARNING: &str = "the connector has written a snapshot to topics that had records, and no header says which rows they had. \
-    Streams of SQL and other consumers that count records may count rows twice: read the topics as a TABLE or with latest()";
+const WARNING: &str = "the connector has written a snapshot to topics that already had records, and no header identifies the rows that they \
+    contained. SQL streams and other consumers that count records may count rows twice: read the topics as a TABLE or with latest()";
 
 /// A record whose source does not know whether the topic has had its row.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

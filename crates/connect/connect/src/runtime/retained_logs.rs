@@ -59,7 +59,7 @@ pub(super) async fn measure(worker: &Worker, names: &[String]) -> BTreeMap<Strin
         match answer {
             Ok((name, Ok(Ok(Some(bytes))))) => drop(logs.insert(name, bytes)),
             Ok((connector, Ok(Err(error)))) => {
-                tracing::debug!(connector, ?error, "cannot measure the log of a database")
+                tracing::debug!(connector, ?error, "cannot measure the size of the database's retained log")
             }
             _ => {}
         }

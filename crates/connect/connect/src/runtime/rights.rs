@@ -200,7 +200,7 @@ impl User<'_> {
                 format!("the group {group} belongs to another user")
             }
             Remains { has_records: true, .. } if !is_own => {
-                format!("another user's deleted connector {connector} has left offsets")
+                format!("another user's deleted connector {connector} still has stored offsets")
             }
             _ => return Ok(()),
         };
@@ -230,7 +230,7 @@ fn check_administrator(cluster: &Cluster, caller: &Caller) -> Result<(), String>
 
 fn for_administrators(cluster: &Cluster, caller: &Caller, reason: &str) -> Result<(), String> {
     check_administrator(cluster, caller)
-        .map_err(|denied| format!("{reason}, which is for administrators: {denied}"))
+        .map_err(|denied| format!("{reason}, which requires administrator permissions: {denied}"))
 }
 
 fn check_node(config: &WorkerConfig, caller: &Caller, settings: &Settings) -> Result<(), String> {
@@ -243,7 +243,7 @@ fn check_node(config: &WorkerConfig, caller: &Caller, settings: &Settings) -> Re
                 if class.kind == ConnectorKind::Source && setting("name").starts_with("java-") =>
             {
                 Some(
-                    "a source whose name begins with java- has the transactional id of a connector in Java"
+                    "a source whose name begins with java- uses a transactional ID that is reserved for Java connectors"
                         .to_owned(),
                 )
             }
@@ -353,7 +353,7 @@ mod tests {
             (
                 "connector.class=y.Z",
                 Some(
-                    "connector.class=y.Z needs Java, which is for administrators: ALTER permission on the cluster",
+                    "connector.class=y.Z needs Java, which requires administrator permissions: ALTER permission on the cluster",
                 ),
             ),
         ] {

@@ -581,8 +581,8 @@ impl Writing {
             if self.positions.holds(&name_of(partition)) {
                 let topic = &partition.topic;
                 let text = format!(
-                    "{topic} was deleted before the target had taken all records that the sink had read. It lacks them, unless the \
-                     topic is restored"
+                    "{topic} was deleted before the target had accepted all records that the sink had read. These records are missing from \
+                     the target unless the topic is restored"
                 );
                 self.topics.warnings.incident(format!("deleted-records:{topic}"), text);
             }

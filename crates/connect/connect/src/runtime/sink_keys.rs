@@ -29,8 +29,8 @@ const SQL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How far the clock of a view's node may be behind.
 const CLOCK_SKEW_MS: i64 = 2000;
 
-const LOST_DELETION: &str = "its tombstones delete nothing, since the topic is not compacted and so each record has an id of its own. \
-    To keep one document for each key, set key.converter.form=value, empty the target and reset the offsets";
+const LOST_DELETION: &str = "its tombstones delete nothing, since the topic is not compacted, so each record gets its own document ID. To \
+    keep one document for each key, set key.converter.form=value, empty the target and reset the offsets";
 
 /// What a sink wants of keys and rows.
 #[derive(Debug, Clone, Copy)]
@@ -166,7 +166,7 @@ impl SinkKeys {
     async fn view_description(&self, topic: &str) -> Result<Json, TaskError> {
         let Some(server) = self.server().await? else { return Ok(Json::Null) };
         let failed = |cause: String| {
-            TaskError::retriable(format!("the SQL server does not say whether {topic} is a view: {cause}"))
+            TaskError::retriable(format!("cannot ask the SQL server whether {topic} is a view: {cause}"))
         };
         let body = serde_json::json!({ "name": topic, "refresh": true }).to_string();
         let response = server
@@ -262,7 +262,7 @@ impl SinkKeys {
         let Some(server) = self.server().await? else { return Ok(Json::Null) };
         describe(server, topic, SQL_TIMEOUT).await.map_err(|cause| {
             TaskError::retriable(format!(
-                "the SQL server does not say how the keys of {topic} are written: {cause}; a sink with another key.converter does not ask it"
+                "cannot get the key format of {topic} from the SQL server: {cause}; set key.converter to a different converter to skip this lookup"
             ))
         })
     }
@@ -366,7 +366,7 @@ impl TopicKeys {
     ) -> Result<SchemaAndValue, DataError> {
         if self.columns.len() > 1 && !matches!(key.value, Value::Map(_) | Value::Struct(_)) {
             return Err(DataError::new(
-                "its key has several columns, and does not name them: let the query write its result with KEY_FORMAT='JSON'",
+                "its key has several columns, but does not include their names: write the query's result with KEY_FORMAT='JSON'",
             ));
         }
         let mut columns = Vec::new();

@@ -22,8 +22,8 @@ use super::truncates::{self, Obstacle, truncated_table};
 /// thirty times as much memory.
 const ROOM: usize = 64 << 10;
 
-const SPLIT_TRANSACTION: &str = "a transaction of the database took more than half of the transaction timeout to copy, so consumers and \
-    views have seen it in parts; nothing is lost, and producer.override.transaction.timeout.ms raises the limit";
+const SPLIT_TRANSACTION: &str = "a database transaction took more than half of the transaction timeout to copy, so consumers and views have \
+    seen it in parts; nothing is lost, and you can raise the limit with producer.override.transaction.timeout.ms";
 
 type Start = fn(TaskContext) -> Work<'static, Box<dyn Source>>;
 
@@ -89,7 +89,7 @@ impl Reading {
                 tracing::debug!(
                     ?error,
                     connector = task.id.connector,
-                    "the last records are read again later"
+                    "the last records will be read again later"
                 );
             }
             if let Some(offset) = self.writer.take_committed() {

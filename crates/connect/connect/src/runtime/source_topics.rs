@@ -114,7 +114,7 @@ impl Topics for ClusterTopics {
             let admin = Admin::of(producer.client().clone());
             let created = timeout(OPEN_TIMEOUT, create_topic(&admin, new)).await;
             created
-                .map_err(|_| TaskError::retriable("Kafka does not answer".to_owned()))?
+                .map_err(|_| TaskError::retriable("Kafka does not respond".to_owned()))?
                 .map_err(|error| TaskError::retriable(error.to_string()))?;
             Ok(Box::new(Writer { topic, producer }) as Box<dyn TopicWriter>)
         })

@@ -409,7 +409,7 @@ fn refusal(error: &ProduceError) -> Failure {
 fn with_remedy(error: TaskError) -> TaskError {
     match error {
         TaskError::Stop(cause) => TaskError::Stop(format!(
-            "{cause}; to keep them, change the topic's schema or settings, or the connector's converters or transforms"
+            "{cause}; to keep these records, change the topic's schema or settings, or the connector's converters or transforms"
         )),
         other @ TaskError::Again { .. } => other,
     }

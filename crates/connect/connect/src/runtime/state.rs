@@ -34,7 +34,7 @@ impl State {
                     let _ = changes.send(change);
                 }
             }
-            Err(error) => tracing::warn!(%error, "a record of a connector is left out"),
+            Err(error) => tracing::warn!(%error, "skipped an unreadable connector record"),
         })
     }
 
@@ -43,7 +43,7 @@ impl State {
         let state = Arc::clone(&self.0);
         Box::new(move |key, value| match StatusRecord::read(key, value.as_ref()) {
             Ok(record) => state.write().statuses.replay(record),
-            Err(error) => tracing::warn!(%error, "a state is left out"),
+            Err(error) => tracing::warn!(%error, "skipped an unreadable status record"),
         })
     }
 }

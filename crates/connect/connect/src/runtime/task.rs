@@ -141,19 +141,14 @@ impl Task {
                         tracing::warn!(
                             ?error,
                             connector = self.id.connector,
-                            "the end of a retry cannot be stored"
+                            "cannot store the result of a dead-letter retry"
                         );
                     }
                     self.tell(State::Failed, Some(cause)).await;
                     return;
                 }
             };
-            tracing::warn!(
-                connector = self.id.connector,
-                task = self.id.task,
-                cause,
-                "the task starts again"
-            );
+            tracing::warn!(connector = self.id.connector, task = self.id.task, cause, "restarting the task");
             self.meter.note(|metrics, _| metrics.handle_retry(ottla_io::now_ms()));
             let now = self.worker.now();
             let next = self.retries.handle_failure(cause.clone(), after, now);
@@ -330,9 +325,9 @@ impl Task {
         }
         let fate = match dead_letters {
             Some(letters) => format!("went to the dead-letter topic {letters}"),
-            None => "were left out, as errors.tolerance=all allows".to_owned(),
+            None => "were skipped, as errors.tolerance=all allows".to_owned(),
         };
-        let text = format!("{topic}: records {fate}, one because of this: {}", failure.cause);
+        let text = format!("{topic}: records {fate}, for example because of this error: {}", failure.cause);
         self.warnings.incident(key, text);
     }
 
@@ -343,8 +338,10 @@ impl Task {
         if let Ok(done) = tokio::time::timeout(STALL, &mut work).await {
             return done;
         }
-        let text =
-            format!("nothing is committed: the target has not taken records for over {} s", STALL.as_secs());
+        let text = format!(
+            "offsets are not being committed: the target has not accepted records for over {} s",
+            STALL.as_secs()
+        );
         self.warnings.condition(KEY, text);
         if let Some(told) = self.told.as_ref().filter(|_| !self.is_stopped()) {
             self.report(Status { waiting: None, ..self.status(told.state, told.trace.clone()) }).await;

@@ -38,18 +38,19 @@ impl Tolerance {
         let Failure { stage, class, cause, .. } = failure;
         if !self.leaves_out {
             return Err(TaskError::Stop(format!(
-                "{place}: {cause} ({} by {class}); errors.tolerance=all leaves such records out",
+                "{place}: {cause} ({} by {class}); set errors.tolerance=all to skip such records",
                 stage.name()
             )));
         }
         if self.logs_next {
-            let next = if self.logs_all { "" } else { "; errors.log.enable=true logs further ones, too" };
+            let next =
+                if self.logs_all { "" } else { "; set errors.log.enable=true to log every skipped record" };
             tracing::warn!(
                 connector = id.connector,
                 task = id.task,
                 cause,
                 class,
-                "{place} is left out{next}"
+                "{place} was skipped{next}"
             );
         }
         self.logs_next = self.logs_all;

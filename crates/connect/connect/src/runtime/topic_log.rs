@@ -48,7 +48,7 @@ async fn unsealed(keys: Option<&Keys>, key: &[u8], value: &[u8], problem: &Mutex
             }
             Err(error) => {
                 let text = format!(
-                    "Connect waits, since one of its records cannot be read: {error}; see ottla.secrets.key.file"
+                    "Connect is blocked, since a record in its internal topics cannot be read: {error}; see ottla.secrets.key.file"
                 );
                 tracing::error!(key = %String::from_utf8_lossy(key), "{text}");
                 *problem.lock() = Some(text);

@@ -82,7 +82,7 @@ impl Trial<'_> {
                 Some(remedy) => format!("{}. They pass with: {remedy}", problem.trim_end_matches('.')),
                 None => {
                     let problem = problem.trim_end_matches('.');
-                    format!("{problem}. If later records differ, skip this check by {}=0", TRY_RECORDS.name)
+                    format!("{problem}. If later records differ, skip this check with {}=0", TRY_RECORDS.name)
                 }
             }));
         }

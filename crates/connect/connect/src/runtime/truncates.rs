@@ -23,7 +23,7 @@ use super::worker::kafka_error;
 
 const POLL: Duration = Duration::from_millis(200);
 
-pub(super) const UNORDERED: &str = "its topic has several partitions, so consumers can apply that event before older rows or after newer ones";
+pub(super) const UNORDERED: &str = "its topic has several partitions, so consumers can apply the truncate event before older rows or after newer ones";
 
 /// Beyond so many keys, some get a second tombstone.
 const SEEN_MAX: usize = 1 << 20;
@@ -127,13 +127,13 @@ impl Obstacle {
     /// Tells the user.
     pub(super) fn report(self, table: &str, warnings: &Warnings) {
         let cause = match self {
-            Self::Transform => "a transform drops that event, so consumers keep the old rows",
+            Self::Transform => "a transform drops the truncate event, so consumers keep the old rows",
             Self::Compaction => {
-                "its topic is compacted and accepts no event without a key, so the old rows stay"
+                "its topic is compacted and does not accept events without a key, so the old rows remain"
             }
             Self::Partitions => UNORDERED,
         };
-        let remedy = "empty the target tables and read the table again with ottla connector snapshot; DELETE has no such problem";
+        let remedy = "empty the target tables and re-snapshot the table with ottla connector snapshot; DELETE does not have this problem";
         warnings.incident(
             format!("truncate:{table}"),
             format!("{table} was emptied by TRUNCATE, but {cause}: {remedy}"),

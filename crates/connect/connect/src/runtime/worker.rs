@@ -107,7 +107,7 @@ pub(super) fn kafka_error(code: ErrorCode, problem: &dyn std::fmt::Display) -> T
             "{problem}; raise max.message.bytes of the topic and producer.override.max.request.size of the connector"
         )),
         ErrorCode::InvalidTopicException => {
-            TaskError::Stop(format!("Kafka refuses the name of a topic: {problem}"))
+            TaskError::Stop(format!("Kafka rejected a topic name: {problem}"))
         }
         // The worker that has taken over goes on. If it is gone, too, this one tries again.
         ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch | ErrorCode::FencedInstanceId => {

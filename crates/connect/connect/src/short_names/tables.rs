@@ -39,13 +39,13 @@ const OLD_SNOWFLAKE: &str = "com.snowflake.kafka.connector.SnowflakeSinkConnecto
 pub const SHORT_NAMES: &[ShortName] = &[
     ShortName {
         name: "clickhouse",
-        about: "topics to tables of ClickHouse",
+        about: "topics to ClickHouse tables",
         class: "com.clickhouse.kafka.connect.ClickHouseSinkConnector",
         defaults: &[COPIES, &[PLAIN_NAMES]],
     },
     ShortName {
         name: "snowflake",
-        about: "topics to tables of Snowflake; has not met the real service",
+        about: "topics to Snowflake tables; not tested against the real service",
         class: "com.snowflake.kafka.connector.SnowflakeStreamingSinkConnector",
         defaults: &[
             COPIES,
@@ -58,19 +58,19 @@ pub const SHORT_NAMES: &[ShortName] = &[
     },
     ShortName {
         name: "bigquery",
-        about: "topics to tables of BigQuery; has not met the real service",
+        about: "topics to BigQuery tables; not tested against the real service",
         class: "com.wepay.kafka.connect.bigquery.BigQuerySinkConnector",
         defaults: &[COPIES, &[("sanitizeTopics", "true"), ("sanitizeFieldNames", "true")]],
     },
     ShortName {
         name: "redshift",
-        about: "topics to tables of Redshift; has not met the real service",
+        about: "topics to Redshift tables; not tested against the real service",
         class: "io.confluent.connect.aws.redshift.RedshiftSinkConnector",
         defaults: &[COPIES, &[PLAIN_NAMES]],
     },
     ShortName {
         name: "iceberg",
-        about: "topics to tables of Apache Iceberg",
+        about: "topics to Apache Iceberg tables",
         class: "org.apache.iceberg.connect.IcebergSinkConnector",
         defaults: &[COPIES, &[("ottla.table.interval.ms", "60000")]],
     },
@@ -124,13 +124,13 @@ pub const SHORT_NAMES: &[ShortName] = &[
     },
     ShortName {
         name: "opensearch-tables",
-        about: "changes of tables to indices of OpenSearch",
+        about: "table changes to OpenSearch indices",
         class: "io.ottla.connect.opensearch.OpenSearchTableSinkConnector",
         defaults: &[COPIES],
     },
     ShortName {
         name: "redis-tables",
-        about: "changes of tables to hashes of Redis",
+        about: "table changes to Redis hashes",
         class: "io.ottla.connect.redis.RedisTableSinkConnector",
         defaults: &[COPIES],
     },
@@ -152,7 +152,7 @@ pub const SHORT_NAMES: &[ShortName] = &[
     },
     ShortName {
         name: "pgvector",
-        about: "topics to tables of PostgreSQL with vectors",
+        about: "topics to PostgreSQL tables with vector columns",
         class: "io.debezium.connector.jdbc.JdbcSinkConnector",
         defaults: &[
             SQL_RECORDS,
@@ -169,13 +169,13 @@ pub const SHORT_NAMES: &[ShortName] = &[
     },
     ShortName {
         name: "qdrant",
-        about: "topics to collections of Qdrant; has not met the real server",
+        about: "topics to Qdrant collections; not tested against the real server",
         class: "io.qdrant.kafka.QdrantSinkConnector",
         defaults: &[SQL_RECORDS, &[("qdrant.record.format", "row"), ("qdrant.auto.create", "true")]],
     },
     ShortName {
         name: "salesforce",
-        about: "changed rows of Salesforce to topics; has not met the real service",
+        about: "Salesforce changes to topics; not tested against the real service",
         class: "io.ottla.connect.salesforce.SalesforceSourceConnector",
         defaults: &[&[("topic.prefix", "{name}")]],
     },

@@ -294,7 +294,7 @@ mod tests {
         check(
             "decimal.handling.mode",
             "exact",
-            "decimal.handling.mode: 'exact' is none of precise, double, string",
+            "decimal.handling.mode: 'exact' is not one of precise, double, string",
         );
         check(
             "skipped.operations",

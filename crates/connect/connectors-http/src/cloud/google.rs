@@ -98,7 +98,8 @@ impl GoogleLogin {
             (None, None, false) => match variable(KEY_VARIABLE) {
                 Some(file) => Self::from_file(KEY_VARIABLE, &file),
                 None => Err(TaskError::Stop(format!(
-                    "Google needs a login: set {file_key} to the key file of a service account, or {KEY_VARIABLE} in the environment of ottla, or ottla.credentials=machine on a machine of Google Cloud"
+                    "Google Cloud credentials are missing: set {file_key} to the key file of a service account, or {KEY_VARIABLE} in the \
+                     environment of ottla, or ottla.credentials=machine on a Google Cloud machine"
                 ))),
             },
         }
@@ -113,7 +114,7 @@ impl GoogleLogin {
     pub(crate) fn from_json(key: &str, text: &str) -> Result<Self, TaskError> {
         let wrong = |problem: &str| {
             TaskError::Stop(format!(
-                "{key}: {problem}; `gcloud iam service-accounts keys create` writes the key of a service account"
+                "{key}: {problem}; `gcloud iam service-accounts keys create` creates a service account key"
             ))
         };
         let json: Value = serde_json::from_str(text).map_err(|_| wrong("the key is not JSON"))?;
@@ -224,8 +225,9 @@ impl Tokens {
                 let jwt = key.jwt(
                     &json!({"iss": email, "scope": SCOPE, "aud": audience, "iat": now, "exp": now + 3600}),
                 );
-                let remedy =
-                    format!("check that this key of {email} still exists, and the clock of this machine");
+                let remedy = format!(
+                    "check that this key of {email} still exists, and that this machine's clock is correct"
+                );
                 request_token(&self.client, &[("grant_type", JWT_GRANT), ("assertion", &jwt)], &remedy).await
             }
             Identity::User { id, secret, refresh_token, .. } => {
@@ -238,7 +240,7 @@ impl Tokens {
                 request_token(&self.client, &form, "run `gcloud auth application-default login` again").await
             }
             Identity::Machine => {
-                let remedy = "attach a service account to the machine, or set a key in place of ottla.credentials=machine";
+                let remedy = "attach a service account to the machine, or set a key instead of ottla.credentials=machine";
                 grant(&self.client.url(), self.client.get("").await, remedy)
             }
         }
@@ -341,7 +343,7 @@ mod tests {
     fn wrong_settings_name_the_remedy() {
         let json = |text| GoogleKeys { json: ("json", Some(text)), ..NO_KEYS };
         for (keys, cause) in [
-            (NO_KEYS, "Google needs a login: set file"),
+            (NO_KEYS, "Google Cloud credentials are missing: set file"),
             (GoogleKeys { file: ("file", Some("x")), ..json("{}") }, "json and file are both set"),
             (GoogleKeys { credentials: "machine", ..json("{}") }, "json and ottla.credentials=machine are"),
             (json("secret"), "json: the key is not JSON;"),

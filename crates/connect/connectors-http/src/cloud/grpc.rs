@@ -192,11 +192,14 @@ impl Channel {
         let answer = async {
             match (stream.next_bytes().await?, stream.next_bytes().await?) {
                 (Some(message), None) => Ok(message),
-                _ => Err(Status::new(Code::Internal, "the answer is not one message")),
+                _ => Err(Status::new(Code::Internal, "the response does not contain exactly one message")),
             }
         };
         timeout(deadline, answer).await.unwrap_or_else(|_| {
-            Err(Status::new(Code::DeadlineExceeded, format!("no answer within {} ms", deadline.as_millis())))
+            Err(Status::new(
+                Code::DeadlineExceeded,
+                format!("no response within {} ms", deadline.as_millis()),
+            ))
         })
     }
 
@@ -220,7 +223,7 @@ impl Channel {
             request = request.header(*name, value.as_bytes());
         }
         let request = request.body(()).map_err(|error| {
-            Status::new(Code::Internal, format!("a header of the call is malformed: {error}"))
+            Status::new(Code::Internal, format!("a request header is malformed: {error}"))
         })?;
         let limit = options.connect_limit;
         let connection = timeout(limit, self.connection()).await.unwrap_or_else(|_| {
@@ -280,7 +283,7 @@ impl Stream {
             match &self.answer {
                 Answer::Ended(Ok(())) if self.buffer.is_empty() => return Ok(None),
                 Answer::Ended(Ok(())) => {
-                    return Err(Status::new(Code::Internal, "the last message is cut off"));
+                    return Err(Status::new(Code::Internal, "the last message is truncated"));
                 }
                 Answer::Ended(Err(status)) => return Err(status.clone()),
                 Answer::Awaited(_) | Answer::Begun(_) => {}
@@ -338,7 +341,7 @@ impl Status {
             429 | 502..=504 => Code::Unavailable,
             _ => Code::Unknown,
         };
-        Self::new(code, format!("the answer is not gRPC, but HTTP with status {status}"))
+        Self::new(code, format!("the response is not gRPC, but HTTP with status {status}"))
     }
 }
 
@@ -346,11 +349,11 @@ impl From<h2::Error> for Status {
     fn from(error: h2::Error) -> Self {
         let hint = match error.reason() {
             Some(Reason::FRAME_SIZE_ERROR | Reason::PROTOCOL_ERROR) => {
-                "; check that the port is one of gRPC, and whether it requires TLS"
+                "; check that the port is a gRPC port, and whether it requires TLS"
             }
             _ => "",
         };
-        Self::new(Code::Unavailable, format!("the connection fails: {error}{hint}"))
+        Self::new(Code::Unavailable, format!("the connection failed: {error}{hint}"))
     }
 }
 
@@ -393,7 +396,8 @@ fn frame(message: &impl Message) -> Bytes {
 }
 
 fn decode<T: Message + Default>(bytes: Bytes) -> Result<T, Status> {
-    T::decode(bytes).map_err(|error| Status::new(Code::Internal, format!("the answer is malformed: {error}")))
+    T::decode(bytes)
+        .map_err(|error| Status::new(Code::Internal, format!("the response is malformed: {error}")))
 }
 
 /// Takes the first message from the buffer, if all of it is there.
@@ -401,10 +405,13 @@ fn take_message(buffer: &mut BytesMut, bytes_max: usize) -> Result<Option<Bytes>
     let Some(&[flag, a, b, c, d]) = buffer.first_chunk() else { return Ok(None) };
     let length = u32::from_be_bytes([a, b, c, d]) as usize;
     if flag != 0 {
-        return Err(Status::new(Code::Internal, "the answer is compressed, which was not asked for"));
+        return Err(Status::new(
+            Code::Internal,
+            "the response is compressed, although compression was not requested",
+        ));
     }
     if length > bytes_max {
-        let problem = format!("a message of the server has {length} bytes, and the limit is {bytes_max}");
+        let problem = format!("a message from the server has {length} bytes, and the limit is {bytes_max}");
         return Err(Status::new(Code::ResourceExhausted, problem));
     }
     if buffer.len() < PREFIX_BYTES + length {
@@ -419,7 +426,8 @@ fn take_message(buffer: &mut BytesMut, bytes_max: usize) -> Result<Option<Bytes>
 fn outcome(headers: &HeaderMap) -> Result<(), Status> {
     let text = |value: &http::HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
     let trailers = headers.iter().map(|(name, value)| (name.to_string(), text(value))).collect();
-    let status = Status { trailers, ..Status::new(Code::Unavailable, "the call has ended without a status") };
+    let status =
+        Status { trailers, ..Status::new(Code::Unavailable, "the call ended without a gRPC status") };
     let Some(number) = status.trailer("grpc-status") else { return Err(status) };
     let code = number.parse().map_or(Code::Unknown, Code::of);
     if code == Code::Ok {
@@ -519,9 +527,12 @@ mod tests {
     async fn broken_answers_are_errors() {
         let channel = channel(10).await;
         let error = async |method, text| call(&channel, method, text).await.unwrap_err().to_string();
-        assert_eq!(error("/busy", "").await, "UNAVAILABLE: the answer is not gRPC, but HTTP with status 503");
-        assert_eq!(error("/unfinished", "a").await, "UNAVAILABLE: the call has ended without a status");
-        let long = "RESOURCE_EXHAUSTED: a message of the server has 11 bytes, and the limit is 10";
+        assert_eq!(
+            error("/busy", "").await,
+            "UNAVAILABLE: the response is not gRPC, but HTTP with status 503"
+        );
+        assert_eq!(error("/unfinished", "a").await, "UNAVAILABLE: the call ended without a gRPC status");
+        let long = "RESOURCE_EXHAUSTED: a message from the server has 11 bytes, and the limit is 10";
         assert_eq!(error("/echo", "123456789").await, long);
         let late = channel.unary::<()>("/silent", &[], &(), Duration::ZERO).await;
         assert_eq!(late.unwrap_err().code, Code::DeadlineExceeded);

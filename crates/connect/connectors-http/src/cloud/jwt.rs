@@ -48,10 +48,10 @@ impl RsaKey {
     pub(crate) fn from_der(der: &[u8]) -> Result<Self, String> {
         let pair = RsaKeyPair::from_pkcs8(der).or_else(|error| RsaKeyPair::from_der(der).map_err(|_| error));
         let pair = pair.map_err(|_| {
-            "the key is not a private RSA key of 2048 to 8192 bits, or is cut off: copy all of it, or make one with `openssl genrsa 2048`"
+            "the key is not a private RSA key of 2048 to 8192 bits, or is truncated: copy the whole key, or generate one with `openssl genrsa 2048`"
         })?;
         let public: PublicKeyX509Der<'_> =
-            pair.public_key().as_der().map_err(|_| "the key has no valid public part: make a new one")?;
+            pair.public_key().as_der().map_err(|_| "the key has no valid public part: generate a new key")?;
         Ok(Self { public_der: public.as_ref().to_vec(), pair })
     }
 
@@ -82,12 +82,10 @@ impl fmt::Debug for RsaKey {
 /// The bytes of the private key in a text.
 fn decode(text: &str) -> Result<Vec<u8>, String> {
     if text.contains("Proc-Type:") {
-        return Err(format!("the key is encrypted in OpenSSL's old way: convert it with {CONVERT}"));
+        return Err(format!("the key is encrypted in OpenSSL's legacy format: convert it with {CONVERT}"));
     }
     if text.contains("OPENSSH PRIVATE KEY") {
-        return Err(
-            "the key is in the format of OpenSSH: convert it with `ssh-keygen -p -m PKCS8`".to_owned()
-        );
+        return Err("the key is in OpenSSH format: convert it with `ssh-keygen -p -m PKCS8`".to_owned());
     }
     let body = match text.split_once("PRIVATE KEY-----") {
         Some((_, rest)) => rest.split("-----").next().unwrap_or_default(),
@@ -99,10 +97,10 @@ fn decode(text: &str) -> Result<Vec<u8>, String> {
     let mut digits = body.replace("\\n", "").replace("\\r", "");
     digits.retain(|letter| !letter.is_whitespace() && letter != '=');
     if digits.is_empty() {
-        return Err("the key is empty: set the content of its file".to_owned());
+        return Err("the key is empty: specify the contents of the key file".to_owned());
     }
     BASE64_STANDARD_NO_PAD.decode(digits).map_err(|_| {
-        "the key is neither PEM nor base64: set the whole content of its file, not the file's name".to_owned()
+        "the key is neither PEM nor base64: specify the whole contents of the key file, not the file's name".to_owned()
     })
 }
 
@@ -194,10 +192,10 @@ pub(crate) mod tests {
             (&locked, Some(""), "set its passphrase"),
             (&locked, Some("other"), "the passphrase is wrong"),
             (&pem("ENCRYPTED PRIVATE KEY", b"abc"), Some("word"), "-v2 aes256"),
-            (&pem("PRIVATE KEY", &PKCS8[..600]), None, "is cut off"),
+            (&pem("PRIVATE KEY", &PKCS8[..600]), None, "is truncated"),
             (&pem("PUBLIC KEY", b"abc"), None, "set the private key"),
             (&pem("OPENSSH PRIVATE KEY", b"abc"), None, "ssh-keygen"),
-            ("-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED", None, "old way"),
+            ("-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED", None, "legacy format"),
             ("/etc/rsa_key.p8", None, "not the file's name"),
             (" ", None, "is empty"),
         ] {

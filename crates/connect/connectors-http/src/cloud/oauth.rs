@@ -40,22 +40,22 @@ pub async fn request_token(
 pub(crate) fn grant(url: &str, answer: io::Result<HttpResponse>, remedy: &str) -> Result<Grant, TaskError> {
     let server = server(url);
     let response =
-        answer.map_err(|error| TaskError::retriable(format!("the login at {server} fails: {error}")))?;
+        answer.map_err(|error| TaskError::retriable(format!("the login at {server} failed: {error}")))?;
     let status = response.status;
     if status != 200 {
         let text = shown("", &response.body);
         let cause = match status {
-            408 | 429 | 500.. => format!("the login at {server} fails with status {status}{text}"),
-            _ => format!("{server} refuses the login with status {status}{text}; {remedy}"),
+            408 | 429 | 500.. => format!("the login at {server} failed with status {status}{text}"),
+            _ => format!("{server} rejected the login with status {status}{text}; {remedy}"),
         };
         return Err(TaskError::Again { cause, after: response.wait(SystemTime::now()) });
     }
     let answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();
     match answer["access_token"].as_str().filter(|token| !token.is_empty()) {
         Some(token) => Ok(Grant { token: token.to_owned(), answer }),
-        None => {
-            Err(TaskError::retriable(format!("{server} answers the login without access_token; {remedy}")))
-        }
+        None => Err(TaskError::retriable(format!(
+            "the login response from {server} does not contain access_token; {remedy}"
+        ))),
     }
 }
 
@@ -65,7 +65,7 @@ pub(crate) fn read_key_file(key: &str, path: &str) -> Result<String, TaskError> 
         // Opening a pipe would wait for ever.
         let found = std::fs::metadata(path)?;
         if !found.is_file() || found.len() > KEY_FILE_BYTES_MAX {
-            return Err(io::Error::other("it is not a file of at most 1 MiB"));
+            return Err(io::Error::other("it is not a regular file, or is larger than 1 MiB"));
         }
         let mut bytes = Vec::new();
         File::open(path)?.take(KEY_FILE_BYTES_MAX).read_to_end(&mut bytes)?;
@@ -74,7 +74,9 @@ pub(crate) fn read_key_file(key: &str, path: &str) -> Result<String, TaskError> 
     };
     // Users mix up the settings for a key and for its file.
     if path.starts_with('{') || path.contains("PRIVATE KEY") {
-        return Err(TaskError::Stop(format!("{key} holds a key itself: set the name of its file")));
+        return Err(TaskError::Stop(format!(
+            "{key} contains the key itself: set it to the path of the key file"
+        )));
     }
     read().map_err(|error| {
         TaskError::Stop(format!(
@@ -102,21 +104,29 @@ mod tests {
             }
         };
         assert_eq!(outcome(200, r#"{"access_token":"t"}"#), "t");
-        assert_eq!(outcome(200, "<html>"), "https://a:443 answers the login without access_token; check it");
-        assert_eq!(outcome(400, "no"), "https://a:443 refuses the login with status 400: no; check it");
-        assert_eq!(outcome(503, ""), "the login at https://a:443 fails with status 503");
+        assert_eq!(
+            outcome(200, "<html>"),
+            "the login response from https://a:443 does not contain access_token; check it"
+        );
+        assert_eq!(outcome(400, "no"), "https://a:443 rejected the login with status 400: no; check it");
+        assert_eq!(outcome(503, ""), "the login at https://a:443 failed with status 503");
     }
 
     #[test]
     fn key_in_place_of_its_file_is_not_shown() {
         let error = read_key_file("keyfile", r#"{"private_key": "secret"}"#).unwrap_err();
-        assert_eq!(error, TaskError::Stop("keyfile holds a key itself: set the name of its file".to_owned()));
+        assert_eq!(
+            error,
+            TaskError::Stop("keyfile contains the key itself: set it to the path of the key file".to_owned())
+        );
     }
 
     #[test]
     fn folder_is_no_key_file() {
         let folder = tempfile::tempdir().unwrap();
         let error = read_key_file("keyfile", folder.path().to_str().unwrap()).unwrap_err();
-        assert!(matches!(error, TaskError::Stop(cause) if cause.contains("not a file of at most 1 MiB")));
+        assert!(
+            matches!(error, TaskError::Stop(cause) if cause.contains("not a regular file, or is larger than 1 MiB"))
+        );
     }
 }

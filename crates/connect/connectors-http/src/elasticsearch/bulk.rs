@@ -55,13 +55,13 @@ pub(super) fn requests(operations: &[Operation], count_max: usize, bytes_max: us
 /// The outcomes of operations in their order; an error if the answer is not that of a bulk request.
 pub(super) fn outcomes(answer: &[u8], operations: &[&Operation]) -> Result<Vec<Outcome>, String> {
     let answer: Json =
-        serde_json::from_slice(answer).map_err(|error| format!("its answer is not JSON: {error}"))?;
+        serde_json::from_slice(answer).map_err(|error| format!("its response is not JSON: {error}"))?;
     if answer["errors"] == false {
         return Ok(vec![Outcome::Done; operations.len()]);
     }
     let items = answer["items"].as_array().map_or(&[][..], Vec::as_slice);
     if items.len() != operations.len() {
-        return Err(format!("its answer has {} items for {} documents", items.len(), operations.len()));
+        return Err(format!("its response has {} items for {} documents", items.len(), operations.len()));
     }
     let item =
         |item: &Json| item.as_object().and_then(|item| item.values().next()).cloned().unwrap_or_default();
@@ -87,7 +87,7 @@ fn outcome(item: &Json, operation: &Operation) -> Outcome {
             (current, _) => Outcome::Conflict(current),
         },
         400 | 406 | 413 | 415 | 422 if is_malformed(&cause) => {
-            Outcome::Refused(format!("the document is refused: {cause}"))
+            Outcome::Refused(format!("the document was rejected: {cause}"))
         }
         // Missing rights, missing and closed indices, full disks, full queues.
         _ => Outcome::Again(cause),
@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn items_of_answers() {
-        let refused = "the document is refused: status 400, mapper_parsing_exception: failed to parse field [day] (\"x\" is no date)";
+        let refused = "the document was rejected: status 400, mapper_parsing_exception: failed to parse field [day] (\"x\" is no date)";
         for (item, is_update, expected) in [
             (r#"{"index":{"status":201}}"#, false, Outcome::Done),
             (r#"{"delete":{"status":404}}"#, false, Outcome::Done),
@@ -189,8 +189,8 @@ mod tests {
     #[test]
     fn answers_of_something_else() {
         let one = operation("a", false);
-        assert!(outcomes(b"<html>", &[&one]).unwrap_err().starts_with("its answer is not JSON"));
-        assert_eq!(outcomes(b"{}", &[&one]).unwrap_err(), "its answer has 0 items for 1 documents");
+        assert!(outcomes(b"<html>", &[&one]).unwrap_err().starts_with("its response is not JSON"));
+        assert_eq!(outcomes(b"{}", &[&one]).unwrap_err(), "its response has 0 items for 1 documents");
         assert_eq!(outcomes(b"{\"errors\":false}", &[&one]), Ok(vec![Outcome::Done]));
     }
 

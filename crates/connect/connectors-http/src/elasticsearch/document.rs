@@ -123,7 +123,7 @@ impl Documents {
             }
             TimestampRule::OwnOrRecord if fields.contains_key(TIMESTAMP) => None,
             _ => {
-                let missing = || DataError::new("the record has no time, which a data stream needs");
+                let missing = || DataError::new("the record has no timestamp, which a data stream needs");
                 Some(Json::from(record.record.timestamp.ok_or_else(missing)?))
             }
         };

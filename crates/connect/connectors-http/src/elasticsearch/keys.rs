@@ -144,5 +144,5 @@ fn part_error(part: &str) -> Option<String> {
     }
     let is_valid = rest.chars().all(|letter| !letter.is_uppercase() && !"\\/*?\"<>| ,#-:".contains(letter));
     (!is_valid || rest.chars().count() > 100)
-        .then(|| "it has up to 100 lowercase letters, digits, dots and underscores".to_owned())
+        .then(|| "it must consist of at most 100 lowercase letters, digits, dots and underscores".to_owned())
 }

@@ -77,7 +77,7 @@ fn record_check(settings: SearchSettings) -> RecordCheck {
     Box::new(move |record| match rules.operation(record, "") {
         Err(error) if !drops_invalid => Err(error.to_string()),
         Ok(_) if record.record.value.value.as_str().is_some() => {
-            Err("the value is text, and a document needs fields".to_owned())
+            Err("the value is text, but a document requires fields".to_owned())
         }
         _ => Ok(()),
     })

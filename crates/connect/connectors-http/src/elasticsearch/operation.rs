@@ -122,7 +122,7 @@ impl Rules {
                 OnNull::Delete => {}
                 OnNull::Fail => {
                     return Err(DataError::new(
-                        "the record has no value: behavior.on.null.values=delete deletes the document of its key, ignore skips the record",
+                        "the record has no value: set behavior.on.null.values=delete to delete the document with its key, or ignore to skip the record",
                     ));
                 }
             }
@@ -193,7 +193,9 @@ impl Rules {
         let text = header.map(|header| header_text(header.schema.as_deref(), &header.value));
         let version = text.and_then(|text| text.parse().ok());
         version.ok_or_else(|| {
-            DataError::new(format!("the header {name:?}, which external.version.header names, has no number"))
+            DataError::new(format!(
+                "the header {name:?}, specified by external.version.header, does not contain a number"
+            ))
         })
     }
 
@@ -207,7 +209,7 @@ impl Rules {
                     Some(Json::String(text)) if !text.is_empty() => Ok(Some(text.clone())),
                     Some(Json::Number(number)) => Ok(Some(number.to_string())),
                     _ => Err(DataError::new(format!(
-                        "the record has no text and no number at {pointer:?}, which routing.type.record.value.path names"
+                        "the record has no string or number at {pointer:?}, the path specified by routing.type.record.value.path"
                     ))),
                 }
             }
@@ -219,7 +221,7 @@ impl Rules {
 fn key_text(key: &SchemaAndValue) -> Result<String, DataError> {
     let wrong = |problem: &str| {
         DataError::new(format!(
-            "{problem}, and the key identifies the document: key.ignore=true uses topic, partition and offset instead"
+            "{problem}, but the key is used as the document ID: set key.ignore=true to use topic, partition and offset instead"
         ))
     };
     let name = match (&key.value, &key.schema) {
@@ -378,21 +380,21 @@ mod tests {
             Rules { on_null: OnNull::Fail, ..rules() },
             &record("k", Value::Null),
             &expect![
-                "the record has no value: behavior.on.null.values=delete deletes the document of its key, ignore skips the record"
+                "the record has no value: set behavior.on.null.values=delete to delete the document with its key, or ignore to skip the record"
             ],
         );
         check(
             rules(),
             &record(true, fields()),
             &expect![
-                "a key of this type is neither text nor an integer, and the key identifies the document: key.ignore=true uses topic, partition and offset instead"
+                "a key of this type is neither text nor an integer, but the key is used as the document ID: set key.ignore=true to use topic, partition and offset instead"
             ],
         );
         check(
             rules(),
             &record(Value::Null, fields()),
             &expect![
-                "the record has no key, and the key identifies the document: key.ignore=true uses topic, partition and offset instead"
+                "the record has no key, but the key is used as the document ID: set key.ignore=true to use topic, partition and offset instead"
             ],
         );
     }

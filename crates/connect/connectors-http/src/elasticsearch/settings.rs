@@ -162,7 +162,7 @@ impl SearchSettings {
         };
         if method == Method::Upsert && rules.without_key.are_all && rules.other_identity == Identity::Server {
             return Err(stop(
-                "index.write.method=upsert needs documents with an identity: key.ignore.id.strategy=record.key",
+                "index.write.method=upsert requires document IDs: set key.ignore.id.strategy=record.key",
             ));
         }
         let prefix = values.optional("data.stream.prefix").filter(|_| is_stream).map(str::to_owned);

@@ -161,7 +161,7 @@ impl SearchSink {
                     (format!("{url} cannot write a document now: {cause}"), Default::default())
                 }
             };
-            debug!(%cause, documents = open.len(), "a bulk request is repeated");
+            debug!(%cause, documents = open.len(), "retrying a bulk request");
             // An index may be gone.
             self.ready.clear();
             sleep(attempts.next(cause, after)?).await;
@@ -196,7 +196,7 @@ impl SearchSink {
             (Outcome::Refused(cause), _) => {
                 if self.settings.on_malformed == OnRefusal::Warn {
                     let text = format!(
-                        "{topic}: a record was left out, as behavior.on.malformed.documents allows: {cause}"
+                        "{topic}: a record was skipped, as behavior.on.malformed.documents allows: {cause}"
                     );
                     self.warnings.incident(format!("malformed:{topic}"), text);
                 }
@@ -234,8 +234,8 @@ impl SearchSink {
             }
             (Guard::New(_), OnRefusal::Warn) => {
                 let text = format!(
-                    "{topic}: a record was left out for a conflict, since the data stream {index} has a document with its \
-                     key. Unless the record came again after a crash, it is lost: key.ignore=true keeps each record"
+                    "{topic}: a record was skipped because of a conflict, since the data stream {index} has a document with its key. Unless \
+                     the record was redelivered after a crash, it is lost: set key.ignore=true to keep every record"
                 );
                 self.warnings.incident(format!("conflict:{index}"), text);
             }
@@ -251,7 +251,7 @@ impl SearchSink {
             return self.warnings.end_condition("conflicts");
         }
         let text = "records are skipped because of version conflicts. This is expected while records are redelivered after a restart, and \
-            needs no action";
+            requires no action";
         self.warnings.condition("conflicts", text);
     }
 
@@ -259,8 +259,8 @@ impl SearchSink {
         for field in self.settings.rules.lost_fields(record) {
             let topic = &record.original.0;
             let text = format!(
-                "{topic}: a document lacks its value of '{field}', since the source does not send a large value that an \
-                 update has not changed. Only an upsert keeps it, and only under the same key: {FULL_IDENTITY}"
+                "{topic}: a document is missing the value of '{field}', since the source does not send large values that an update did not \
+                 change. Only an upsert preserves the value, and only under the same key: {FULL_IDENTITY}"
             );
             self.warnings.incident(format!("unavailable:{topic}:{field}"), text);
         }
@@ -364,7 +364,7 @@ impl SearchSink {
         let answer = self.node().put(&path, &[JSON], body.as_bytes()).await;
         if let Ok(HttpResponse { status: 400, body, .. }) = &answer {
             let cause = String::from_utf8_lossy(body);
-            warn!(index = name, %cause, "the types of the records differ from those of the index");
+            warn!(index = name, %cause, "the field types of the records differ from the index mapping");
             return Ok(());
         }
         self.accepted(answer).map(|_| ())
@@ -401,8 +401,8 @@ impl Sink for SearchSink {
         let offsets = self.progress.offsets();
         for index in self.conflicts.poll_lost(&offsets) {
             let text = format!(
-                "records were left out for version conflicts: documents of {index} have higher versions than the offsets of \
-                 their keys, as after a topic was created again or got more partitions. Write to a new index, or use upserts"
+                "records were skipped because of version conflicts: documents of {index} have higher versions than the offsets of their \
+                 keys, which happens after a topic is recreated or gets more partitions. Write to a new index, or use upserts"
             );
             self.warnings.incident(format!("conflict:{index}"), text);
         }

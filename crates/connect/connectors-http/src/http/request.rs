@@ -16,7 +16,7 @@ pub(super) struct Framing {
 pub(crate) fn content(converter: &mut JsonConverter, record: &SinkRecord) -> Result<Bytes, String> {
     let value = &record.record.value;
     match &value.value {
-        Value::Null => Err("the record has no value, and a request needs one; behavior.on.null.values=ignore leaves such records out".to_owned()),
+        Value::Null => Err("the record has no value, but a request requires one; set behavior.on.null.values=ignore to skip such records".to_owned()),
         Value::String(text) => Ok(text.clone().into_bytes()),
         Value::Bytes(bytes) if value.schema.as_ref().is_none_or(|schema| schema.name().is_none()) => {
             Ok(bytes.clone())

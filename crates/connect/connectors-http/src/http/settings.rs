@@ -82,7 +82,7 @@ impl HttpSettings {
 pub fn proxy(values: &KeyValues<'_>, prefix: &str, login: Option<(&str, &str)>) -> Result<Proxy, TaskError> {
     let Some(host) = values.optional(&format!("{prefix}.host")) else { return Ok(Proxy::Environment) };
     match values.number(&format!("{prefix}.port")) {
-        0 => Err(TaskError::Stop(format!("{prefix}.host needs {prefix}.port, a number from 1 to 65535"))),
+        0 => Err(TaskError::Stop(format!("{prefix}.host requires {prefix}.port, a number from 1 to 65535"))),
         port => Ok(Proxy::Server(ProxyServer::new(host, port, login))),
     }
 }
@@ -141,7 +141,7 @@ fn headers(values: &KeyValues<'_>) -> Result<Vec<(String, String)>, TaskError> {
             return Err(TaskError::Stop(cause.to_owned()));
         }
         (Some(_), "none") => {
-            let cause = "http.headers.authorization is only for http.authorization.type=static";
+            let cause = "http.headers.authorization applies only with http.authorization.type=static";
             return Err(TaskError::Stop(cause.to_owned()));
         }
         _ => {}

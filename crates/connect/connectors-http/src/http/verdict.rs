@@ -44,11 +44,11 @@ impl Verdict {
             200..300 => Self::Done,
             300..=399 => {
                 let target = server(location.as_deref().unwrap_or_default());
-                again(&format!(", a redirect to {target}, which is not followed: set that address"))
+                again(&format!(", a redirect to {target}, which is not followed: use that URL instead"))
             }
             401 | 407 => again(": check user, password and token"),
             403 => again(": the user lacks permission to write there"),
-            404 | 405 | 410 => again(": nothing accepts records at this address"),
+            404 | 405 | 410 => again(": no endpoint accepts records at this URL"),
             408 | 425 | 429 | 500.. => again(""),
             _ => Self::Refused(format!("{url} refuses the record with status {status}{}", shown(body))),
         }
@@ -102,10 +102,10 @@ mod tests {
         assert_eq!(verdict(204, "", ""), Verdict::Done);
         assert_eq!(
             verdict(302, "", ""),
-            again("302, a redirect to https://login, which is not followed: set that address", 0)
+            again("302, a redirect to https://login, which is not followed: use that URL instead", 0)
         );
         assert_eq!(verdict(401, "", ""), again("401: check user, password and token", 0));
-        assert_eq!(verdict(404, "", ""), again("404: nothing accepts records at this address", 0));
+        assert_eq!(verdict(404, "", ""), again("404: no endpoint accepts records at this URL", 0));
         assert_eq!(verdict(429, "7", " slowly\n"), again("429: slowly", 7));
         assert_eq!(verdict(503, "Thu, 01 Jan 1970 00:01:00 GMT", ""), again("503", 60));
         let refused = "http://x refuses the record with status 422: no id".to_owned();

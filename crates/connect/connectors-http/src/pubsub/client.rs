@@ -74,7 +74,7 @@ impl Client {
         let endpoint = emulator.as_deref().unwrap_or_else(|| values.text("cps.endpoint"));
         if is_emulator && endpoint == GOOGLE_ENDPOINT {
             return Err(TaskError::Stop(
-                "cps.useEmulator needs the emulator's HOST:PORT in cps.endpoint".to_owned(),
+                "cps.useEmulator requires the emulator's HOST:PORT in cps.endpoint".to_owned(),
             ));
         }
         let tls = trusted(values)?;
@@ -121,7 +121,7 @@ impl Client {
 
     /// What helps if the task lacks its permission.
     pub(super) fn grant_remedy(&self) -> String {
-        format!("give {} the role {} on the {}", self.login.account(), self.kind.role, self.kind.word)
+        format!("grant {} the role {} on the {}", self.login.account(), self.kind.role, self.kind.word)
     }
 
     fn cause(&self, status: &Status) -> String {
@@ -130,7 +130,7 @@ impl Client {
             Code::NotFound => format!("; create the {word}, or check cps.project and cps.{word}"),
             Code::PermissionDenied => format!("; {}", self.grant_remedy()),
             Code::Unauthenticated => "; check the key, and that cps.useEmulator is off".to_owned(),
-            Code::ResourceExhausted => "; see the project's quotas of Pub/Sub".to_owned(),
+            Code::ResourceExhausted => "; check the project's Pub/Sub quotas".to_owned(),
             Code::Unimplemented => "; check cps.endpoint".to_owned(),
             _ => String::new(),
         };

@@ -44,18 +44,19 @@ pub(super) async fn subscription(
     };
     let name = &client.resource;
     if found.push_config.is_some_and(|push| !push.push_endpoint.is_empty()) {
-        let error = TaskError::Stop(format!("{name} pushes its messages to a URL: name a pull subscription"));
+        let error = TaskError::Stop(format!("{name} is a push subscription: specify a pull subscription"));
         return Err(Failure { code: None, error });
     }
     if found.topic == "_deleted-topic_" {
         warnings.condition(
             "topic",
-            format!("{name} gets no more messages, since its topic is deleted: create both again"),
+            format!("{name} no longer receives messages, since its topic was deleted: recreate the topic and the subscription"),
         );
     }
     if found.enable_message_ordering && !keeps_order {
         let text = format!(
-            "{name} orders its messages, but those of one ordering key go to several partitions: set kafka.partition.scheme=ordering_key"
+            "{name} has message ordering enabled, but messages with the same ordering key go to several partitions: set \
+             kafka.partition.scheme=ordering_key"
         );
         warnings.condition("order", text);
     }

@@ -17,7 +17,8 @@ const TEXT_BYTES_MAX: usize = 1024;
 /// A request has at most 10 MB, with the topic's name.
 const MESSAGE_BYTES_MAX: usize = 9_999_000;
 
-const AS_IT_IS: &str = "set value.converter=org.apache.kafka.connect.converters.ByteArrayConverter to publish values as they are";
+const AS_IT_IS: &str =
+    "set value.converter=org.apache.kafka.connect.converters.ByteArrayConverter to publish values unchanged";
 
 type Attributes = BTreeMap<String, String>;
 
@@ -91,13 +92,13 @@ impl MessageForm {
         }
         let message = PubsubMessage { data, attributes, ordering_key, ..PubsubMessage::default() };
         if message.data.is_empty() && message.attributes.is_empty() {
-            let cause = "Pub/Sub accepts no message without data and attributes; metadata.publish=true adds attributes";
+            let cause = "Pub/Sub does not accept a message with neither data nor attributes; set metadata.publish=true to add attributes";
             if !record.value.value.is_null() {
                 return Err(cause.to_owned());
             }
             self.warnings.incident(
                 format!("empty:{topic}"),
-                format!("{topic}: tombstones without a key are left out: {cause}"),
+                format!("{topic}: tombstones without a key are skipped: {cause}"),
             );
             return Ok(None);
         }
@@ -120,7 +121,7 @@ impl MessageForm {
         match (value.schema.as_deref(), &value.value) {
             (None, Value::Map(_) | Value::Array(_)) => {
                 let text = format!(
-                    "{topic}: values without a schema are published as Java prints them, such as {{id=1}}; {AS_IT_IS}"
+                    "{topic}: values without a schema are published in Java's toString format, such as {{id=1}}; {AS_IT_IS}"
                 );
                 self.warnings.condition(format!("printed:{topic}"), text);
                 data = bytes(None, &value.value)?;
@@ -129,7 +130,7 @@ impl MessageForm {
                 for (field, value) in row.schema().fields().iter().zip(row.values()) {
                     if matches!(field.schema.kind(), Kind::Struct(_) | Kind::Map(..)) {
                         return Err(format!(
-                            "the field {} is nested, and an attribute is text; {AS_IT_IS}",
+                            "the field {} is nested, but an attribute must be a string; {AS_IT_IS}",
                             field.name
                         ));
                     }
@@ -161,7 +162,7 @@ impl MessageForm {
         for header in &sink_record.record.headers.0 {
             let (name, value) = (&*header.key, text(header.value.schema.as_deref(), &header.value.value));
             let is_full = attributes.len() >= ATTRIBUTES_MAX && !attributes.contains_key(name);
-            match unfit(name, &value).or_else(|| is_full.then_some("exceeds the 100 attributes of a message")) {
+            match unfit(name, &value).or_else(|| is_full.then_some("exceeds the limit of 100 attributes per message")) {
                 None => _ = attributes.insert(name.to_owned(), value),
                 Some(problem) => self.warnings.incident(
                     format!("header:{topic}"),
@@ -175,13 +176,13 @@ impl MessageForm {
 /// Why Pub/Sub would refuse an attribute.
 fn unfit(name: &str, text: &str) -> Option<&'static str> {
     if name.is_empty() || name.len() > NAME_BYTES_MAX {
-        Some("needs a name of 1 to 256 bytes")
+        Some("requires a name of 1 to 256 bytes")
     } else if name.get(..4).is_some_and(|start| start.eq_ignore_ascii_case("goog"))
         && !name.starts_with("googclient_")
     {
-        Some("begins with goog, which Pub/Sub reserves")
+        Some("begins with goog, a prefix that Pub/Sub reserves")
     } else {
-        (text.len() > TEXT_BYTES_MAX).then_some("has more than the 1024 bytes that Pub/Sub accepts")
+        (text.len() > TEXT_BYTES_MAX).then_some("exceeds the Pub/Sub limit of 1024 bytes")
     }
 }
 
@@ -219,7 +220,7 @@ fn bytes(schema: Option<&Schema>, value: &Value) -> Result<Bytes, String> {
             values.iter().map(|value| bytes(element, value)).collect::<Result<Vec<_>, _>>()?.concat().into()
         }
         Value::Bytes(_) | Value::Map(_) | Value::Struct(_) => {
-            return Err(format!("a list of structs or maps has no form as data; {AS_IT_IS}"));
+            return Err(format!("a list of structs or maps cannot be converted to message data; {AS_IT_IS}"));
         }
     })
 }
@@ -291,7 +292,7 @@ mod tests {
         record.headers.add("short", SchemaAndValue::schemaless(1));
         let (message, warnings) = shown(&[("headers.publish", "true")], record);
         assert_eq!(message, r#"b"a" {"short": "1"} "#);
-        assert!(warnings[0].contains("since long has more than the 1024 bytes"), "{warnings:?}");
+        assert!(warnings[0].contains("since long exceeds the Pub/Sub limit of 1024 bytes"), "{warnings:?}");
     }
 
     #[test]
@@ -306,14 +307,14 @@ mod tests {
     fn records_beyond_the_limits_are_refused() {
         let text = |name, value: String| row(vec![(name, Kind::String.into(), value.into())]);
         for (record, cause) in [
-            (text("a", "x".repeat(1025)), "the attribute a has more than"),
+            (text("a", "x".repeat(1025)), "the attribute a exceeds"),
             (text("Google", String::new()), "the attribute Google begins with goog"),
             (text("cps_message_body", "x".repeat(10_000_000)), "the message has 10000005 bytes"),
             (
                 row(vec![("after", Schema::of_fields([]).optional(), Value::Null)]),
                 "the field after is nested",
             ),
-            (of_value(SchemaAndValue::schemaless("")), "Pub/Sub accepts no message without"),
+            (of_value(SchemaAndValue::schemaless("")), "Pub/Sub does not accept a message with neither"),
             (Record::default(), "nothing"),
         ] {
             let found = shown(&[], record).0;

@@ -102,7 +102,8 @@ impl RecordForm {
             SchemaAndValue::new(Arc::clone(&self.data_schema), data)
         } else if attributes.contains_key(DATA) {
             return Err(format!(
-                "the message {message_id} has an attribute named {DATA}, as the field with its data is: set kafka.record.headers=true"
+                "the message {message_id} has an attribute named {DATA}, which conflicts with the field that holds its data: set \
+                 kafka.record.headers=true"
             ));
         } else {
             let schema = self.struct_schema(&attributes.keys().map(String::as_str).collect::<Vec<_>>());

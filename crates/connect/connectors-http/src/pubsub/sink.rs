@@ -123,7 +123,7 @@ impl PubSubSink {
         let answer: PublishResponse = self.client.call(api::PUBLISH, &request, self.deadline).await?;
         if answer.message_ids.len() != part.len() {
             let cause = format!(
-                "{}: the answer confirms {} of {} messages",
+                "{}: the response acknowledges only {} of {} messages",
                 request.topic,
                 answer.message_ids.len(),
                 part.len()

@@ -226,7 +226,10 @@ impl Subscriber {
                 ack_ids: ack_ids.to_vec(),
             };
             if let Err(failure) = self.client.call::<()>(api::MODIFY_ACK_DEADLINE, &request, DEADLINE).await {
-                tracing::debug!(cause = failure.cause(), "deadlines of messages stay as they are");
+                tracing::debug!(
+                    cause = failure.cause(),
+                    "cannot extend the acknowledgment deadlines of messages"
+                );
             }
         }
     }

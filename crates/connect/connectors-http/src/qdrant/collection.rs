@@ -34,7 +34,7 @@ impl VectorField {
                 entry.split_once(':').map_or((entry, None), |(field, name)| (field, Some(name)));
             let new = Self { field: field.trim().to_owned(), name: name.map(|name| name.trim().to_owned()) };
             if all.iter().any(|other| other.name().eq_ignore_ascii_case(new.name())) {
-                return Err(format!("{VECTOR_FIELDS} names the vector '{}' twice", new.name()));
+                return Err(format!("{VECTOR_FIELDS} lists the vector '{}' twice", new.name()));
             }
             all.push(new);
         }
@@ -86,8 +86,7 @@ pub(super) fn slots(fields: &[VectorField], description: &Json) -> Result<Vec<Sl
         found.cloned().ok_or_else(|| {
             let names: Vec<_> = all.iter().map(|slot| format!("'{}'", slot.name)).collect();
             format!(
-                "has no dense vector '{}', but [{}]: name one of these in {VECTOR_FIELDS}, as {}:NAME, or write to another \
-                 collection",
+                "has no dense vector '{}', only [{}]: specify one of these in {VECTOR_FIELDS}, as {}:NAME, or write to another collection",
                 field.name(),
                 names.join(", "),
                 field.field
@@ -112,15 +111,15 @@ pub(super) fn vectors_json(
         let Some(numbers) = numbers else { continue };
         if numbers.len() != slot.dimensions {
             return Err(format!(
-                "field '{field}': the vector has {} dimensions, but the collection's has {}: use the model that the \
-                 collection was made for, or write to another one",
+                "field '{field}': the vector has {} dimensions, but the collection's vector has {}: use the model that the collection was \
+                 created for, or write to another collection",
                 numbers.len(),
                 slot.dimensions
             ));
         }
         if slot.has_bytes && numbers.iter().any(|number| f32::from(*number as u8) != *number) {
             return Err(format!(
-                "field '{field}': the collection's datatype uint8 would cut the numbers: send integers from 0 to 255"
+                "field '{field}': the collection's datatype uint8 would truncate the numbers: send integers from 0 to 255"
             ));
         }
         if slot.name.is_empty() && slots.len() == 1 {

@@ -93,7 +93,7 @@ impl Reader {
             None => (schema.as_ref(), value),
             Some("c" | "u" | "r") => (None, member(value, "after").unwrap_or(value)),
             Some("d") => (None, &Value::Null),
-            Some(other) => return Err(format!("the sink does not follow events with op={other}")),
+            Some(other) => return Err(format!("the sink does not support events with op={other}")),
         };
         if row.is_null() {
             return Ok(Change { collection, id, content: None });
@@ -135,7 +135,7 @@ impl Reader {
             }
         };
         if value.is_null() {
-            return Err("the record has no key, which identifies its point: give it one, as by the transform ValueToKey".to_owned());
+            return Err("the record has no key, which identifies its point: add a key, for example with the transform ValueToKey".to_owned());
         }
         check_key(value)?;
         let json = self.json(schema, value)?;
@@ -151,12 +151,14 @@ impl Reader {
         let members = members(content.schema.as_ref(), &content.value).unwrap_or_default();
         let find = |name: &str| members.iter().find(|member| member.name == name && !member.value.is_null());
         let id = find("id").and_then(|id| PointId::of(id.value)).ok_or_else(|| {
-            format!("the record's {part} needs a field id with an unsigned number or a UUID; plain rows need qdrant.record.format=row")
+            format!("the record's {part} requires a field id with an unsigned number or a UUID; plain rows require qdrant.record.format=row")
         })?;
         let named = find("collection_name").and_then(|name| name.value.as_str());
         let named = named.filter(|name| !matches!(*name, "" | "." | "..")).map(str::to_owned);
         let collection = self.collection_of(&record.topic).or(named).ok_or_else(|| {
-            format!("the record's {part} has no collection_name: give it one, or set qdrant.collection.name")
+            format!(
+                "the record's {part} has no collection_name: add that field, or set qdrant.collection.name"
+            )
         })?;
         if is_deleted {
             return Ok(Change { collection, id, content: None });
@@ -174,7 +176,7 @@ impl Reader {
         let payload = find("payload").map(|payload| self.json(payload.schema, payload.value)).transpose()?;
         let payload = payload.unwrap_or_else(|| "{}".to_owned());
         if !payload.starts_with('{') {
-            return Err("the record's payload has no fields: it needs a struct or a JSON object".to_owned());
+            return Err("the record's payload has no fields: it must be a struct or a JSON object".to_owned());
         }
         Ok(Change { collection, id, content: Some((Vectors::Json(vectors), payload)) })
     }
@@ -184,7 +186,7 @@ impl Reader {
         let dense =
             |value: &Value| match value {
                 Value::Array(values) => Ok(list_text(&numbers(values)?)),
-                _ => Err("a vector needs a list of numbers, a list of such lists, or indices and values"
+                _ => Err("a vector must be a list of numbers, a list of such lists, or indices and values"
                     .to_owned()),
             };
         let indices = members(schema, value).into_iter().flatten().find(|member| member.name == "indices");
@@ -218,7 +220,8 @@ impl Reader {
     }
 }
 
-const NO_FIELDS: &str = "the record has no fields: it needs a struct or a JSON object, and a value.converter that reads its format. For lines of text, read a view of SQL that gives each one a vector";
+const NO_FIELDS: &str = "the record has no fields: it must be a struct or a JSON object, and value.converter must match its format. For \
+    lines of text, read a SQL view that adds a vector to each line";
 
 /// The fields of a value; none if it has none with names.
 fn members<'a>(schema: Option<&'a Arc<Schema>>, value: &'a Value) -> Option<Vec<Member<'a>>> {
@@ -327,7 +330,7 @@ mod tests {
             notes 7 [None] {"kafka_key":7}
             notes 7 [Some([1.0])] {"kafka_key":7,"a":null}
             notes 7 deleted
-            the sink does not follow events with op=t
+            the sink does not support events with op=t
             the key would replace the field 'kafka_key'
             the source has not sent the unchanged value of 'a', and the point would lose it
             the record has no field 'v'
@@ -357,9 +360,9 @@ mod tests {
             c 1 {"m":[[1.0],[2.0]]} {}
             c 1 {} {}
             c 1 deleted
-            a vector needs a list of numbers, a list of such lists, or indices and values
+            a vector must be a list of numbers, a list of such lists, or indices and values
             the record's payload has no fields
-            the record's value needs a field id with an unsigned number or a UUID; plain rows need qdrant.record.format=row
+            the record's value requires a field id with an unsigned number or a UUID; plain rows require qdrant.record.format=row
             the record's value has no collection_name
         "#]].assert_eq(&shown(&[], &records));
         let named = shown(&[("qdrant.collection.name", "all_${topic}")], &records[4..5]);

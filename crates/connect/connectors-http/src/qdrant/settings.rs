@@ -31,7 +31,7 @@ impl QdrantSettings {
         let values = KeyValues::new(KEYS, settings)?;
         let url = values.optional(URL).ok_or_else(|| {
             TaskError::Stop(format!(
-                "{URL} is missing: name Qdrant's REST API, such as http://localhost:6333"
+                "{URL} is missing: specify the URL of Qdrant's REST API, such as http://localhost:6333"
             ))
         })?;
         let api_key = values.optional("qdrant.api.key").map(|key| ("api-key".to_owned(), key.to_owned()));
@@ -60,12 +60,12 @@ fn reader(values: &KeyValues<'_>) -> Result<Reader, String> {
     let fields = VectorField::read_all(values.list(VECTOR_FIELDS))?;
     let format = match (values.text(FORMAT).eq_ignore_ascii_case("row"), fields.is_empty()) {
         (true, true) => {
-            return Err(format!("{VECTOR_FIELDS} is missing: name the field that has the vector"));
+            return Err(format!("{VECTOR_FIELDS} is missing: specify the field that contains the vector"));
         }
         (true, false) => Format::Row,
         (false, true) if !values.is_true(AUTO_CREATE) => Format::Point,
         (false, true) => {
-            return Err(format!("{AUTO_CREATE}=true needs {FORMAT}=row: set it to false for points"));
+            return Err(format!("{AUTO_CREATE}=true requires {FORMAT}=row: set it to false for points"));
         }
         (false, false) => return Err(format!("{VECTOR_FIELDS} needs {FORMAT}=row")),
     };
@@ -94,7 +94,7 @@ mod tests {
         for (pair, cause) in [
             ((FORMAT, "row"), "qdrant.vector.fields is missing"),
             ((VECTOR_FIELDS, "v"), "qdrant.vector.fields needs"),
-            ((AUTO_CREATE, "true"), "qdrant.auto.create=true needs"),
+            ((AUTO_CREATE, "true"), "qdrant.auto.create=true requires"),
         ] {
             assert!(test_reader(&[pair]).err().unwrap().starts_with(cause), "{pair:?}");
         }

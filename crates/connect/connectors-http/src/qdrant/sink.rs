@@ -242,7 +242,10 @@ fn answer(
     let error = json["status"]["error"].as_str().map(|error| shown(url, error.as_bytes()));
     let again = |problem: &str| Err((format!("{} {problem}", server(url)), Duration::ZERO));
     let foreign = || {
-        again(&format!("does not answer as Qdrant does: {URL} must name its REST API{}", shown(url, body)))
+        again(&format!(
+            "did not return a Qdrant response: {URL} must point to Qdrant's REST API{}",
+            shown(url, body)
+        ))
     };
     match (Verdict::of(url, response, now), error) {
         (_, Some(_)) if status == 404 => Ok(Answer::NoCollection),
@@ -307,9 +310,9 @@ mod tests {
         for (status, body, expected) in [
             (200, r#"{"status":"ok","result":{"status":"completed"}}"#, "Ok(Done("),
             (200, r#"{"status":"ok","result":{"status":"wait_timeout"}}"#, "Err((\"http://x has not applied"),
-            (200, "<html>", "Err((\"http://x does not answer as Qdrant"),
-            (400, "<html>", "Err((\"http://x does not answer as Qdrant"),
-            (404, "", "Err((\"http://x does not answer as Qdrant"),
+            (200, "<html>", "Err((\"http://x did not return a Qdrant response"),
+            (400, "<html>", "Err((\"http://x did not return a Qdrant response"),
+            (404, "", "Err((\"http://x did not return a Qdrant response"),
             (404, error, "Ok(NoCollection)"),
             (400, error, "Ok(Refused(\"Qdrant answers with status 400: Wrong input"),
             (

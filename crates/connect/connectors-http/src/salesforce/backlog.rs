@@ -65,7 +65,7 @@ impl Backlog {
                 return Ok(Scope::All);
             }
             if !is_id(id) {
-                return Err(format!("an event names the row {id:.40}, which is not an id of 18 characters"));
+                return Err(format!("an event refers to the row {id:.40}, which is not an 18-character ID"));
             }
             let is_new = self.changes.get(id).is_some_and(|earlier| earlier.operation == Operation::Create);
             let operation = match change_type {

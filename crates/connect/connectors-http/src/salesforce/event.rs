@@ -81,7 +81,7 @@ pub(super) fn time(event: &Struct) -> Option<i64> {
 
 fn schema(avro: &Avro, id: usize, depth: usize) -> Result<Schema, String> {
     if depth > DEPTH_MAX {
-        return Err(format!("it is nested more than {DEPTH_MAX} times"));
+        return Err(format!("it is nested more than {DEPTH_MAX} levels deep"));
     }
     let inner = |id: usize| schema(avro, id, depth + 1);
     Ok(match &avro.types[id].kind {
@@ -157,7 +157,7 @@ fn value(schema: &Arc<Schema>, data: Data<'_>) -> Result<Value, String> {
             }
             Struct::new(Arc::clone(schema), values).into()
         }
-        (kind, _) => return Err(format!("a value is no {}", kind.json_name())),
+        (kind, _) => return Err(format!("a value is not of the type {}", kind.json_name())),
     })
 }
 

@@ -99,12 +99,12 @@ impl EventSource {
         let next = match self.after_gap.as_deref() {
             None => {
                 return Err(TaskError::Stop(format!(
-                    "{cause}: set invalid.replay.id.behaviour=all to continue with the oldest events that it has"
+                    "{cause}: set invalid.replay.id.behaviour=all to continue with the oldest events that are still available"
                 )));
             }
             Some("all") => {
                 self.subscriptions.seek(0, Position::default());
-                "the oldest events that it has"
+                "the oldest available events"
             }
             Some(_) => {
                 self.subscriptions.seek_to_end(0);
@@ -157,7 +157,7 @@ fn channel(values: &KeyValues<'_>, kind: EventKind) -> Result<String, TaskError>
         EventKind::Platform => ("/event/", values.optional("salesforce.platform.event.name")),
     };
     let missing =
-        || "salesforce.cdc.channel is missing: name a channel such as AccountChangeEvent".to_owned();
+        || "salesforce.cdc.channel is missing: specify a channel such as AccountChangeEvent".to_owned();
     Ok(format!("{folder}{}", name.ok_or_else(|| TaskError::Stop(missing()))?.trim_start_matches(folder)))
 }
 

@@ -51,7 +51,7 @@ impl Login {
         let needed = |key: &str| {
             let missing = || {
                 format!(
-                    "{key} is missing: salesforce.grant.type={grant} needs it, and passwords are not supported"
+                    "{key} is missing: salesforce.grant.type={grant} requires it, and passwords are not supported"
                 )
             };
             values.optional(key).ok_or_else(|| TaskError::Stop(missing()))
@@ -62,7 +62,7 @@ impl Login {
             Proof::Signature { user, key, audience: audience(instance) }
         } else if ["https://login.salesforce.com", "https://test.salesforce.com"].contains(&instance) {
             return Err(TaskError::Stop(format!(
-                "{grant} needs the org's own address: set {INSTANCE}=https://NAME.my.salesforce.com"
+                "{grant} requires the org's own address: set {INSTANCE}=https://NAME.my.salesforce.com"
             )));
         } else {
             Proof::Secret(needed("salesforce.consumer.secret")?.to_owned())
@@ -85,7 +85,8 @@ impl Login {
             Proof::Signature { user, key, audience } => {
                 let claims = json!({"iss": self.consumer_key, "sub": user, "aud": audience, "exp": unix_seconds() + 180});
                 let remedy = format!(
-                    "check that the app has this key's certificate, that an administrator has approved {user} for it, and the clock of this machine"
+                    "check that the app has this key's certificate, that an administrator has approved {user} for it, and that this \
+                     machine's clock is correct"
                 );
                 request_token(
                     &self.client,
@@ -97,7 +98,7 @@ impl Login {
         };
         Session::of(grant).ok_or_else(|| TaskError::Again {
             cause: format!(
-                "the answer to the login lacks id, or an instance_url with https: check {INSTANCE}"
+                "the login response does not contain id, or an https instance_url: check {INSTANCE}"
             ),
             after: Duration::ZERO,
         })
@@ -156,7 +157,7 @@ mod tests {
         for (pairs, cause) in [
             (&[(INSTANCE, "http://localhost")][..], "with https and without a path"),
             (&[(INSTANCE, "https://localhost/home")], "with https and without a path"),
-            (&[("salesforce.consumer.secret", "s")], "needs the org's own address"),
+            (&[("salesforce.consumer.secret", "s")], "requires the org's own address"),
             (&[own], "salesforce.consumer.secret is missing"),
             (&[own, (KEYSTORE, "key.pem")], "salesforce.username is missing"),
             (&[own, (KEYSTORE, "absent.pem"), ("salesforce.username", "u")], "cannot read absent.pem"),

@@ -141,7 +141,7 @@ impl Object {
             .filter(|path| path.starts_with('/'));
         // Rows that an answer lacks count as deleted.
         if next.is_none() && member("done") != "true" {
-            return Err("it is not complete, and names no next page".to_owned());
+            return Err("it is incomplete, but does not link to a next page".to_owned());
         }
         Ok(Page { rows: rows.iter().map(|row| self.row(row)).collect::<Result<_, _>>()?, next })
     }
@@ -154,8 +154,9 @@ impl Object {
             .ok_or("a row has no id")?;
         let value = |(field, kind): (&Field, &FieldType)| {
             let json = json(&field.name);
-            kind.value(json)
-                .ok_or_else(|| format!("{} of the row {id} is {json:.40}, which is no {kind:?}", field.name))
+            kind.value(json).ok_or_else(|| {
+                format!("{} of the row {id} is {json:.40}, which is not of the type {kind:?}", field.name)
+            })
         };
         let values = self.row.fields().iter().zip(&self.types).map(value).collect::<Result<_, _>>()?;
         Ok(Row { id, is_deleted: json("IsDeleted") == "true", values })
@@ -348,7 +349,7 @@ mod tests {
     #[test]
     fn incomplete_answer_is_an_error() {
         let error = |answer: &str| object("Account", &[]).page(answer.as_bytes()).unwrap_err();
-        assert!(error(r#"{"done": false, "records": []}"#).contains("not complete"));
+        assert!(error(r#"{"done": false, "records": []}"#).contains("incomplete"));
         assert!(error(r#"{"done": true}"#).contains("expected a sequence"));
     }
 

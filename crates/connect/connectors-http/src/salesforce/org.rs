@@ -80,7 +80,7 @@ impl Org {
         let session = self.login.session().await?;
         if session.org_id != self.session.org_id {
             // The next start finds the offsets of that org.
-            return Err(TaskError::retriable(format!("the login now leads to the org {}", session.org_id)));
+            return Err(TaskError::retriable(format!("the login now belongs to the org {}", session.org_id)));
         }
         if session.instance_url != self.session.instance_url {
             self.rest = client("instance_url", &session.instance_url, self.options.clone())?;
@@ -132,7 +132,9 @@ impl Org {
         if self.call::<TopicInfo>(api::GET_TOPIC, channel).await?.can_subscribe {
             return Ok(());
         }
-        Err(TaskError::retriable(format!("{channel}: the user may not subscribe; {CHANNEL_REMEDY}")))
+        Err(TaskError::retriable(format!(
+            "{channel}: the user does not have permission to subscribe; {CHANNEL_REMEDY}"
+        )))
     }
 
     pub(super) async fn subscribe(&self) -> Result<Stream, Status> {
@@ -153,7 +155,7 @@ impl Org {
         let remedy = match status.code {
             Code::NotFound | Code::PermissionDenied | Code::InvalidArgument => format!("; {CHANNEL_REMEDY}"),
             Code::Unauthenticated => "; check that the app has the scope api".to_owned(),
-            Code::ResourceExhausted => "; see the org's allocation of delivered events".to_owned(),
+            Code::ResourceExhausted => "; check the org's event delivery allocation".to_owned(),
             Code::Unimplemented => format!("; check {ENDPOINT}"),
             _ => String::new(),
         };
@@ -171,7 +173,7 @@ impl Org {
     }
 }
 
-pub(super) const CHANNEL_REMEDY: &str = "check the name, that Change Data Capture is on for the object, and that the user may read all its records or the event";
+pub(super) const CHANNEL_REMEDY: &str = "check the name, that Change Data Capture is enabled for the object, and that the user may read all its records or the event";
 
 impl From<Failure> for TaskError {
     fn from(failure: Failure) -> Self {
@@ -194,11 +196,11 @@ fn refusal(answer: &HttpResponse) -> (String, String, Duration) {
         None => shown("", &answer.body),
     };
     let remedy = match code {
-        "REQUEST_LIMIT_EXCEEDED" => "; a higher ottla.salesforce.query.interval.ms needs fewer requests",
+        "REQUEST_LIMIT_EXCEEDED" => "; increase ottla.salesforce.query.interval.ms to send fewer requests",
         "NOT_FOUND" | "INVALID_TYPE" => {
             "; check sobject.names and salesforce.version, and that the user may read the object"
         }
-        "API_DISABLED_FOR_ORG" | "API_CURRENTLY_DISABLED" => "; give the user the permission API Enabled",
+        "API_DISABLED_FOR_ORG" | "API_CURRENTLY_DISABLED" => "; grant the user the permission API Enabled",
         _ => "",
     };
     (code.to_owned(), format!("status {}{text}{remedy}", answer.status), answer.wait(SystemTime::now()))
@@ -214,7 +216,7 @@ mod tests {
             refusal(&HttpResponse { status, body: body.into(), ..HttpResponse::default() })
         };
         let (code, text, _) = answer(403, r#"[{"errorCode":"API_DISABLED_FOR_ORG","message":"off"}]"#);
-        assert_eq!(text, format!("status 403, {code}: off; give the user the permission API Enabled"));
+        assert_eq!(text, format!("status 403, {code}: off; grant the user the permission API Enabled"));
         assert_eq!(answer(503, "<html>").1, "status 503: <html>");
     }
 }

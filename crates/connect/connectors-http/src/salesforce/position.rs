@@ -107,11 +107,11 @@ pub(super) fn stored(
     match offsets.first().map(|(partition, _)| partition.get(ORG).and_then(Value::as_str)) {
         None => Ok(SourceOffset::default()),
         Some(Some(other)) => Err(TaskError::Stop(format!(
-            "the connector's offsets are for the org {other}, and the login leads to {org_id}: correct the login, or reset the offsets to \
+            "the connector's offsets are for the org {other}, but the login belongs to {org_id}: correct the login, or reset the offsets to \
              start over"
         ))),
         Some(None) => Err(TaskError::Stop(
-            "the connector has offsets of another class, such as Confluent's own: set ottla.runtime=java to continue with that class, or \
+            "the connector has offsets from another class, such as Confluent's own: set ottla.runtime=java to continue with that class, or \
              reset the offsets to start over"
                 .to_owned(),
         )),

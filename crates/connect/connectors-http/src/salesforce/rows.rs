@@ -29,7 +29,7 @@ const QUERIES_PER_LOOK: u32 = 100;
 /// How long it waits if they are too few.
 const LIMIT_PAUSE: Duration = Duration::from_secs(600);
 
-const STALE_ROWS: &str = "rows that have also left the recycle bin stay in the topic";
+const STALE_ROWS: &str = "deleted rows that are no longer in the recycle bin remain in the topic";
 
 choices! {
     /// `snapshot.mode`
@@ -86,8 +86,7 @@ impl RowSettings {
         let names: Vec<_> = values.list("sobject.names").map(str::to_owned).collect();
         if names.is_empty() || !names.iter().all(|name| is_name(name)) {
             return Err(TaskError::Stop(
-                "sobject.names expects API names with commas between them, such as Account,Invoice__c"
-                    .to_owned(),
+                "sobject.names expects comma-separated API names, such as Account,Invoice__c".to_owned(),
             ));
         }
         Ok(Self {
@@ -132,7 +131,7 @@ impl RowSource {
                 return Err(TaskError::retriable(cause));
             }
             let text = format!(
-                "{name} is not read, while the other objects are: {cause}; then restart the connector"
+                "{name} is skipped, while the other objects are still read: {cause}; then restart the connector"
             );
             source.warnings.condition(format!("channel:{name}"), text);
         }
@@ -337,7 +336,7 @@ impl RowSource {
         let answer = self.org.get(&what, path).await?;
         // If a field has a new type, the next start knows it.
         Ok(object.page(&answer).map_err(|problem| {
-            TaskError::retriable(format!("the answer to {what} cannot be read: {problem}"))
+            TaskError::retriable(format!("the response to {what} cannot be read: {problem}"))
         })?)
     }
 
@@ -352,7 +351,8 @@ impl RowSource {
     async fn check_limit(&mut self) -> Result<(), TaskError> {
         let Ok(answer) = self.org.get("the limits", &format!("{}/limits", self.settings.root)).await else {
             // If more than a permission is missing, the query says so.
-            let text = "the task cannot see the org's daily API requests, and may use them up: give the user the permission View Setup and Configuration";
+            let text = "the task cannot read the org's daily API request usage, and may exhaust the limit: grant the user the permission \
+                View Setup and Configuration";
             self.warnings.condition("limits", text);
             return Ok(());
         };
@@ -423,7 +423,8 @@ fn exceeded(limits: &[u8], percent_max: u64) -> Option<String> {
     let used = all.saturating_add_signed(left.saturating_neg());
     (used.saturating_mul(100) >= all.saturating_mul(percent_max)).then(|| {
         format!(
-            "the org has used {used} of its {all} daily API requests, and the task waits above {percent_max} %: raise ottla.salesforce.api.percent.max or ottla.salesforce.query.interval.ms"
+            "the org has used {used} of its {all} daily API requests, and the task pauses above {percent_max} %: raise \
+             ottla.salesforce.api.percent.max or ottla.salesforce.query.interval.ms"
         )
     })
 }

@@ -104,7 +104,7 @@ impl Subscriptions {
                 self.all.iter_mut().enumerate().filter(|(_, one)| one.stream.is_none())
             {
                 if subscription.position.is_outdated(clock::now().millis()) {
-                    return Ok(Some((place, subscription.gap("the task began more than 72 hours ago"))));
+                    return Ok(Some((place, subscription.gap("the task started more than 72 hours ago"))));
                 }
                 subscription.open(org).await?;
             }
@@ -117,7 +117,7 @@ impl Subscriptions {
             };
             let status = match answer {
                 Ok(Some(response)) => return Ok(Some((place, self.deliver(org, place, response).await?))),
-                Ok(None) => Status::new(Code::Unavailable, "Salesforce has ended the subscription"),
+                Ok(None) => Status::new(Code::Unavailable, "Salesforce closed the subscription"),
                 Err(status) => status,
             };
             let subscription = &mut self.all[place];
@@ -170,7 +170,7 @@ impl Subscriptions {
             let Subscription { channel, position, .. } = &mut self.all[place];
             let fields = schema.read(&event.payload).map_err(|problem| {
                 TaskError::Stop(format!(
-                    "an event of {channel} does not fit its schema {}: {problem}; {REPORT}",
+                    "an event of {channel} does not match its schema {}: {problem}; {REPORT}",
                     event.schema_id
                 ))
             })?;
@@ -188,7 +188,7 @@ impl Subscriptions {
         }
         let found: SchemaInfo = org.call(api::GET_SCHEMA, id).await?;
         let schema = EventSchema::parse(&found.schema_json).map_err(|problem| {
-            TaskError::Stop(format!("the schema {id} of events cannot be read: {problem}; {REPORT}"))
+            TaskError::Stop(format!("the event schema {id} cannot be read: {problem}; {REPORT}"))
         })?;
         if self.schemas.len() == SCHEMAS_MAX {
             self.schemas.clear();

@@ -16,7 +16,7 @@ pub(super) fn outcome_of(url: &str, answer: &io::Result<HttpResponse>, now: Syst
         Ok(answer) => answer,
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
             return Outcome::Closed(format!(
-                "{url}: {error}; ottla.webhook.allow.private=true on the node allows those of its own network"
+                "{url}: {error}; set ottla.webhook.allow.private=true on the node to allow private addresses"
             ));
         }
         Err(error) => return Outcome::Again { cause: format!("{url}: {error}"), after: Duration::ZERO },
@@ -27,8 +27,8 @@ pub(super) fn outcome_of(url: &str, answer: &io::Result<HttpResponse>, now: Syst
         200..300 => Outcome::Delivered,
         400 | 413 | 415 | 422 => Outcome::Refused(cause("")),
         401 | 403 => Outcome::Halted(cause(", so it does not accept the signature or the sender")),
-        404 => Outcome::Halted(cause(", so nothing accepts webhooks there")),
-        410 => Outcome::Closed(cause(", so it accepts no more webhooks")),
+        404 => Outcome::Halted(cause(", so no endpoint accepts webhooks at this URL")),
+        410 => Outcome::Closed(cause(", so it no longer accepts webhooks")),
         429 | 502 | 504 => Outcome::Busy { cause: cause(""), after: answer.wait(now) },
         300..400 => {
             let target = server(location.as_deref().unwrap_or_default());

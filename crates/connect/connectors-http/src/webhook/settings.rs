@@ -47,7 +47,7 @@ impl WebhookSettings {
         let old = values.optional(OLD_SECRET).map(|secret| (secret, until_ms / 1000));
         let signer = Signer::new(values.text(SECRET), old);
         let no_secret =
-            || TaskError::Stop(format!("{SECRET}: the variable has no secret of Standard Webhooks"));
+            || TaskError::Stop(format!("{SECRET}: the variable does not contain a Standard Webhooks secret"));
         Ok(Self {
             client,
             sends_key: values.is_true(SENDS_KEY),

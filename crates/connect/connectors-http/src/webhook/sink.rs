@@ -81,7 +81,7 @@ impl WebhookSink {
                 return None;
             }
             let text = format!(
-                "{topic} has records without a value, which are not sent: the receiver does not learn of these deletions"
+                "{topic} has records without a value, which are not sent: the receiver is not notified of these deletions"
             );
             warnings.condition(format!("tombstones:{topic}"), text);
             return None;
@@ -89,7 +89,7 @@ impl WebhookSink {
         let header = key.filter(|_| self.shared.settings.sends_key).map(key_header);
         if header == Some(None) {
             let text = format!(
-                "records of {topic} are sent without their keys, which have more than {KEY_CHARS_MAX} characters: put them into the value"
+                "records of {topic} are sent without their keys, which exceed {KEY_CHARS_MAX} characters: include the keys in the value"
             );
             warnings.condition(format!("keys:{topic}"), text);
         }
@@ -121,7 +121,7 @@ impl Shared {
             Outcome::Refused(cause) => {
                 if count == REFUSALS_MAX {
                     let text = format!(
-                        "the receiver refuses one record after another: check its secret and both clocks. {cause}"
+                        "the receiver keeps rejecting records: check its secret, and the clocks of the node and the receiver. {cause}"
                     );
                     self.warnings.condition("refusals", text);
                 }
@@ -129,7 +129,8 @@ impl Shared {
             }
             // With this, the task is RESTARTING at its first failure.
             Outcome::Halted(cause) => {
-                self.warnings.condition("halted", format!("no record arrives, and all are kept: {cause}"));
+                self.warnings
+                    .condition("halted", format!("delivery is halted, and all records are kept: {cause}"));
                 count
             }
             _ => count,
@@ -149,7 +150,7 @@ impl Shared {
         ];
         headers.extend(key.as_deref().map(|key| ("ottla-key", key)));
         let answer = timeout(*limit, client.post("", &headers, body)).await.unwrap_or_else(|_| {
-            let problem = format!("no answer within {} ms", limit.as_millis());
+            let problem = format!("no response within {} ms", limit.as_millis());
             Err(io::Error::new(io::ErrorKind::TimedOut, problem))
         });
         let outcome = outcome_of(&client.url(), &answer, SystemTime::now());
@@ -229,7 +230,7 @@ impl Deliveries for WebhookSink {
         let mut news = self.shared.lanes.lock().take_news(self.shared.now());
         if self.sender.is_finished() {
             news.failure =
-                Some(TaskError::Stop("the connector has a bug, which the log of the node shows".to_owned()));
+                Some(TaskError::Stop("internal error in the connector; see the node's log".to_owned()));
         }
         news
     }

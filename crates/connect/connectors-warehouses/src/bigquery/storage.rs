@@ -160,9 +160,9 @@ impl Storage {
         call.send(request);
         let answer = tokio::time::timeout(ANSWER_LIMIT, call.next())
             .await
-            .map_err(|_| Status::new(Code::Unavailable, "no answer has come"))?;
+            .map_err(|_| Status::new(Code::Unavailable, "no response was received"))?;
         let answer =
-            answer?.ok_or_else(|| Status::new(Code::Unavailable, "the call has ended without an answer"))?;
+            answer?.ok_or_else(|| Status::new(Code::Unavailable, "the call ended without a response"))?;
         if self.calls.len() >= CALLS_MAX {
             self.calls.clear();
         }

@@ -64,7 +64,7 @@ impl BigQuery {
                 Value::Null => return Ok(()),
                 error if is_new => {
                     return Err(TaskError::retriable(format!(
-                        "BigQuery does not replace the table: {}",
+                        "BigQuery failed to replace the table: {}",
                         error["message"]
                     )));
                 }
@@ -83,7 +83,7 @@ impl BigQuery {
             }
             sleep(JOB_POLL).await;
         }
-        Err(TaskError::retriable("BigQuery is still replacing the table by its new snapshot".to_owned()))
+        Err(TaskError::retriable("BigQuery is still replacing the table with its new snapshot".to_owned()))
     }
 }
 

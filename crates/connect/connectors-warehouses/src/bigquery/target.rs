@@ -170,7 +170,7 @@ impl BigQuery {
     ) -> Result<(), TaskError> {
         if table.key.len() > KEY_COLUMNS_MAX {
             return Err(TaskError::Stop(format!(
-                "the key for {} has more than {KEY_COLUMNS_MAX} columns, which BigQuery does not accept",
+                "the key for {} exceeds BigQuery's maximum of {KEY_COLUMNS_MAX} columns",
                 table.name
             )));
         }
@@ -222,10 +222,10 @@ impl BigQuery {
         let answer = match self.rest.attempt("POST", &path, Some(&query), &[400, 403]).await? {
             Ok(answer) => answer,
             Err(cause) => {
-                let role = format!("give {} the role BigQuery Job User, or ", self.rest.login.account());
+                let role = format!("grant {} the role BigQuery Job User, or ", self.rest.login.account());
                 let text = format!(
-                    "the source's table was emptied by TRUNCATE, but {name} keeps the old rows: {cause}; {}drop the table and read the \
-                     source's again",
+                    "the source table was emptied by TRUNCATE, but {name} keeps the old rows: {cause}; {}drop the table and re-snapshot the \
+                     source table",
                     if cause.contains("403") { &role } else { "" }
                 );
                 self.warnings.incident(format!("truncate:{name}"), &text);
@@ -235,8 +235,8 @@ impl BigQuery {
         match (answer["jobComplete"] == true, answer["errors"][0]["message"].as_str()) {
             (true, None) => Ok(()),
             (_, cause) => Err(TaskError::retriable(format!(
-                "BigQuery has not emptied {name}: {}",
-                cause.unwrap_or("it takes too long")
+                "BigQuery failed to empty {name}: {}",
+                cause.unwrap_or("the operation timed out")
             ))),
         }
     }
@@ -247,9 +247,7 @@ impl BigQuery {
         let encoded = encode();
         let too_large = batch.rows.iter().zip(&encoded).filter(|(_, row)| row.len() > ROW_BYTES_MAX);
         let refused: Vec<_> = too_large
-            .map(|(row, _)| {
-                (row.offset, "the row has more than 10 MB, which BigQuery does not accept".to_owned())
-            })
+            .map(|(row, _)| (row.offset, "the row exceeds BigQuery's maximum size of 10 MB".to_owned()))
             .collect();
         if !refused.is_empty() {
             return Ok(Outcome::Refused(refused));
@@ -281,7 +279,7 @@ impl BigQuery {
             if batch.is_repeat {
                 let (name, (topic, index)) = &own;
                 let text = format!(
-                    "{name} may have the records {} to {} of {topic}-{index} twice: their stream is gone ({cause})",
+                    "{name} may contain the records {} to {} of {topic}-{index} twice: their write stream no longer exists ({cause})",
                     batch.first, batch.last
                 );
                 self.warnings.incident(format!("stream:{name}:{topic}:{index}"), text);
@@ -297,7 +295,7 @@ impl BigQuery {
         }
         if let Appended::Refused(rows) = appended {
             let refusal = |(place, cause): (usize, String)| {
-                Some((batch.rows.get(place)?.offset, format!("BigQuery refuses the row: {cause}")))
+                Some((batch.rows.get(place)?.offset, format!("BigQuery rejected the row: {cause}")))
             };
             return Ok(Outcome::Refused(rows.into_iter().filter_map(refusal).collect()));
         }
@@ -375,7 +373,7 @@ impl Target for BigQuery {
         };
         match name.contains(['.', '/', '`']) {
             true => Err(format!(
-                "BigQuery has no table with a name such as {name}: set sanitizeTopics=true, or topic2TableMap"
+                "BigQuery does not allow the table name {name}: set sanitizeTopics=true, or topic2TableMap"
             )),
             false => Ok(vec![name]),
         }
@@ -479,8 +477,8 @@ impl Target for BigQuery {
         let adopted = match table.key.is_empty() || !self.declared_keys[&table.name].is_empty() {
             true => Ok(()),
             false => Err(TaskError::Stop(format!(
-                "{0} has no primary key, which upserts need: run ALTER TABLE {0} ADD PRIMARY KEY ({1}) NOT ENFORCED, or set \
-                 ottla.runtime=java for the merges of the Java class",
+                "{0} has no primary key, which upserts require: run ALTER TABLE {0} ADD PRIMARY KEY ({1}) NOT ENFORCED, or set \
+                 ottla.runtime=java to use the Java connector's MERGE statements",
                 table.name,
                 table.key.join(", ")
             ))),

@@ -59,7 +59,7 @@ impl Client {
         let host = values.text("hostname");
         if host.contains('/') {
             return Err(TaskError::Stop(
-                "hostname accepts only the name of the server: set port and ssl separately".to_owned(),
+                "hostname accepts only a host name: set port and ssl separately".to_owned(),
             ));
         }
         let url =
@@ -89,7 +89,7 @@ impl Client {
         let rows = serde_json::Deserializer::from_slice(&answer.body).into_iter().collect::<Result<_, _>>();
         rows.map_err(|_| {
             TaskError::retriable(format!(
-                "{}; is this ClickHouse's port for HTTP?",
+                "{}; check that this is ClickHouse's HTTP port",
                 refusal(&self.http, &answer)
             ))
         })
@@ -106,7 +106,7 @@ impl Client {
     pub(super) async fn query_once(&self, statement: &str) -> Result<(), TaskError> {
         let answer = self.http.post(&self.path(&[]), &[], statement.as_bytes()).await;
         let answer =
-            answer.map_err(|error| TaskError::retriable(format!("ClickHouse does not answer: {error}")))?;
+            answer.map_err(|error| TaskError::retriable(format!("ClickHouse does not respond: {error}")))?;
         if answer.status == 200 && code(&answer).is_none() { Ok(()) } else { Err(self.error(&answer)) }
     }
 
@@ -154,7 +154,7 @@ impl Client {
         let index = bad_row(&text).ok_or_else(|| self.error(answer))?;
         let cause =
             text.split("DB::Exception: ").nth(1).unwrap_or(&text).chars().take(400).collect::<String>();
-        Ok(Some(BadRow { index, cause: format!("ClickHouse refuses the row: {}", cause.trim()) }))
+        Ok(Some(BadRow { index, cause: format!("ClickHouse rejected the row: {}", cause.trim()) }))
     }
 
     async fn post(
@@ -183,8 +183,8 @@ impl Client {
                 self.purpose.refusal(format!("{cause}; check username, password and database"))
             }
             Some(UNEQUAL_ARRAYS) => TaskError::Stop(format!(
-                "{cause}; rename one of the fields with the transform ReplaceField, or create the table with \
-                 SETTINGS share_nested_offsets = 0, which needs ClickHouse 26.4"
+                "{cause}; rename one of the fields with the transform ReplaceField, or create the table with SETTINGS share_nested_offsets \
+                 = 0, which requires ClickHouse 26.4"
             )),
             _ => TaskError::retriable(cause),
         }

@@ -23,7 +23,9 @@ pub(super) fn unwrap<'a>(record: &'a SinkRecord, change: &mut Change<'a>) -> Res
     };
     let row = member(&event.value, if is_deleted { "before" } else { "after" }).filter(|row| !row.is_null());
     let version = member(&event.value, "source").and_then(version);
-    let version = version.ok_or("the event's source has no lsn, gtid or pos: set ottla.table.mode=auto in place of debeziumCDCEnabled")?;
+    let version = version.ok_or(
+        "the event's source has no lsn, gtid or pos: set ottla.table.mode=auto instead of debeziumCDCEnabled",
+    )?;
     (change.row, change.is_event) = (fields(None, row.ok_or("the event has no row")?)?, true);
     for field in
         change.row.iter_mut().filter(|field| field.schema.is_some_and(|schema| schema.name().is_none()))

@@ -49,7 +49,7 @@ impl ClickHouse {
             match self.client.insert_binary(&settings, &body).await? {
                 BinaryOutcome::Read(bad_row) => return Ok(bad_row),
                 BinaryOutcome::Unreadable(cause) => {
-                    tracing::debug!(table = table.name, cause, "ClickHouse refuses binary rows");
+                    tracing::debug!(table = table.name, cause, "ClickHouse rejected binary rows");
                     // Otherwise each batch would be sent twice until the table is described again.
                     self.engines.get_mut(&table.name).into_iter().for_each(|engine| engine.types.clear());
                 }

@@ -59,7 +59,7 @@ impl ClickHouse {
         let statement = select.replacen("$rows", &rows, 1);
         let rows = self.query_inline(&statement).await?;
         let sums = rows.iter().map(|row| RowSum::read(row)).collect::<Option<_>>();
-        sums.ok_or_else(|| TaskError::retriable("ClickHouse answers with no checksums".to_owned()))
+        sums.ok_or_else(|| TaskError::retriable("ClickHouse returned no checksums".to_owned()))
     }
 }
 

@@ -70,7 +70,7 @@ impl Replacing for ClickHouse {
                     }
                     Some(_) => {
                         return Err(TaskError::retriable(format!(
-                            "{table} is no longer the sink's own, and has not got the changes that are in {fresh}: drop or rename it"
+                            "{table} is no longer owned by the sink, and has not received the changes in {fresh}: drop or rename {table}"
                         )));
                     }
                 };
@@ -114,7 +114,7 @@ impl Replacing for ClickHouse {
             match self.comment(fresh).await?.as_deref().map(owner) {
                 None => Ok(()),
                 Some(None) => Err(TaskError::retriable(format!(
-                    "the sink needs the name {fresh} for a new copy: rename that table"
+                    "the sink needs the name {fresh} for a new snapshot: rename the existing table"
                 ))),
                 Some(Some(_)) => {
                     let statement = format!(

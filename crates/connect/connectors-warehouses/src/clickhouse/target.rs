@@ -160,7 +160,7 @@ impl ClickHouse {
             || is_set("insert_deduplicate", "0")
             || is_set("async_insert", "1")
         {
-            let text = "with these clickhouseSettings a crash can lose or double rows: remove async_insert, wait_for_async_insert and insert_deduplicate";
+            let text = "with these clickhouseSettings a crash can lose or duplicate rows: remove async_insert, wait_for_async_insert and insert_deduplicate";
             context.warnings.condition("clickhouseSettings", text);
         }
         // The server refuses this beside asynchronous inserts.
@@ -208,7 +208,10 @@ impl ClickHouse {
             if let Err(TaskError::Again { cause, .. } | TaskError::Stop(cause)) = &removal {
                 self.warnings.condition(
                     format!("removal:{}", table.name),
-                    format!("rows of {} cannot be deleted, which costs a new snapshot: {cause}", table.name),
+                    format!(
+                        "rows of {} cannot be deleted, so a new snapshot is required: {cause}",
+                        table.name
+                    ),
                 );
             }
             match removal {
@@ -224,7 +227,7 @@ impl ClickHouse {
         let deletions = batch.rows.iter().filter(|row| row.is_deletion && engine.deleted.is_none());
         let cause = || {
             format!(
-                "{} cannot follow a deletion: it needs the engine ReplacingMergeTree({VERSION}, {DELETED})",
+                "{} cannot apply a delete: it requires the engine ReplacingMergeTree({VERSION}, {DELETED})",
                 table.name
             )
         };
@@ -310,7 +313,7 @@ impl Target for ClickHouse {
                 let holds_stamps = matches!(types::column(name, kind).kind, Type::Integer { bits: 64.., .. });
                 if self.follows_keys && engine.version.as_ref() == Some(name) && !holds_stamps {
                     return Err(TaskError::Stop(format!(
-                        "{VERSION} of {} is {kind}, but the sink needs UInt64 there",
+                        "{VERSION} of {} is {kind}, but the sink requires UInt64 there",
                         table.name
                     )));
                 }
@@ -360,11 +363,11 @@ impl Target for ClickHouse {
         if !engine.drops_repeats && !engine.replaces() && table.key.is_empty() {
             let remedy = match engine.name.ends_with("MergeTree") {
                 true => format!("run ALTER TABLE {} MODIFY SETTING {WINDOW} = 100000", quoted(name)),
-                false => "write to a table of the family MergeTree".to_owned(),
+                false => "write to a table of the MergeTree family".to_owned(),
             };
             self.warnings.condition(
                 format!("repeats:{name}"),
-                format!("{name} gets rows twice after a crash or a lost answer: {remedy}"),
+                format!("{name} can receive duplicate rows after a crash or a lost response: {remedy}"),
             );
         }
         let adopted = match table.key.is_empty() || engine.replaces() {
@@ -378,7 +381,7 @@ impl Target for ClickHouse {
             }
             true => Ok(()),
             false => Err(TaskError::Stop(format!(
-                "{name} has the engine {}, which replaces no rows: let the sink create the table, or set ottla.table.mode=append",
+                "{name} has the engine {}, which does not replace rows: let the sink create the table, or set ottla.table.mode=append",
                 engine.name
             ))),
         };

@@ -129,7 +129,7 @@ pub(super) fn check(column: &Column, cell: &Cell, years: Years) -> Result<(), St
     let within = |days: i64, range: RangeInclusive<i64>| match range.contains(&days) {
         true => Ok(()),
         false => Err(format!(
-            "it has only the days from {} to {}",
+            "the column type supports only dates from {} to {}",
             date_text(*range.start()),
             date_text(*range.end())
         )),

@@ -83,7 +83,7 @@ impl Shape {
     fn parse(schema: &str) -> Result<Self, String> {
         match Schema::parse(SchemaType::Avro, schema, &[]).map_err(|error| error.to_string())? {
             Schema::Avro(avro) => Self::of(&avro, avro.root, 0),
-            _ => Err("the schema is not Avro's".to_owned()),
+            _ => Err("the schema is not an Avro schema".to_owned()),
         }
     }
 
@@ -171,7 +171,10 @@ impl Shape {
             }
             (Self::Union(branches), _) => {
                 let suits = |branch: &Self| matches!(branch, Self::Null) == (*value == Datum::Null);
-                let index = branches.iter().position(suits).ok_or("the value suits no type")?;
+                let index = branches
+                    .iter()
+                    .position(suits)
+                    .ok_or("the value does not match any type of the union")?;
                 put_avro_long(index as i64, out);
                 branches[index].write(value, out)?;
             }
@@ -181,7 +184,7 @@ impl Shape {
                 }
             }
             (_, Datum::Null) => return Err("the value is missing".to_owned()),
-            _ => return Err("the value has another type".to_owned()),
+            _ => return Err("the value has the wrong type".to_owned()),
         }
         Ok(())
     }
@@ -229,7 +232,7 @@ pub(super) fn read_file(
         let count = input.long().map_err(text)?;
         let block = unpacked(&codec, input.sized().map_err(text)?)?;
         if input.take(16).map_err(text)? != marker {
-            return Err("a block lacks its marker".to_owned());
+            return Err("a block is missing its sync marker".to_owned());
         }
         let mut records = AvroReader::new(&block);
         for _ in 0..count {

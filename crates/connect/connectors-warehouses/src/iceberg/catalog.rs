@@ -72,11 +72,12 @@ impl Catalog {
         };
         let query =
             own.get("warehouse").map(|name| format!("?warehouse={}", encode(name))).unwrap_or_default();
-        let action = "to give its configuration";
+        let action = "to return its configuration";
         let answer = catalog.server.send("GET", &format!("/v1/config{query}"), &[]).await?;
         let config: Json = serde_json::from_slice(&answer.body).unwrap_or_default();
         if answer.status != 200 || !config.is_object() {
-            let remedy = "; check iceberg.catalog.uri, which ends before /v1, and iceberg.catalog.warehouse";
+            let remedy =
+                "; check iceberg.catalog.uri, which must not include /v1, and iceberg.catalog.warehouse";
             return Err(catalog.refusal(
                 action,
                 &answer,
@@ -195,7 +196,7 @@ impl Catalog {
         let message = json["error"]["message"].as_str().map_or(&*answer.body, str::as_bytes);
         let remedy = match answer.status {
             401 | 419 => "; check iceberg.catalog.token, .credential or .rest.auth.type",
-            403 => "; the login needs this permission",
+            403 => "; grant this permission to the catalog user",
             _ => remedy,
         };
         let (server, status) = (self.server.name(), answer.status);
@@ -212,7 +213,7 @@ impl Catalog {
 
 fn read<'a>(table: &str, answer: &'a HttpResponse) -> Result<(Members<'a>, Metadata), TaskError> {
     let members = Members::parse(&answer.body)
-        .map_err(|cause| TaskError::retriable(format!("the catalog's answer about {table}: {cause}")))?;
+        .map_err(|cause| TaskError::retriable(format!("the catalog's response for {table}: {cause}")))?;
     let metadata = Metadata::parse(members.text("metadata"));
     Ok((members, metadata.map_err(|cause| TaskError::Stop(format!("cannot write to {table}: {cause}")))?))
 }

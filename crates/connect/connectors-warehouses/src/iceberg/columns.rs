@@ -198,7 +198,7 @@ impl Group<'_> {
         let of_entry = |place: usize| if place == 0 { repetition } else { node.levels.repetition + 1 };
         match (cell, &*node.parts) {
             _ if cell.is_null() && node.is_required => {
-                return Err(format!("{} is required, and has no value", node.name));
+                return Err(format!("{} is required, but has no value", node.name));
             }
             _ if cell.is_null() => self.end_at(node, node.levels.definition - 1, repetition),
             (Cell::Struct(cells), parts) => self.add_fields(parts, cells, repetition)?,

@@ -55,10 +55,9 @@ impl Offsets {
         let text = remote.metadata.properties.get(&property).map_or("{}", String::as_str);
         match serde_json::from_str::<BTreeMap<String, BTreeMap<String, i64>>>(text) {
             Ok(offsets) => Ok(Self(json!(offsets))),
-            Err(error) => {
-                Err(remote
-                    .stop(&format!("its property {property} has no offsets: {error}; fix or remove it")))
-            }
+            Err(error) => Err(remote.stop(&format!(
+                "its property {property} does not contain valid offsets: {error}; fix or remove it"
+            ))),
         }
     }
 
@@ -182,7 +181,7 @@ impl Commit<'_> {
             .cloned()
             .unwrap_or_else(|| json!({ "type": "branch" }));
         if moved["type"] != "branch" {
-            return Err(remote.stop(&format!("{branch} is a tag, and no branch")));
+            return Err(remote.stop(&format!("{branch} is a tag, not a branch")));
         }
         moved["action"] = "set-snapshot-ref".into();
         moved["ref-name"] = branch.into();

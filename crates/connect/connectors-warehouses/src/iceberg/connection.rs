@@ -119,7 +119,7 @@ impl Connection {
         let headers: Vec<_> = headers.iter().map(|(name, value)| (&**name, &**value)).collect();
         let answer = self.client.send(method, path, &headers, body).await;
         answer.map_err(|error| {
-            TaskError::retriable(format!("the catalog at {} does not answer: {error}", self.name()))
+            TaskError::retriable(format!("the catalog at {} does not respond: {error}", self.name()))
         })
     }
 }
@@ -163,7 +163,7 @@ impl Signer {
         variable: &dyn Fn(&str) -> Option<String>,
     ) -> Result<Self, TaskError> {
         let property = |name: &str| properties.get(name).filter(|value| !value.is_empty()).cloned();
-        let missing = |what: &str| TaskError::Stop(format!("signed requests to the catalog need {what}"));
+        let missing = |what: &str| TaskError::Stop(format!("signed requests to the catalog require {what}"));
         let region = property("rest.signing-region")
             .or_else(|| property("client.region"))
             .or_else(|| variable("AWS_REGION"));
@@ -193,13 +193,13 @@ impl Signer {
     ) -> Result<Vec<(String, String)>, TaskError> {
         let credential = self.credentials.get_credential().await;
         let credential = credential.map_err(|error| {
-            TaskError::retriable(format!("the machine has no credentials of AWS: {}", shown(&error)))
+            TaskError::retriable(format!("the machine has no AWS credentials: {}", shown(&error)))
         })?;
         // The library would panic.
         let texts = [&credential.key_id, &self.service, &self.region].into_iter().chain(&credential.token);
         if texts.into_iter().any(|text| !text.bytes().all(|byte| byte.is_ascii_graphic())) {
             return Err(TaskError::Stop(
-                "a key, region or name for signed requests has white space or other signs than ASCII"
+                "the access key ID, token, region or service name for signed requests contains white space or non-ASCII characters"
                     .to_owned(),
             ));
         }

@@ -26,7 +26,7 @@ pub(super) async fn expire(remote: &mut Remote, now_ms: i64) -> Result<(), TaskE
     if expired.len() < COUNT_MIN || !remote.settings.expires || remote.is_fresh {
         return match remote.metadata.snapshots.len() {
             count if count > WARNED_COUNT => Err(TaskError::retriable(format!(
-                "it has {count}, which slow each commit; run expire_snapshots"
+                "the table has {count} snapshots, which slows each commit; run expire_snapshots"
             ))),
             _ => Ok(()),
         };

@@ -113,12 +113,12 @@ impl KeyIndex {
         let (mut rows, mut buffer) = (0_u64, Vec::new());
         let mut outcome = keys.read(|key| {
             let row = rows.try_into().ok().filter(|_| rows < file.rows);
-            let row = row.ok_or_else(|| io::Error::other("it has more rows than its manifest says"))?;
+            let row = row.ok_or_else(|| io::Error::other("it has more rows than its manifest declares"))?;
             rows += 1;
             self.add(Entry { key: hash(key.iter().copied(), &mut buffer), file: number, row })
         });
         if outcome.is_ok() && rows < file.rows {
-            outcome = Err(io::Error::other("it has fewer rows than its manifest says"));
+            outcome = Err(io::Error::other("it has fewer rows than its manifest declares"));
         }
         outcome.inspect_err(|_| self.retain(|path| path != file.path))
     }
@@ -127,7 +127,7 @@ impl KeyIndex {
     pub(super) fn add_deletes(&mut self, deletes: &Extract) -> io::Result<()> {
         deletes.read(|values| {
             let [Scalar::Bytes(path), Scalar::Integer(row)] = values else {
-                return Err(io::Error::other("a delete lacks its path or its position"));
+                return Err(io::Error::other("a position delete is missing its file path or position"));
             };
             match (self.numbers.get(str::from_utf8(path).unwrap_or_default()), u32::try_from(*row)) {
                 (Some(file), Ok(row)) => self.rows.delete(*file, row),

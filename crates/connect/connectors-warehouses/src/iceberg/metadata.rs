@@ -84,9 +84,11 @@ impl Metadata {
         let members = Members::parse(text)?;
         match members.json("format-version").as_i64() {
             Some(2) => {}
-            Some(1) => return Err("it has format 1: set its property format-version to 2".to_owned()),
+            Some(1) => return Err("it has format version 1: set its property format-version to 2".to_owned()),
             Some(other) => {
-                return Err(format!("it has format {other}, and only 2 is built in: set ottla.runtime=java"));
+                return Err(format!(
+                    "it has format version {other}, but the built-in sink supports only version 2: set ottla.runtime=java"
+                ));
             }
             None => return Err("format-version is missing".to_owned()),
         }

@@ -68,7 +68,7 @@ impl Spec {
             let source = schema.named(column).ok_or_else(|| format!("the records have no field {column}"))?;
             if !transform.suits(&source.kind) {
                 return Err(format!(
-                    "{transform} does not suit {column}, whose type is {}",
+                    "{transform} cannot be applied to {column}, whose type is {}",
                     source.kind.json()
                 ));
             }
@@ -179,7 +179,7 @@ pub(super) fn terms(setting: &str) -> Result<Vec<(Transform, String)>, String> {
     };
     let wrong = |text: &str| {
         format!(
-            "'{text}' is none of COLUMN, year(COLUMN), month(…), day(…), hour(…), bucket(COLUMN, N), truncate(COLUMN, N)"
+            "'{text}' is not one of COLUMN, year(COLUMN), month(…), day(…), hour(…), bucket(COLUMN, N), truncate(COLUMN, N)"
         )
     };
     let texts = setting.split(ends_term).map(str::trim).filter(|text| !text.is_empty());

@@ -88,7 +88,7 @@ impl Extract {
             } else {
                 let named = all.iter().position(|column| column.path().string() == field.name);
                 Some(named.ok_or_else(|| {
-                    io::Error::other(format!("it has no ids, and no column {}", field.name))
+                    io::Error::other(format!("it has no field IDs, and no column named {}", field.name))
                 })?)
             };
             columns.push((field.kind.clone(), place));

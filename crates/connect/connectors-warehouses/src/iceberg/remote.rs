@@ -62,8 +62,9 @@ impl Remote {
     fn choose_schema(&mut self) -> Result<(), TaskError> {
         if self.is_fresh {
             let place = fresh::schema_place(&self.metadata);
-            let place = place
-                .ok_or_else(|| TaskError::retriable(format!("the new copy of {} was removed", self.name)))?;
+            let place = place.ok_or_else(|| {
+                TaskError::retriable(format!("the new snapshot of {} was removed", self.name))
+            })?;
             self.metadata.schemas[..=place].rotate_right(1);
         }
         Ok(())

@@ -36,11 +36,11 @@ impl<'a> Scalar<'a> {
             (Cell::Text(text), Kind::Uuid) => Self::Uuid(uuid(text).ok_or("the text is not a UUID")?),
             (Cell::Text(text) | Cell::Json(text), _) => Self::Bytes(text.as_bytes()),
             (Cell::Bytes(bytes), Kind::Fixed(length)) if bytes.len() != *length => {
-                return Err(format!("the value has {} bytes, and not {length}", bytes.len()));
+                return Err(format!("the value has {} bytes, instead of {length}", bytes.len()));
             }
             (Cell::Bytes(bytes), _) => Self::Bytes(bytes),
             (Cell::List(_) | Cell::Map(_) | Cell::Struct(_), _) => {
-                return Err("a list, map or struct cannot be a key or a partition".to_owned());
+                return Err("a list, map or struct cannot be a key or a partition column".to_owned());
             }
         })
     }
@@ -141,6 +141,6 @@ mod tests {
         assert!(!is_uuid("f79c3e09677c4bbda4793f349cb785e7"));
         assert!(!is_uuid("g79c3e09-677c-4bbd-a479-3f349cb785e7"));
         let error = Scalar::of(&Kind::Fixed(3), &Cell::Bytes(vec![1])).unwrap_err();
-        assert_eq!(error, "the value has 1 bytes, and not 3");
+        assert_eq!(error, "the value has 1 bytes, instead of 3");
     }
 }

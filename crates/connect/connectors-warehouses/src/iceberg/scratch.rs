@@ -26,7 +26,7 @@ impl Scratch {
     pub(super) fn failed(&self, error: &io::Error) -> TaskError {
         let directory = self.0.display();
         TaskError::retriable(format!(
-            "cannot keep files in {directory}: {error}; make room there, or set {WORK_DIRECTORY}"
+            "cannot store files in {directory}: {error}; free some space there, or set {WORK_DIRECTORY}"
         ))
     }
 }

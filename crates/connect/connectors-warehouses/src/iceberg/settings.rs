@@ -179,21 +179,21 @@ impl Route {
             let key = format!("{table}.route-regex");
             let text = of_tables
                 .get(&key)
-                .ok_or_else(|| format!("{table} would get no records: set iceberg.table.{key}"))?;
+                .ok_or_else(|| format!("{table} would receive no records: set iceberg.table.{key}"))?;
             let expression = Regex::new(&format!("^(?:{text})$"))
                 .map_err(|error| format!("iceberg.table.{key}: {error}"))?;
             Ok::<_, String>((table, expression))
         };
         match (values.is_true("iceberg.tables.dynamic-enabled"), field, tables.is_empty()) {
             (true, _, false) => {
-                Err("iceberg.tables and iceberg.tables.dynamic-enabled exclude each other".to_owned())
+                Err("iceberg.tables and iceberg.tables.dynamic-enabled are mutually exclusive".to_owned())
             }
             (true, None, true) => {
                 Err("iceberg.tables.dynamic-enabled needs iceberg.tables.route-field".to_owned())
             }
             (true, Some(field), true) => Ok(Self::Field(field)),
             (false, Some(_), true) => {
-                Err("iceberg.tables.route-field needs iceberg.tables or iceberg.tables.dynamic-enabled"
+                Err("iceberg.tables.route-field requires iceberg.tables or iceberg.tables.dynamic-enabled"
                     .to_owned())
             }
             (false, Some(field), false) => {

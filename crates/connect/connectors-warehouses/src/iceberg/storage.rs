@@ -109,7 +109,7 @@ impl Storage {
                 store.delete(key).await.map_err(failed)
             };
             if let Err(error) = deleted.await {
-                tracing::warn!(?error, path, "files that the table does not need remain in the store");
+                tracing::warn!(?error, path, "unused files of the table remain in the object store");
                 return;
             }
         }
@@ -128,7 +128,7 @@ impl Storage {
         let settings =
             settings(root, &properties, self.access.asks_machine, &|name| std::env::var(name).ok());
         let settings = settings
-            .map_err(|cause| TaskError::Stop(format!("cannot open {root}, where the table is: {cause}")))?;
+            .map_err(|cause| TaskError::Stop(format!("cannot open {root}, the table's location: {cause}")))?;
         let store = Store::open(&settings).map_err(failed)?;
         self.stores.insert(name, store.clone());
         Ok((store, key))
@@ -157,7 +157,7 @@ fn settings(
     let property = |name: &str| properties.get(name).filter(|value| !value.is_empty()).cloned();
     if property("s3.sse.type").is_some_and(|kind| !kind.eq_ignore_ascii_case("none")) {
         return Err(
-            "the catalog asks for s3.sse.type, which is not built in: set ottla.runtime=java".to_owned()
+            "the catalog requires s3.sse.type, which is not built in: set ottla.runtime=java".to_owned()
         );
     }
     let mut parameters = vec![("timeout.ms", Some("120000".to_owned()))];
@@ -168,7 +168,7 @@ fn settings(
             let known =
                 ["AWS_REGION", "AWS_DEFAULT_REGION", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3"].map(variable);
             if region.is_none() && property("s3.endpoint").is_none() && known.iter().all(Option::is_none) {
-                return Err("S3 needs the bucket's region: set iceberg.catalog.client.region".to_owned());
+                return Err("S3 requires the bucket's region: set iceberg.catalog.client.region".to_owned());
             }
             let style = property("s3.path-style-access");
             parameters.extend([
@@ -190,7 +190,8 @@ fn settings(
             (root.to_owned(), Vec::new(), &["GOOGLE_APPLICATION_CREDENTIALS"], remedy)
         }
         "abfs" | "abfss" | "wasb" | "wasbs" => {
-            let (container, host) = bucket.split_once('@').ok_or("the path lacks CONTAINER@ACCOUNT")?;
+            let (container, host) =
+                bucket.split_once('@').ok_or("the path does not contain CONTAINER@ACCOUNT")?;
             let account = host.split('.').next().unwrap_or(host);
             let endpoint = format!("https://{}", host.replacen(".dfs.", ".blob.", 1));
             parameters.extend([("account", Some(account.to_owned())), ("endpoint", Some(endpoint))]);

@@ -42,7 +42,7 @@ fn fields(remote: &Remote, compared: &Compared) -> Result<Vec<Field>, TaskError>
     let field =
         |place: usize| all.iter().find(|field| field.name == compared.table.columns[place].name).cloned();
     let fields = places(compared).map(field).collect::<Option<_>>();
-    fields.ok_or_else(|| TaskError::retriable(format!("{} was altered meanwhile", remote.name)))
+    fields.ok_or_else(|| TaskError::retriable(format!("{} was altered during the verification", remote.name)))
 }
 
 /// Reads a file on a thread that may take long.

@@ -150,9 +150,10 @@ impl TableWriter {
         let key: Vec<_> =
             table.key_places().into_iter().map(|place| self.schema.fields[place].clone()).collect();
         if let Some(nested) = key.iter().find(|field| !field.kind.parts().is_empty()) {
-            return Err(self
-                .remote
-                .stop(&format!("its key has {}, a list, map or struct: set other id-columns", nested.name)));
+            return Err(self.remote.stop(&format!(
+                "its key includes {}, which is a list, map or struct: set id-columns to other columns",
+                nested.name
+            )));
         }
         if !key.is_empty() && self.upserts.is_none() {
             self.upserts = Some(Upserts::new(key, Matching::Key, &self.remote.settings.scratch)?);
@@ -359,7 +360,7 @@ impl TableWriter {
             Ok(()) => warnings.end_condition(&warning),
             Err(TaskError::Again { cause, .. } | TaskError::Stop(cause)) => warnings.condition(
                 warning,
-                format!("old snapshots of {table} do not expire: {cause}; if others expire them, set ottla.iceberg.expire=false"),
+                format!("old snapshots of {table} do not expire: {cause}; if another process expires them, set ottla.iceberg.expire=false"),
             ),
         }
         self.stored.extend(moves.into_iter().map(|(partition, moved)| Stored {

@@ -131,7 +131,7 @@ impl Target for Iceberg {
                 None | Some("I" | "C" | "R") => Action::Write,
                 Some("U") => Action::Update,
                 Some("D") => Action::Delete,
-                Some(other) => return Err(format!("{field} is '{other}', and none of I, U and D")),
+                Some(other) => return Err(format!("{field} is '{other}', but must be I, U or D")),
             };
         }
         let lacks = |name: &str| change.key.iter().all(|field| field.name != name);
@@ -147,7 +147,9 @@ impl Target for Iceberg {
         }
         let named = |name: &str| {
             let field = change.row.iter().chain(&change.key).find(|field| field.name == name);
-            field.cloned().ok_or_else(|| format!("the record has no field {name}, which id-columns names"))
+            field
+                .cloned()
+                .ok_or_else(|| format!("the record has no field {name}, which is listed in id-columns"))
         };
         if !matches!(change.action, Action::Truncate | Action::Nothing) {
             let key = self.settings.id_columns(table).map(named).collect::<Result<Vec<_>, _>>()?;
@@ -193,7 +195,7 @@ impl Target for Iceberg {
                 self.settings.id_columns(name.trim_end_matches(FRESH)).map(str::to_owned).collect();
             if let Some(missing) = key.iter().find(|column| table.place(column).is_none()) {
                 return Err(TaskError::Stop(format!(
-                    "the table {name} has no column {missing}, which id-columns names"
+                    "the table {name} has no column {missing}, which is listed in id-columns"
                 )));
             }
             if !key.is_empty() {
@@ -276,11 +278,11 @@ impl Replacing for Iceberg {
                 && !remote.metadata.properties.contains_key(fresh::OWNER)
             {
                 let cause = format!(
-                    "{table} is no longer the sink's own, and has not got the changes that are in its branch {}",
+                    "{table} is no longer owned by the sink, and has not received the changes in its branch {}",
                     fresh::BRANCH
                 );
                 return Err(TaskError::retriable(format!(
-                    "{cause}: give it the property {} again",
+                    "{cause}: restore the table property {}",
                     fresh::OWNER
                 )));
             }

@@ -501,8 +501,7 @@ async fn other_formats_are_refused_with_a_remedy() {
     let lake = Lake::new();
     let mut task = lake.task(0, &[], &[]).await;
     lake.edit(|table| table["format-version"] = 3.into());
-    let cause =
-        "cannot write to shop.orders: it has format 3, and only 2 is built in: set ottla.runtime=java";
+    let cause = "cannot write to shop.orders: it has format version 3, but the built-in sink supports only version 2: set ottla.runtime=java";
     assert_eq!(task.failure("1a").await, cause);
 }
 

@@ -175,7 +175,7 @@ impl Upserts {
                     if !described.text(file::FORMAT).eq_ignore_ascii_case("parquet") {
                         let path = described.text(file::PATH);
                         return Err(format!(
-                            "upserts need files of Parquet, and {path} is none: rewrite the table's files"
+                            "upserts require Parquet files, but {path} is not a Parquet file: rewrite the table's files"
                         ));
                     }
                     files.push(table_file(manifest.spec(), described));

@@ -56,7 +56,7 @@ pub(super) fn projected(value: &Value, to: &Arc<Schema>) -> Result<Value, DataEr
             Some(default) if !to.is_optional() => default.clone(),
             None if !to.is_optional() => {
                 return Err(DataError::new(
-                    "a value is null, and the file's schema has neither null nor a default there",
+                    "a value is null, but the field is not nullable and has no default in the file's schema",
                 ));
             }
             _ => Value::Null,

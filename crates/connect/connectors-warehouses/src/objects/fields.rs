@@ -33,11 +33,11 @@ pub(super) fn field<'a>(
 /// The time in a field, in milliseconds since 1970. Numbers are milliseconds, unless their schema says otherwise.
 pub(super) fn time(value: &SchemaAndValue, path: &str) -> Result<i64, String> {
     let (schema, value) = field(value, path)?;
-    let wrong = || format!("the field {path} has no time");
+    let wrong = || format!("the field {path} does not contain a timestamp");
     let name = schema.and_then(Schema::name);
     if let Value::String(text) = value {
         return text_time(text)
-            .ok_or_else(|| format!("the field {path} has no time that ISO 8601 allows: {text}"));
+            .ok_or_else(|| format!("the field {path} does not contain a valid ISO 8601 timestamp: {text}"));
     }
     let number = value.as_i64().ok_or_else(wrong)?;
     match name {
@@ -94,7 +94,7 @@ mod tests {
         assert_eq!(time(&record, "day"), Ok(2 * DAY_MS));
         assert_eq!(time(&record, "micro"), Ok(1_500));
         assert_eq!(time(&record, "plain"), Ok(7));
-        assert_eq!(time(&record, "place"), Err("the field place has no time".to_owned()));
+        assert_eq!(time(&record, "place"), Err("the field place does not contain a timestamp".to_owned()));
     }
 
     #[test]

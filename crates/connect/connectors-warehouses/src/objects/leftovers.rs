@@ -46,7 +46,7 @@ impl Leftovers {
         AwsAuthorizer::new(&credential, "s3", &self.region).try_authorize(&mut request, None)?;
         let response = self.client.execute(request).await?;
         if !response.status().is_success() {
-            return Err(format!("the list of uploads has status {}", response.status()).into());
+            return Err(format!("listing the uploads failed with status {}", response.status()).into());
         }
         let list = response.into_body().bytes().await?;
         for id in uploads(&String::from_utf8_lossy(&list), file.as_ref()) {

@@ -60,11 +60,11 @@ impl Partitioner {
                         | Value::Boolean(_) => java_text(None, value),
                         Value::Float32(_) | Value::Float64(_) if schema.is_none() => java_text(None, value),
                         Value::Null => {
-                            return Err(format!("the field {name} is null, and names the directory"));
+                            return Err(format!("the partition field {name} is null"));
                         }
                         _ => {
                             return Err(format!(
-                                "the field {name} is neither text nor a whole number, and names the directory"
+                                "the partition field {name} is neither a string nor an integer"
                             ));
                         }
                     };
@@ -75,11 +75,13 @@ impl Partitioner {
             Self::Time(format, clock) => {
                 let time = match clock {
                     Clock::Wallclock => now,
-                    Clock::Record => time.ok_or("the record has no timestamp, and it names the directory")?,
+                    Clock::Record => {
+                        time.ok_or("the record has no timestamp, which the partitioner requires")?
+                    }
                     Clock::Field(name) => fields::time(&record.record.value, name)?,
                 };
                 let directory =
-                    format.directory(time).ok_or_else(|| format!("the time {time} is in no calendar"))?;
+                    format.directory(time).ok_or_else(|| format!("the timestamp {time} is out of range"))?;
                 Ok(Place { directory, time: Some(time) })
             }
         }
@@ -131,7 +133,7 @@ mod tests {
         let refused = |name: &str| {
             Partitioner::Field(vec![name.to_owned()]).place(&record(map("a"), None), "/", 0).unwrap_err()
         };
-        assert_eq!(refused("none"), "the field none is null, and names the directory");
+        assert_eq!(refused("none"), "the partition field none is null");
         assert_eq!(refused("other"), "the record has no field other");
     }
 

@@ -137,7 +137,7 @@ fn partitioner(values: &KeyValues<'_>, zone: &TimeZone) -> Result<Partitioner, T
     let by_time = |pattern: &str, duration_ms: i64| {
         let pattern = pattern.trim_end_matches(values.text("directory.delim"));
         if pattern.is_empty() {
-            let cause = "TimeBasedPartitioner needs path.format, such as 'year'=YYYY/'month'=MM/'day'=dd";
+            let cause = "TimeBasedPartitioner requires path.format, such as 'year'=YYYY/'month'=MM/'day'=dd";
             return Err(TaskError::Stop(cause.to_owned()));
         }
         let format = PathFormat::new(pattern, zone.clone(), duration_ms)

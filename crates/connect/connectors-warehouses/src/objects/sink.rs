@@ -99,8 +99,8 @@ impl ObjectSink {
         if let Some(next) = next.filter(|next| record.offset < *next) {
             let (topic, number) = partition;
             let text = format!(
-                "{topic}: the offsets of partition {number} went back from {next} to {}, so new files replace old ones of the same \
-                 name. Give a topic that was created again another topics.dir",
+                "{topic}: the offsets of partition {number} went back from {next} to {}, so new files replace old ones of the same name. If \
+                 the topic was recreated, set a different topics.dir",
                 record.offset
             );
             self.warnings.incident(format!("offsets-went-back:{topic}"), text);
@@ -153,7 +153,7 @@ impl ObjectSink {
     /// Leaves out a record without a value.
     fn take_null(&mut self, record: &SinkRecord) -> Result<(), WriteError> {
         if !self.settings.ignores_nulls {
-            let cause = "the record has no value; behavior.on.null.values=ignore leaves such records out";
+            let cause = "the record has no value; set behavior.on.null.values=ignore to skip such records";
             return Err(WriteError::Record(cause.to_owned()));
         }
         let next = record.offset + 1;
@@ -242,7 +242,7 @@ impl Sink for ObjectSink {
         let rules = &self.settings.rules;
         let time = match &rules.schedule {
             Some(schedule) => format!(", or at most rotate.schedule.interval.ms={}", schedule.interval_ms),
-            None => "; rotate.schedule.interval.ms would end files by the clock".to_owned(),
+            None => "; set rotate.schedule.interval.ms to close files on a schedule".to_owned(),
         };
         Some(format!("their file has flush.size={} records{time}", rules.records_max))
     }
@@ -435,7 +435,7 @@ mod tests {
         }
         let refused = task.put(records).await.unwrap();
         let cause =
-            "the record has no value; behavior.on.null.values=ignore leaves such records out".to_owned();
+            "the record has no value; set behavior.on.null.values=ignore to skip such records".to_owned();
         assert_eq!(refused, [4, 5].map(|index| Refused { index, cause: cause.clone() }));
         let files = files(&store).await;
         let text = String::from_utf8(files["topics/t/partition=0/t+0+0000000000.json"].clone()).unwrap();

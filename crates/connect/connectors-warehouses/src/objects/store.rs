@@ -89,7 +89,7 @@ fn login<const N: usize>(
     }
     let variables: Vec<&str> = sources.iter().map(|(_, name)| *name).collect();
     Err(TaskError::Stop(format!(
-        "the store needs {}: set it in the connector, or {} in the environment of ottla",
+        "the object store requires {}: set it in the connector, or {} in the environment of ottla",
         missing.join(" and "),
         variables.join(" and ")
     )))
@@ -221,10 +221,10 @@ mod tests {
     fn missing_key_is_an_error_and_no_request() {
         let stop = |cause: &str| Err(TaskError::Stop(cause.to_owned()));
         let remedy = "set it in the connector, or ID and SECRET in the environment of ottla";
-        assert_eq!(found(&[], &[]), stop(&format!("the store needs id and secret: {remedy}")));
+        assert_eq!(found(&[], &[]), stop(&format!("the object store requires id and secret: {remedy}")));
         assert_eq!(
             found(&[("id", "a")], &[("SECRET", " ")]),
-            stop(&format!("the store needs secret: {remedy}"))
+            stop(&format!("the object store requires secret: {remedy}"))
         );
     }
 

@@ -31,7 +31,7 @@ impl OpenSearch {
         };
         let index = only.and_then(read).ok_or_else(|| {
             TaskError::retriable(format!(
-                "the sink has not created the index {table}: delete it, or give the pipeline another name"
+                "the index {table} was not created by the sink: delete it, or use a different pipeline name"
             ))
         })?;
         self.owners.note(table, Some(&index.definition.comment));

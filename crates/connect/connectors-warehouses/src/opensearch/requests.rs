@@ -75,13 +75,13 @@ pub(super) fn outcome(batch: &Batch, answer: &Value) -> Result<Outcome, String> 
     let items = answer["items"]
         .as_array()
         .filter(|items| items.len() == batch.rows.len())
-        .ok_or("the answer lacks documents")?;
+        .ok_or("the response is missing documents")?;
 
     let mut refused = Vec::new();
     for (row, item) in batch.rows.iter().zip(items) {
         let error = &item[if row.is_deletion { "delete" } else { "index" }]["error"];
         let cause =
-            || format!("OpenSearch refuses the row: {:.400}", error["reason"].as_str().unwrap_or_default());
+            || format!("OpenSearch rejected the row: {:.400}", error["reason"].as_str().unwrap_or_default());
         match error["type"].as_str() {
             None | Some(CONFLICT) => {}
             Some(kind) if kind.ends_with("parsing_exception") || cause().contains("immense term") => {

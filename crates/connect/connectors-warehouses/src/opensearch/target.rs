@@ -131,7 +131,9 @@ impl Target for OpenSearch {
 
     fn route(&mut self, record: &SinkRecord) -> Result<Vec<String>, String> {
         match plain(&record.record.topic).trim_start_matches('_') {
-            "" => Err("the name of the topic needs a letter or a digit to name an index".to_owned()),
+            "" => {
+                Err("the topic name must contain a letter or a digit to be used as an index name".to_owned())
+            }
             name => Ok(vec![name.to_ascii_lowercase()]),
         }
     }

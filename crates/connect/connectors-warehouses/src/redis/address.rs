@@ -56,7 +56,7 @@ impl Address {
         // A password may have an unescaped @.
         let (login, place) = rest.rsplit_once('@').unwrap_or(("", rest));
         if place.contains(',') {
-            return Err("it names several hosts, which only a cluster or sentinels have");
+            return Err("it lists several hosts, which is valid only for Redis Cluster or Sentinel");
         }
         let has_port = !place.ends_with(']') && place.contains(':');
         let (host, port) = if has_port { place.rsplit_once(':').ok_or(FORM)? } else { (place, "6379") };
@@ -121,7 +121,7 @@ mod tests {
             ("http://h", "it must begin with redis:// or rediss://"),
             ("h:6379", "expected redis://USER:PASSWORD@HOST:PORT/DATABASE"),
             ("redis://", "expected redis://USER:PASSWORD@HOST:PORT/DATABASE"),
-            ("redis://a,b", "it names several hosts, which only a cluster or sentinels have"),
+            ("redis://a,b", "it lists several hosts, which is valid only for Redis Cluster or Sentinel"),
             ("redis://h:x", "the port is not a number"),
             ("redis://h/x", "the database is not a number"),
         ] {

@@ -220,7 +220,7 @@ fn fields(value: &SchemaAndValue, placeholder: &Placeholder) -> Result<Vec<(Byte
     };
     if all.is_empty() {
         return Err(DataError::new(
-            "the record's value has no fields: a hash and a stream need JSON objects or Avro records, as JsonConverter or AvroConverter read them",
+            "the record's value has no fields: hashes and streams require JSON objects or Avro records, read with JsonConverter or AvroConverter",
         ));
     }
     let known = all.into_iter().filter(|(.., value)| !placeholder.is(value));

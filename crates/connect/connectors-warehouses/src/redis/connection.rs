@@ -31,7 +31,8 @@ impl Connection {
     pub(super) async fn open(settings: &RedisSettings) -> io::Result<Self> {
         let address = &settings.address;
         let opened = async {
-            let mut last = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
+            let mut last =
+                io::Error::new(io::ErrorKind::NotFound, "the host name does not resolve to an address");
             for target in resolve(&address.host, address.port).await.map_err(io::Error::other)? {
                 match open(target, SocketOptions::default()).await {
                     Ok(stream) => return encrypt(stream, &address.host, settings.tls.as_ref()).await,
@@ -59,7 +60,7 @@ impl Connection {
             if let Reply::Error(error) = reply {
                 return Err(io::Error::new(
                     io::ErrorKind::PermissionDenied,
-                    format!("Redis refuses the login: {error}"),
+                    format!("Redis rejected the login: {error}"),
                 ));
             }
         }
@@ -139,5 +140,5 @@ pub(super) fn retriable_error(settings: &RedisSettings, cause: impl ToString) ->
 }
 
 fn late(limit: Duration) -> io::Error {
-    io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {} s", limit.as_secs()))
+    io::Error::new(io::ErrorKind::TimedOut, format!("no response within {} s", limit.as_secs()))
 }

@@ -15,7 +15,7 @@ pub(super) struct Replies {
 /// Errors after which the same command may succeed, with a hint for the user.
 const PASSING: &[(&str, &str)] = &[
     ("LOADING", ""),
-    ("READONLY", "this node is a replica, or was made one"),
+    ("READONLY", "this node is a replica, or was demoted to a replica"),
     ("OOM", "Redis has reached its maxmemory"),
     ("BUSY", ""),
     ("MASTERDOWN", ""),
@@ -44,7 +44,7 @@ fn problem(reply: &Reply) -> Option<Problem> {
     let Reply::Error(text) = reply else { return None };
     if text.starts_with("MOVED ") || text.starts_with("ASK ") {
         return Some(Problem::Task(TaskError::Stop(
-            "the server belongs to a Redis Cluster: redis.cluster=true runs the connector in the Java worker, which writes to clusters"
+            "the server belongs to a Redis Cluster: set redis.cluster=true to run the connector in the Java worker, which supports clusters"
                 .to_owned(),
         )));
     }
@@ -55,7 +55,7 @@ fn problem(reply: &Reply) -> Option<Problem> {
             let cause = format!("Redis refuses to write: {text}{hint}");
             Problem::Task(TaskError::retriable(cause))
         }
-        None => Problem::Command(format!("Redis refuses the record: {text}")),
+        None => Problem::Command(format!("Redis rejected the record: {text}")),
     })
 }
 

@@ -26,7 +26,7 @@ pub(super) enum Reply {
 
 /// What arrived is no reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the server does not speak the protocol of Redis")]
+#[error("the server does not use the Redis protocol")]
 pub(super) struct Malformed;
 
 impl Command {

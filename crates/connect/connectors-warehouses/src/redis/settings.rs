@@ -48,7 +48,8 @@ impl RedisSettings {
             _ => values.text("redis.keyspace"),
         };
         let rules = Rules {
-            structure: structure.ok_or_else(|| stop("redis.type names no data structure"))?,
+            structure: structure
+                .ok_or_else(|| stop("redis.type does not specify a supported data structure"))?,
             keyspace: keyspace.to_owned(),
             separator: values.text("redis.separator").to_owned(),
             lifetime: Some(values.number::<i64>("redis.key.ttl")).filter(|seconds| *seconds > 0),
@@ -91,7 +92,7 @@ fn tls(values: &KeyValues<'_>, verification: Verification) -> Result<Arc<ClientC
         let Some(path) = values.optional(key) else { return Ok(None) };
         fs::read_to_string(path)
             .map(Some)
-            .map_err(|error| stop(format!("{key}={path}: {error}; it must be a file in PEM")))
+            .map_err(|error| stop(format!("{key}={path}: {error}; it must be a PEM file")))
     };
     let settings = TlsSettings {
         truststore_type: "PEM".to_owned(),

@@ -90,7 +90,8 @@ impl RedisSink {
         match &self.call(&[command]).await?[..] {
             [Reply::Integer(found)] if *found >= needed => Ok(()),
             [Reply::Integer(found)] => {
-                let cause = format!("only {found} of {needed} replicas have the records after {time} ms");
+                let cause =
+                    format!("only {found} of {needed} replicas acknowledged the records after {time} ms");
                 Err(TaskError::retriable(cause))
             }
             other => Err(retriable_error(&self.settings, format!("the reply to WAIT is {other:?}"))),
@@ -111,8 +112,8 @@ impl RedisSink {
         match self.call(&[offsets_command(&offsets)]).await.as_deref() {
             Ok([Reply::Error(error)]) => {
                 let text = format!(
-                    "Redis refuses the copy of the offsets that only ottla.runtime=java reads, so let the user write \
-                     {OFFSETS}* before you set that: {error}"
+                    "Redis rejected the write of the offsets that the Java connector reads; allow the user to write {OFFSETS}* before you \
+                     set ottla.runtime=java: {error}"
                 );
                 self.warnings.condition("offsets", text);
             }
@@ -128,8 +129,8 @@ impl RedisSink {
         for field in self.settings.rules.lost_fields(record) {
             let topic = &record.original.0;
             let text = format!(
-                "{topic}: Redis lacks a value of '{field}', since the source does not send a large value that an update has \
-                 not changed. Only redis.type=HASH keeps it, and only under the same key: {FULL_IDENTITY}"
+                "{topic}: Redis is missing a value of '{field}', since the source does not send large values that an update did not change. \
+                 Only redis.type=HASH preserves the value, and only under the same key: {FULL_IDENTITY}"
             );
             self.warnings.incident(format!("unavailable:{topic}:{field}"), text);
         }

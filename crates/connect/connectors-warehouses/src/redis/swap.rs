@@ -206,8 +206,8 @@ impl Replacing for Redis {
             if server.is_empty() {
                 self.losses.warnings.condition(
                     "run_id",
-                    "this server shows no run_id, so the sink cannot detect when it restarts: run \
-                    ottla connector snapshot after each restart",
+                    "this server does not report a run_id, so the sink cannot detect when it restarts: run ottla connector snapshot after \
+                    each restart",
                 );
             }
             let queries = Vec::from_iter(

@@ -82,7 +82,9 @@ pub(super) fn text_bytes_max(column: &Column) -> usize {
 /// Redshift would refuse the whole statement, and not say for which row.
 pub(super) fn check(column: &Column, cell: &Cell) -> Result<(), String> {
     let (bytes, most) = match cell {
-        Cell::Text(text) if text.contains('\0') => return Err("the text has the character NUL".to_owned()),
+        Cell::Text(text) if text.contains('\0') => {
+            return Err("the text contains the character NUL".to_owned());
+        }
         Cell::Text(text) => (text.len(), text_bytes_max(column)),
         Cell::Json(json) => (json.len(), TEXT_BYTES_MAX),
         Cell::Bytes(bytes) => (bytes.len(), TEXT_BYTES_MAX / 2),

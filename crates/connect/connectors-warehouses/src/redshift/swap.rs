@@ -77,9 +77,9 @@ impl Redshift {
                     if action.starts_with("DROP COLUMN") && !self.is_unanswered =>
                 {
                     return Err(TaskError::retriable(format!(
-                        "{} keeps its old rows, since its new snapshot needs {action}, which fails: {cause}. If a masking or \
-                         row-level security policy, a view, or a sort or distribution key refers to the column, revoke the \
-                         readers' access, detach or change that, and restore both after the swap",
+                        "{} keeps its old rows, since its new snapshot requires {action}, which failed: {cause}. If a masking or row-level \
+                         security policy, a view, or a sort or distribution key refers to the column, revoke the readers' access, detach or \
+                         change that object, and restore both after the swap",
                         old.name
                     )));
                 }

@@ -117,7 +117,9 @@ impl Redshift {
     async fn try_run(&mut self, statement: &str) -> Result<Result<Vec<Row>, ConnectionError>, TaskError> {
         let limit = self.limit;
         if std::mem::replace(&mut self.is_unanswered, true) {
-            return Err(TaskError::retriable("Redshift has not answered an earlier statement".to_owned()));
+            return Err(TaskError::retriable(
+                "Redshift has not responded to an earlier statement".to_owned(),
+            ));
         }
 
         let answer = tokio::time::timeout(limit, self.connection.query(statement)).await;
@@ -126,7 +128,7 @@ impl Redshift {
             .is_ok_and(|rows| rows.as_ref().err().is_none_or(|error| error.server().is_some()));
         answer.map_err(|_| {
             TaskError::retriable(format!(
-                "Redshift has not answered a statement in {} s: if a lost session holds the lock of ottla_offsets, end it with \
+                "Redshift has not responded to a statement within {} s: if a lost session holds the lock on ottla_offsets, end it with \
                  pg_terminate_backend",
                 limit.as_secs()
             ))
@@ -142,7 +144,7 @@ impl Redshift {
             };
             self.run("ROLLBACK").await?;
             return Ok(Some(
-                format!("Redshift refuses the row: {} {}", server.message, server.detail).trim().to_owned(),
+                format!("Redshift rejected the row: {} {}", server.message, server.detail).trim().to_owned(),
             ));
         }
         Ok(None)
@@ -464,8 +466,9 @@ impl Target for Redshift {
 
     fn settle(&mut self, _: FlushMode) -> Work<'_, Vec<Stored>> {
         // After an error in a swap the task goes on, but only a new one gets a new connection.
-        let error =
-            self.is_unanswered.then(|| TaskError::retriable("the connection to Redshift is lost".to_owned()));
+        let error = self
+            .is_unanswered
+            .then(|| TaskError::retriable("the connection to Redshift was lost".to_owned()));
         Box::pin(async { error.map_or(Ok(Vec::new()), Err) })
     }
 

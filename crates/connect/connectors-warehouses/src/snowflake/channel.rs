@@ -62,7 +62,7 @@ impl Channel {
                 Err((409, _)) if waits > 0 => waits -= 1,
                 Err((_, cause)) => {
                     return Err(TaskError::retriable(format!(
-                        "the channel {name} of {table} does not open: {cause}"
+                        "cannot open the channel {name} of {table}: {cause}"
                     )));
                 }
             }
@@ -103,7 +103,7 @@ impl Channel {
         // A repeat of rows that have arrived has a stale token. The next start then goes on behind those that are committed.
         let answer = client.stream("POST", &path, &headers, &lines.compressed).await?;
         let answer = answer.map_err(|(_, cause)| {
-            TaskError::retriable(format!("the channel {} accepts no rows: {cause}", self.name))
+            TaskError::retriable(format!("the channel {} does not accept rows: {cause}", self.name))
         })?;
         (self.continuation, self.sent) = (continuation(&answer)?, last);
         Ok(())
@@ -126,15 +126,15 @@ pub(super) async fn poll(
     let request = json!({"channel_names": channels.iter().map(|channel| &channel.name).collect::<Vec<_>>()});
     let answer = client.stream("POST", &path, &[JSON], request.to_string().as_bytes()).await?;
     let answer = answer.map_err(|(_, cause)| {
-        TaskError::retriable(format!("the channels of {table} have no status: {cause}"))
+        TaskError::retriable(format!("cannot get the status of the channels of {table}: {cause}"))
     })?;
     for channel in channels {
         let status = &answer["channel_statuses"][&channel.name];
         let (committed, errors) = read_status(&channel.name, status)?;
         if errors > channel.errors {
-            let cause = status["last_error_message"].as_str().unwrap_or("it names no cause");
+            let cause = status["last_error_message"].as_str().unwrap_or("no cause was reported");
             let text = format!(
-                "Snowflake has skipped {errors} rows of the channel {} for {table}, which are missing there: {cause}",
+                "Snowflake has skipped {errors} rows of the channel {} for {table}, which are missing from the table: {cause}",
                 channel.name
             );
             skips.warnings.incident(format!("skipped:{table}:{}", channel.name), &text);
@@ -146,7 +146,7 @@ pub(super) async fn poll(
         }
         if committed > channel.sent {
             return Err(TaskError::retriable(format!(
-                "another writer has the channel {}: connectors for one table need different names",
+                "another writer is using the channel {}: connectors that write to the same table must have different names",
                 channel.name
             )));
         }
@@ -160,15 +160,14 @@ fn read_status(name: &str, status: &Value) -> Result<(Option<i64>, u64), TaskErr
     let code = status["channel_status_code"].as_str().unwrap_or("missing");
     if !["SUCCESS", "ACTIVE"].contains(&code) {
         return Err(TaskError::retriable(format!(
-            "the channel {name} must be opened again: its status is {code}"
+            "the channel {name} must be reopened: its status is {code}"
         )));
     }
     let token = status["last_committed_offset_token"].as_str().filter(|token| !token.is_empty());
     let offset = token.map(|token| {
         token.parse().map_err(|_| {
             TaskError::Stop(format!(
-                "the channel {name} has the token '{token}', which is not an offset: give the \
-            connector another name"
+                "the channel {name} has the token '{token}', which is not an offset: use a different connector name"
             ))
         })
     });
@@ -178,7 +177,8 @@ fn read_status(name: &str, status: &Value) -> Result<(Option<i64>, u64), TaskErr
 
 fn continuation(answer: &Value) -> Result<String, TaskError> {
     let token = answer["next_continuation_token"].as_str().map(str::to_owned);
-    token.ok_or_else(|| TaskError::retriable("Snowflake's answer has no next_continuation_token".to_owned()))
+    token
+        .ok_or_else(|| TaskError::retriable("Snowflake's response has no next_continuation_token".to_owned()))
 }
 
 fn encoded(name: &str) -> String {

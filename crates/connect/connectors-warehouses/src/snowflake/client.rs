@@ -173,7 +173,7 @@ impl Client {
         }
         let mut id = [0; 16];
         rand::fill(&mut id)
-            .map_err(|_| TaskError::retriable("the system has no random numbers".to_owned()))?;
+            .map_err(|_| TaskError::retriable("the system's random number generator failed".to_owned()))?;
         let path = format!("/api/v2/statements?requestId={}", name_uuid(&id));
         let mut answer =
             self.send("POST", (&path, "&retry=true"), "application/json", &request.to_string()).await?;
@@ -246,7 +246,7 @@ impl Client {
         let text = text
             .filter(|text| answer.status == 200 && !text.is_empty() && !text.contains(char::is_whitespace));
         // A success may hold a token.
-        let unread = "Snowflake answers the login for streaming in an unknown form";
+        let unread = "Snowflake's response to the streaming login has an unknown format";
         text.ok_or_else(|| {
             TaskError::retriable(if answer.status == 200 {
                 unread.to_owned()

@@ -158,8 +158,7 @@ impl Feed {
             }
             [only] => refused.push((
                 only.offset,
-                "the row has more than 4 MB when it is compressed, which Snowflake does not accept"
-                    .to_owned(),
+                "the compressed row exceeds Snowflake's maximum size of 4 MB".to_owned(),
             )),
             _ => rows
                 .chunks(rows.len().div_ceil(2))
@@ -205,7 +204,7 @@ impl Feed {
             let channel = Channel::open(client, &destination, &line.channel.name).await?;
             if channel.committed != line.channel.sent {
                 return Err(TaskError::retriable(format!(
-                    "another writer has had the channel {}",
+                    "another writer has used the channel {}",
                     channel.name
                 )));
             }
@@ -339,7 +338,7 @@ impl Snowflake {
         let described = self
             .describe(&table.name)
             .await?
-            .ok_or_else(|| TaskError::retriable(format!("the table {} is gone", table.name)))?;
+            .ok_or_else(|| TaskError::retriable(format!("the table {} no longer exists", table.name)))?;
         let feed =
             Feed { table: Table { key: table.key.clone(), ..described }, lines: BTreeMap::new(), kept };
         feed.merge(&mut self.client, &self.defaults[&table.name], &[(channel.name.clone(), committed)]).await
@@ -477,7 +476,7 @@ impl Target for Snowflake {
                 )
             {
                 return Err(TaskError::Stop(format!(
-                    "the Java class writes through your pipe {name}, which this sink cannot: set ottla.runtime=java"
+                    "the Java class writes through your pipe {name}, which the built-in sink does not support: set ottla.runtime=java"
                 )));
             }
             if !table.key.is_empty() {
@@ -526,7 +525,8 @@ impl Target for Snowflake {
                 table.columns.iter().find(|column| table.key.is_empty() && column.kind == Type::Bytes)
             {
                 let text = format!(
-                    "bytes for {} of {} go as hexadecimal digits, which some accounts read as base64: compare a value with its source",
+                    "binary values for the column {} of {} are sent as hexadecimal digits, which some accounts read as base64: compare a \
+                     value with its source",
                     column.name, table.name
                 );
                 self.skips.warnings.condition(format!("binary:{}", table.name), text);

@@ -72,8 +72,8 @@ pub(super) fn check(column: &Column, cell: &Cell) -> Result<(), String> {
             "the number has more than 38 digits"
         }
         Cell::Text(text) if text.len() > limit() && text.chars().count() > limit() => "the text is too long",
-        Cell::Bytes(bytes) if bytes.len() > limit() => "there are too many bytes",
-        Cell::Json(json) if json.len() > JSON_BYTES_MAX => "the JSON has more than 16 MiB",
+        Cell::Bytes(bytes) if bytes.len() > limit() => "the binary value is too long",
+        Cell::Json(json) if json.len() > JSON_BYTES_MAX => "the JSON exceeds 16 MiB",
         Cell::Json(json) if column.spelling.starts_with("OBJECT") && !json.starts_with('{') => {
             "the value is not an object"
         }

@@ -103,7 +103,7 @@ fn content(mode: Mode, record: &SinkRecord) -> Result<Change<'_>, String> {
     let is_wrapped = matches!(&value.value, Value::Map(members) if members.len() == 2)
         && ["schema", "payload"].iter().all(|name| member(&value.value, name).is_some());
     if is_wrapped && mode != Mode::Append {
-        return Err("the record brings its schema, which the converter does not read: create the sink with --with-schemas".to_owned());
+        return Err("the record has an embedded schema, which the converter does not read: create the sink with --with-schemas".to_owned());
     }
     let schema = value.schema.as_deref();
     let name = schema.and_then(Schema::name);
@@ -134,7 +134,7 @@ fn content(mode: Mode, record: &SinkRecord) -> Result<Change<'_>, String> {
     match member(&value.value, part).unwrap_or(&Value::Null) {
         Value::Null if part == "after" => {
             return Err(format!(
-                "the event with op={operation} has no after: have the source send whole rows"
+                "the event with op={operation} has no after field: configure the source to send whole rows"
             ));
         }
         Value::Null => {}
@@ -178,7 +178,7 @@ pub(crate) fn fields<'a>(schema: Option<&'a Schema>, value: &'a Value) -> Result
             };
             let field = |(key, value): &'a (Value, Value)| {
                 let name = key.as_str().filter(|name| !name.is_empty());
-                let name = name.ok_or("the fields of a record need text as names, which is not empty")?;
+                let name = name.ok_or("the field names of a record must be non-empty strings")?;
                 Ok(Field { name: Cow::Borrowed(name), schema, value: Cow::Borrowed(value) })
             };
             entries.iter().map(field).collect()

@@ -55,7 +55,7 @@ impl Conversion<'_> {
                 (true, _) => Ok(Cell::Null),
                 (false, true) if is_all_null(&column.kind) => Ok(Cell::Absent),
                 (false, true) => Ok(self.flawed(Flaw::Defaulted, Cell::Absent)),
-                (false, false) => Err("it accepts no null".to_owned()),
+                (false, false) => Err("the column does not accept null".to_owned()),
             };
         }
         let (key_schema, inner) = json::parts(schema);
@@ -64,7 +64,7 @@ impl Conversion<'_> {
                 match (str::from_utf8(bytes), self.target.abilities().has_raw_text) {
                     (_, true) => Cell::Bytes(bytes.to_vec()),
                     (Ok(text), false) => Cell::Text(text.to_owned()),
-                    (Err(_), false) => return Err("the bytes are not text in UTF-8".to_owned()),
+                    (Err(_), false) => return Err("the bytes are not valid UTF-8 text".to_owned()),
                 }
             }
             (Type::Text, _) => {
@@ -139,7 +139,7 @@ impl Conversion<'_> {
                 .position(|part| part.name == name || ignores_case && part.name.eq_ignore_ascii_case(&name))
             {
                 Some(place) if cells[place] != Cell::Absent => {
-                    return Err(format!("two fields are called {name}"));
+                    return Err(format!("two fields are named {name}"));
                 }
                 Some(place) => cells[place] = self.part(field.schema, &field.value, &parts[place])?,
                 None if field.value.is_null() => {}
@@ -151,7 +151,7 @@ impl Conversion<'_> {
             .zip(&cells)
             .find(|(part, cell)| cell.is_null() && !part.is_nullable && !part.has_default)
         {
-            Some((part, _)) => Err(format!("{}: it accepts no null", part.name)),
+            Some((part, _)) => Err(format!("{}: the column does not accept null", part.name)),
             None => Ok(Cell::Struct(cells)),
         }
     }
@@ -179,7 +179,7 @@ impl Conversion<'_> {
             (_, Value::String(text), _) => {
                 // The scale of a decimal in base64 is only in its schema.
                 let hint = if self.is_event && schema.is_none() {
-                    "; for decimals in base64, create source and sink with --with-schemas"
+                    "; for decimals in base64, create the source and the sink with --with-schemas"
                 } else {
                     ""
                 };
@@ -200,7 +200,7 @@ impl Conversion<'_> {
         };
         let stored = if *kind == Type::Float32 { f64::from(float as f32) } else { float };
         if stored.is_infinite() && float.is_finite() {
-            return Err("the number is out of its range".to_owned());
+            return Err("the number is out of range".to_owned());
         }
         // A short number such as 0.1 comes out of the column as it went in.
         let is_kept = match value.as_i64() {
@@ -215,7 +215,9 @@ impl Conversion<'_> {
         let nanos = match (Meaning::of(schema, value, true)?, value.as_i64(), value.as_str()) {
             (Some(Meaning::Date(days)), ..) => i128::from(days) * DAY_NANOS,
             (Some(Meaning::Timestamp(nanos)), ..) => nanos,
-            (Some(Meaning::Infinity(name)), ..) => return Err(format!("it has no {name}")),
+            (Some(Meaning::Infinity(name)), ..) => {
+                return Err(format!("the column type does not support {name}"));
+            }
             (None, Some(days), _) if *kind == Type::Date => i128::from(days) * DAY_NANOS,
             (None, Some(count), _) => {
                 self.flaw.get_or_insert(Flaw::Guessed);
@@ -224,7 +226,7 @@ impl Conversion<'_> {
                 i128::from(count) * 1000_i128.pow(3 - (digits - 8) / 3)
             }
             (None, _, Some(text)) => {
-                read_timestamp(text).ok_or("the text is not a date or time of ISO 8601")?
+                read_timestamp(text).ok_or("the text is not an ISO 8601 date or time")?
             }
             _ => return Err(other_kind(value)),
         };

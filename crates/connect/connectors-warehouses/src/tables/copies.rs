@@ -36,8 +36,8 @@ impl Writer {
         let system = self.target.abilities().name;
         let is_shared = self.is_shared(name, record);
         match self.target.replacing().map(|target| target.owner(name)) {
-            None => Some(format!("the sink cannot replace tables of {system}")),
-            Some(_) if is_shared => Some(format!("{name} may have the rows of other topics")),
+            None => Some(format!("the sink cannot replace tables in {system}")),
+            Some(_) if is_shared => Some(format!("{name} may contain rows from other topics")),
             Some(owner) if owner.as_deref() != Some(&*record.original.0) || !self.settings.creates => {
                 Some(format!("{name} is not a table that the sink has created for this topic alone"))
             }
@@ -63,7 +63,9 @@ impl Writer {
         hints: &str,
     ) -> Result<Destination, Refusal> {
         let [name] = &self.target.route(first)?[..] else {
-            return Ok(Destination::InPlace("its records go into several tables, or none".to_owned()));
+            return Ok(Destination::InPlace(
+                "its records are routed to several tables, or to none".to_owned(),
+            ));
         };
         let mut change = change::read(&self.settings, first)?;
         self.target.adapt(name, first, &mut change)?;
@@ -214,7 +216,7 @@ impl Writer {
             hints.extend(hint.map(|hint| hint_line(&column.name, hint)));
             columns.extend((!columns.contains(&column.name)).then(|| column.name.clone()));
         }
-        let cause = format!("the source has values of another type for {}", columns.join(", "));
+        let cause = format!("the source has values of a different type for {}", columns.join(", "));
         (!columns.is_empty() && self.is_replaceable(name, record))
             .then_some(TroubleKind::Outgrown { cause, hints })
     }

@@ -48,7 +48,7 @@ impl Writer {
             Err(Refusal::Task(error)) => return Err(error.into()),
             Err(_) => {
                 return Err(Refusal::Table(TroubleKind::Stale(
-                    "its columns cannot hold the old values of a changed row".to_owned(),
+                    "its columns cannot store the old values of a changed row".to_owned(),
                 )));
             }
         };

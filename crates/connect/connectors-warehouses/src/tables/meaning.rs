@@ -48,7 +48,7 @@ impl<'a> Meaning<'a> {
                 (Some(Value::Int32(scale)), Some(Value::Bytes(bytes))) => {
                     Self::Decimal(decimal(bytes, *scale)?)
                 }
-                _ => return Err(format!("a {name} needs scale and value")),
+                _ => return Err(format!("a {name} requires the fields scale and value")),
             },
             (JSON, Value::String(text)) => Self::Json(text),
             _ => {

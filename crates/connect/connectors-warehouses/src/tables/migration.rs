@@ -50,7 +50,7 @@ impl Writer {
 
         // A statement whose answer was lost may still run later, so it must not be repeated on this table.
         Ok(outcome.unwrap_or_else(|error| {
-            tracing::info!(table = name, ?error, "the target refuses a migration");
+            tracing::info!(table = name, ?error, "the target rejected a schema change");
             false
         }))
     }

@@ -57,7 +57,7 @@ impl TopicTables {
             let parts = pair.split_once(separator).map(|(topic, table)| (topic.trim(), table.trim()));
             let (topic, table) = parts
                 .filter(|(topic, table)| !topic.is_empty() && !table.is_empty())
-                .ok_or_else(|| format!("'{pair}' is not TOPIC{separator}TABLE"))?;
+                .ok_or_else(|| format!("'{pair}' is not of the form TOPIC{separator}TABLE"))?;
             let topic = topic.trim_matches('"');
             let pattern = has_patterns.then(|| Regex::new(&format!("^(?:{topic})$"))).transpose();
             let pattern =
@@ -106,7 +106,7 @@ mod tests {
     fn name_comes_before_pattern() {
         let tables = TopicTables::read("a.*:all, a.b : one,", ':', true).unwrap();
         assert_eq!(["a.b", "ab", "ba"].map(|topic| tables.table(topic)), [Some("one"), Some("all"), None]);
-        assert_eq!(TopicTables::read("a", '=', false).unwrap_err(), "'a' is not TOPIC=TABLE");
+        assert_eq!(TopicTables::read("a", '=', false).unwrap_err(), "'a' is not of the form TOPIC=TABLE");
         assert_eq!(["all", "one"].map(|name| tables.is_shared(|table| table == name)), [true, false]);
         assert_eq!(plain("1-ä.b"), "_1___b");
     }

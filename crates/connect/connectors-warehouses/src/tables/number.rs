@@ -8,8 +8,8 @@ use super::column::Type;
 /// No target has wider numbers.
 const DIGITS_MAX: i32 = 1000;
 
-const TOO_LARGE: &str = "the number is out of its range";
-const TOO_FINE: &str = "the number has more digits after the decimal point";
+const TOO_LARGE: &str = "the number is out of range";
+const TOO_FINE: &str = "the number has too many digits after the decimal point";
 
 pub(super) fn of_integer(integer: i64, kind: &Type) -> Result<Cell, String> {
     match *kind {
@@ -54,7 +54,7 @@ pub(super) fn of_decimal(number: Decimal, kind: &Type) -> Result<Cell, String> {
             Ok(i64::try_from(integer).map_or(Cell::Decimal(digits), Cell::Integer))
         }
         Type::Float32 | Type::Float64 | Type::Text => of_text(&plain(number), kind),
-        _ => Err("it accepts no numbers".to_owned()),
+        _ => Err("the column does not accept numbers".to_owned()),
     }
 }
 

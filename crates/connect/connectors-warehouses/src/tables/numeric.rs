@@ -53,7 +53,7 @@ impl Writer {
         let mut hints = String::new();
         for column in &columns {
             let text = format!(
-                "{} of {table} becomes text with a new snapshot, since a value does not fit {}: cast it in queries",
+                "the column {} of {table} is changed to text by a new snapshot, since a value does not fit {}: cast it in queries",
                 column.name,
                 column.type_name()
             );

@@ -20,7 +20,7 @@ const COLUMNS_MAX: usize = 1500;
 const PLAIN_KEY: &str = "_key";
 
 pub(super) const NO_FIELDS: &str =
-    "the record has no fields: it needs a struct or a JSON object, so check value.converter";
+    "the record has no fields: it must be a struct or a JSON object; check value.converter";
 
 /// A table with the columns of the fields that it has seen.
 #[derive(Debug, Clone)]
@@ -101,7 +101,7 @@ impl Layout {
                 Some(place) if reading.row.cells[place] != Cell::Absent => {
                     let column = &self.table.columns[place].name;
                     return Err(format!(
-                        "two fields go into the column {column}: rename one with a transform"
+                        "two fields map to the column {column}: rename one with a transform"
                     ));
                 }
                 Some(place) => self.fill(rules, change, field, place, &mut reading)?,
@@ -168,7 +168,7 @@ impl Layout {
         {
             return Err(self.misfit(
                 column,
-                "the text would lose its leading 0 or +: give the column a type for text, or send a number",
+                "the text would lose its leading 0 or +: change the column to a text type, or send a number",
             ));
         }
         let convert = |column: &Column| {
@@ -193,11 +193,11 @@ impl Layout {
         let (converted, flaw) = converted.map_err(|cause| self.misfit(column, &cause))?;
         match flaw {
             Some(Flaw::LeftOut(part)) if rules.settings.refuses_unknown => {
-                return Err(self.misfit(column, &format!("it has no part {part}")));
+                return Err(self.misfit(column, &format!("the column has no nested field {part}")));
             }
             // Two keys would become one.
-            Some(Flaw::Cut(_)) if is_key => return Err(self.misfit(column, "the key is longer")),
-            Some(Flaw::Rounded) if is_key => return Err(self.misfit(column, "the key has more digits")),
+            Some(Flaw::Cut(_)) if is_key => return Err(self.misfit(column, "the key is too long")),
+            Some(Flaw::Rounded) if is_key => return Err(self.misfit(column, "the key has too many digits")),
             _ => reading.flaws.extend(flaw.map(|flaw| (column.name.clone(), flaw))),
         }
         *cell = converted;
@@ -224,9 +224,9 @@ impl Layout {
             None if field.value.is_null() => {}
             None if rules.settings.refuses_unknown => {
                 let remedy = if has_room {
-                    "add one, or set ottla.table.evolve=true"
+                    "add the column, or set ottla.table.evolve=true"
                 } else {
-                    "it has too many already"
+                    "the table already has too many columns"
                 };
                 return Err(format!(
                     "the table {} has no column for the field {}: {remedy}",
@@ -270,7 +270,7 @@ impl Rules<'_> {
             }
         }
         match table.key.iter().find(|name| table.place(name).is_none()) {
-            Some(column) => Err(format!("the record has no value for {column}, which belongs to its key")),
+            Some(column) => Err(format!("the record has no value for {column}, which is a key column")),
             None if table.columns.is_empty() => {
                 Err(format!("the record has no values from which to create the table {name}"))
             }
@@ -281,7 +281,7 @@ impl Rules<'_> {
     /// The columns for the record's key.
     pub(super) fn key_names(self, change: &Change<'_>) -> Result<Vec<String>, String> {
         if change.key.is_empty() {
-            return Err("the record has no key by which to replace a row: give it one, or set ottla.table.mode=append".to_owned());
+            return Err("the record has no key to identify the row to replace: add a key, or set ottla.table.mode=append".to_owned());
         }
         Ok(change.key.iter().map(|field| self.column_name(field)).collect())
     }

@@ -72,9 +72,7 @@ impl TableSink {
     /// Comes before each use of the target. The runtime drops a flush within a rebalance when the task gets an order.
     fn enter(&mut self) -> Result<(), TaskError> {
         match std::mem::replace(&mut self.is_in_doubt, true) {
-            true => {
-                Err(TaskError::retriable("a rebalance has interrupted the writing of a batch".to_owned()))
-            }
+            true => Err(TaskError::retriable("a rebalance interrupted the writing of a batch".to_owned())),
             false => Ok(()),
         }
     }
@@ -126,7 +124,7 @@ impl TableSink {
             {
                 let cause = rows.first().map_or("", |(_, cause)| cause);
                 return Err(TaskError::retriable(format!(
-                    "{} refuses a batch for {name}: {cause}",
+                    "{} rejected a batch for {name}: {cause}",
                     self.abilities.name
                 )));
             }
@@ -159,7 +157,7 @@ impl Sink for TableSink {
                     .is_some_and(|lane| lane.arrive(offset, batch_bytes, announces))
                 {
                     return Err(TaskError::retriable(format!(
-                        "the task has lost its place in {}-{}",
+                        "the task has lost its position in {}-{}",
                         partition.0, partition.1
                     )));
                 }
@@ -243,8 +241,9 @@ impl Sink for TableSink {
     fn waits_until(&self) -> Option<String> {
         // A target that streams gets all rows at once: if they stay open, it is slow.
         let interval = self.writer.settings.interval.as_millis();
-        (!self.abilities.streams)
-            .then(|| format!("the next batch, which comes every {interval} ms (ottla.table.interval.ms)"))
+        (!self.abilities.streams).then(|| {
+            format!("the next batch, which is written every {interval} ms (ottla.table.interval.ms)")
+        })
     }
 
     fn take_troubles(&mut self) -> Vec<Trouble> {

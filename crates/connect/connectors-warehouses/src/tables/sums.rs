@@ -59,8 +59,8 @@ impl<'a> TableSums<'a> {
         let names = writer.target.route(sample).map_err(TaskError::retriable)?;
         let name =
             names.first().filter(|name| !writer.target.routes_by_value() && !writer.target.is_shared(name));
-        let name =
-            name.ok_or_else(|| TaskError::retriable("the topic has no table of its own".to_owned()))?;
+        let name = name
+            .ok_or_else(|| TaskError::retriable("the topic does not have its own target table".to_owned()))?;
         let table = writer.target.describe(name).await?;
         let table = table.ok_or_else(|| TaskError::Stop(format!("the table {name} is missing")))?;
         writer.settings.adds_coordinates = false;

@@ -366,11 +366,11 @@ fn misfits_name_column_and_type() {
     }
     assert_eq!(bench.finish(), ["n=Integer(7)"]);
     expect_test::expect![[r#"
-        the column n of t, of the type int8, cannot hold the value: the number is out of its range
+        the column n of t, of the type int8, cannot hold the value: the number is out of range
         the column n of t, of the type int8, cannot hold the value: the text is not a number
         the column n of t, of the type int8, cannot hold the value: the record has no value for it
-        two fields go into the column n: rename one with a transform
-        the record has no fields: it needs a struct or a JSON object, so check value.converter"#]]
+        two fields map to the column n: rename one with a transform
+        the record has no fields: it must be a struct or a JSON object; check value.converter"#]]
     .assert_eq(&bench.letters.into_values().collect::<Vec<_>>().join("\n"));
 }
 
@@ -425,7 +425,7 @@ fn another_key_stops_the_task() {
     bench.produce(&json!({"a": 1, "b": 2}), &json!({"a": 1, "b": 2}));
     let stopped = bench.step(2, None);
     assert!(
-        matches!(&stopped, Err(TaskError::Stop(cause)) if cause.contains("is (a), but that of the records is (a, b)")),
+        matches!(&stopped, Err(TaskError::Stop(cause)) if cause.contains("is (a), but the key of the records is (a, b)")),
         "{stopped:?}"
     );
 }
@@ -503,7 +503,9 @@ fn long_text_of_an_event_is_cut_and_named() {
     bench.event("c", 1, &json!({"id": 1, "body": "€".repeat(400)}));
     bench.step(1, Some(Sealing::Last)).unwrap();
     assert_eq!(bench.warehouse.lock().rows()[0]["body"], format!("{:?}", Cell::Text("€".repeat(333))));
-    assert!(bench.warnings.texts().concat().contains("body of t has only the start of longer texts"));
+    assert!(
+        bench.warnings.texts().concat().contains("body of t stores only the beginning of longer strings")
+    );
 }
 
 /// Appends 9.5, 0.0095 and 950 as numbers without a declared precision.

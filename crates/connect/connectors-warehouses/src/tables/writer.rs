@@ -169,8 +169,8 @@ impl Writer {
             self.create(&table, record).await?;
             if had_rows {
                 let text = format!(
-                    "{name} was missing and is recreated, so it lacks the earlier rows of {}: have the source read them again with ottla \
-                     connector snapshot, or create a sink with another name",
+                    "{name} was missing and has been recreated, so it lacks the earlier rows of {}: re-snapshot them with ottla connector \
+                     snapshot, or create a sink with another name",
                     record.original.0
                 );
                 self.warnings.incident(format!("created:{name}"), text);
@@ -210,7 +210,7 @@ impl Writer {
 
     fn missing(&self, name: &str) -> TaskError {
         let remedy = if self.settings.creates {
-            "or the user may not see it"
+            "or the user does not have permission to see it"
         } else {
             "create it, or set ottla.table.evolve=true"
         };
@@ -247,8 +247,7 @@ impl Writer {
             if lane.resumed_at.is_none_or(|resumed| record.offset < resumed) {
                 let text = format!(
                     "the records of {topic}-{index} before offset {offset} are not written again, since a connector of this name has \
-                     written these offsets to {name}: if the topic was recreated, or to load them once more, give the connector another \
-                     name"
+                     written these offsets to {name}: if the topic was recreated, or to load them once more, use a different connector name"
                 );
                 self.warnings.incident(format!("position:{name}:{topic}"), text);
             }
@@ -258,14 +257,14 @@ impl Writer {
         }
         if let ([first, second, ..], false) = (&known.topics[..], known.layout.table.key.is_empty()) {
             let text = format!(
-                "the topics {first} and {second} both go into {name}, where rows with the same key replace each other"
+                "the topics {first} and {second} are both written to {name}, where rows with the same key replace each other"
             );
             self.warnings.condition(format!("topics:{name}"), text);
         }
         if change.is_event && record.record.value.schema.is_none() && !is_document(change) {
             let text = format!(
-                "the events of {topic} have no schemas, so new columns of {name} get numbers for dates and floats for decimals: \
-                 create source and sink with --with-schemas"
+                "the events of {topic} have no schemas, so new columns of {name} store dates as numbers and decimals as floats: create the \
+                 source and the sink with --with-schemas"
             );
             self.warnings.condition(format!("schemas:{name}"), text);
         }
@@ -284,12 +283,10 @@ impl Writer {
         if is_keyless && needs_key && change.action != Action::Truncate && self.is_replaceable(name, record) {
             return Err(Refusal::Table(match change.is_keyed {
                 true => TroubleKind::Outgrown {
-                    cause: "the source's table has got a key".to_owned(),
+                    cause: "a key was added to the source table".to_owned(),
                     hints: String::new(),
                 },
-                false => {
-                    TroubleKind::Stale("it has no key by which to follow an update or a deletion".to_owned())
-                }
+                false => TroubleKind::Stale("it has no key to apply updates and deletes".to_owned()),
             }));
         }
         let table = &self.tables[name].layout.table;
@@ -301,14 +298,14 @@ impl Writer {
             }
             _ if table.key.is_empty() && change.is_keyed => {
                 return Err(format!(
-                    "the record has a key, but earlier rows of {name} had none: give the table that key"
+                    "the record has a key, but earlier rows of {name} had none: add that key to the table"
                 )
                 .into());
             }
             Action::Update | Action::Delete if table.key.is_empty() => {
                 return Err(format!(
-                    "{name} has no key by which to follow an update or a deletion: give the source's table a primary key or \
-                     message.key.columns, or set ottla.table.mode=append"
+                    "{name} has no key to apply updates and deletes: add a primary key to the source table, set message.key.columns, or set \
+                     ottla.table.mode=append"
                 )
                 .into());
             }
@@ -413,7 +410,8 @@ impl Writer {
             return Ok(());
         }
         Err(TaskError::Stop(format!(
-            "the key of {name} is ({}), but that of the records is ({}): make them equal, or set ottla.table.mode=append; if the source has changed its key, drop the table, and have the source read it again into a new topic",
+            "the key of {name} is ({}), but the key of the records is ({}): make the keys match, or set ottla.table.mode=append; if the \
+             source has changed its key, drop the table, and re-snapshot it into a new topic",
             table.key.join(", "),
             names().collect::<Vec<_>>().join(", ")
         )))
@@ -428,8 +426,8 @@ impl Writer {
         let is_shared = !is_own || self.target.is_shared(name) || self.tables[name].topics.len() > 1;
         if is_shared || self.partition_counts.get(&record.original.0) != Some(&1) {
             return Err(format!(
-                "the source's table was emptied by TRUNCATE, but the rows of {name} come from several partitions or topics, which have no \
-                 order: empty it yourself, and read the source's table again"
+                "the source table was emptied by TRUNCATE, but the rows of {name} come from several partitions or topics, which are not \
+                 ordered relative to each other: empty {name} manually, and re-snapshot the source table"
             ));
         }
         lane(&mut self.lanes, &record.original).batch(name, record.offset).truncate(record.offset);
@@ -447,7 +445,7 @@ impl Writer {
                 || !batches.all(|batch| batch.move_rows(old, &table))
             {
                 return Err(TaskError::retriable(format!(
-                    "the table {name} was altered while rows waited for it"
+                    "the table {name} was altered while rows were waiting to be written"
                 )));
             }
             known.layout = Layout::new(table, &*self.target);
@@ -497,25 +495,28 @@ fn report(warnings: &Warnings, table: &str, column: &str, flaw: &Flaw) {
         Flaw::LeftOut(field) => {
             let field = if column.is_empty() { field.clone() } else { format!("{column}.{field}") };
             let text = format!(
-                "{table} has no column for the field {field}, whose values are left out: add one that accepts values, or let the sink do \
-                 so with ottla.table.evolve=true"
+                "{table} has no column for the field {field}, whose values are omitted: add a writable column, or set \
+                 ottla.table.evolve=true to let the sink add it"
             );
             (format!("field:{field}"), text)
         }
         Flaw::Rounded => (
             format!("digits:{column}"),
             format!(
-                "{column} of {table} has fewer digits than values that it has got: give it a wider type, or text for more than microseconds"
+                "{column} of {table} has fewer digits than the values that it received, so they were rounded: use a wider type, or text for \
+                 precision beyond microseconds"
             ),
         ),
         Flaw::Cut(most) => (
             format!("cut:{column}"),
-            format!("{column} of {table} has only the start of longer texts: the limit is {most} bytes"),
+            format!(
+                "{column} of {table} stores only the beginning of longer strings: the limit is {most} bytes"
+            ),
         ),
         Flaw::Defaulted => (
             format!("null:{column}"),
             format!(
-                "{column} of {table} accepts no null, so its default or an empty list is written instead"
+                "{column} of {table} does not accept null, so its default or an empty list is written instead"
             ),
         ),
         Flaw::Unavailable => (

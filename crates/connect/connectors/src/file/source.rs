@@ -86,7 +86,7 @@ impl FileSource {
         if self.lines.pending() > LINE_BYTES_MAX {
             let (file, position) = (&self.file, self.lines.position());
             let problem =
-                format!("{file} has a line of more than {LINE_BYTES_MAX} bytes at position {position}");
+                format!("{file} has a line longer than {LINE_BYTES_MAX} bytes at position {position}");
             return Err(TaskError::Stop(problem));
         }
         let position = self.lines.position() + self.lines.pending() as i64;

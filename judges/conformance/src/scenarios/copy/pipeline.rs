@@ -196,7 +196,7 @@ impl<'a> Pipeline<'a> {
         let statuses = json!([self.status(SOURCE)?, self.status(SINK)?]).to_string();
         Ok([
             "is being re-snapshotted,",
-            "gets a new copy,",
+            "gets a new snapshot,",
             "is read in chunks",
             "gets its first snapshot",
             "waits for its first",

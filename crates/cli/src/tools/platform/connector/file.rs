@@ -72,6 +72,6 @@ mod tests {
         let error = saved("a.json", b"{\"file\": \"K\xf6ln\"}").unwrap_err();
         assert!(error.contains("the byte 0xF6 is not UTF-8"), "{error}");
         let error = saved("a.properties", b"file=a").unwrap_err();
-        assert!(error.contains("a.properties: a connector's file is"), "{error}");
+        assert!(error.contains("a.properties: a connector file must be"), "{error}");
     }
 }

@@ -101,7 +101,7 @@ fn schema(parent: &str, name: &str, values: &[&Bson<'_>]) -> Outcome<Schema> {
             }
             Bson::MinKey | Bson::MaxKey | Bson::Pointer(..) => {
                 return Err(Failure::data(format!(
-                    "{name} is a MinKey, MaxKey or DBPointer, which no schema describes; add it to the source's field.exclude.list"
+                    "{name} is a MinKey, MaxKey or DBPointer, which has no Connect schema type; add it to the source's field.exclude.list"
                 )));
             }
         };

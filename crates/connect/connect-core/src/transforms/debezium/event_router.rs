@@ -133,7 +133,7 @@ fn additional(list: &str) -> Result<Vec<Additional>, String> {
             Some("partition") => Place::Partition,
             _ => {
                 return Err(format!(
-                    "{item} is not COLUMN:PLACE or COLUMN:PLACE:NAME with the place header, envelope or partition"
+                    "{item} is not COLUMN:PLACE or COLUMN:PLACE:NAME, where PLACE is header, envelope or partition"
                 ));
             }
         };
@@ -166,7 +166,7 @@ impl Transform for EventRouter {
             Some("u") => {
                 let topic = &record.topic;
                 let text = format!(
-                    "{topic}: a row of the outbox was updated, and EventRouter left that change out; insert a new row for each event"
+                    "{topic}: a row of the outbox was updated, and EventRouter skipped that change; insert a new row for each event"
                 );
                 self.warnings.condition(format!("outbox-update:{topic}"), text);
                 return Ok(None);
@@ -194,7 +194,7 @@ impl EventRouter {
         let (id_schema, id) = field(row, &self.id)?;
         record.headers.add("id", SchemaAndValue::new(id_schema.clone(), id.clone()));
         let topic = text(row, &self.route)?.ok_or_else(|| {
-            Failure::data(format!("the column {}, which names the topic, is null", self.route))
+            Failure::data(format!("the column {}, which determines the topic, is null", self.route))
         })?;
         let is_empty = match &payload.value {
             Value::Null => true,
@@ -227,7 +227,7 @@ impl EventRouter {
                 Ok(expanded) => return Ok(expanded),
                 Err(cause) => {
                     let text = format!(
-                        "{topic}: EventRouter sent the column {} as text, since it cannot become a struct: {cause}; correct the \
+                        "{topic}: EventRouter sent the column {} as text, since it cannot be converted to a struct: {cause}; correct the \
                          content, or set {EXPAND}=false",
                         self.payload
                     );

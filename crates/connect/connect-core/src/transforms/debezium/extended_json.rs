@@ -74,7 +74,7 @@ pub fn value(text: &str) -> Result<Bson<'_>, String> {
     let mut reader = Reader { rest: text };
     let read = reader.value(0).and_then(|value| match reader.peek() {
         None => Ok(value),
-        Some(_) => Err("the end is expected"),
+        Some(_) => Err("unexpected characters follow the value"),
     });
     read.map_err(|problem| format!("invalid JSON at byte {}: {problem}", text.len() - reader.rest.len()))
 }
@@ -158,7 +158,7 @@ impl<'a> Reader<'a> {
     fn field(&mut self, depth: usize) -> Read<(Cow<'a, str>, Bson<'a>)> {
         let name = match self.peek() {
             Some(quote @ (b'"' | b'\'')) => self.text(quote)?,
-            _ => Some(self.word()).filter(|name| !name.is_empty()).ok_or("a name is expected")?.into(),
+            _ => Some(self.word()).filter(|name| !name.is_empty()).ok_or("a field name is expected")?.into(),
         };
         if !self.skip(b':') {
             return Err("a colon is expected");
@@ -171,10 +171,12 @@ impl<'a> Reader<'a> {
         let mut text = Cow::Borrowed("");
         loop {
             let end = self.rest.bytes().position(|byte| byte == quote || byte == b'\\');
-            text += self.take(end.ok_or("a text has no end")?);
+            text += self.take(end.ok_or("a string is not terminated")?);
             let (character, length) = match self.rest.as_bytes() {
                 [b'\\', b'\'', ..] => ('\'', 2),
-                rest @ [b'\\', ..] => escape(rest, HalfPairs::Refused).map_err(|_| "an escape is invalid")?,
+                rest @ [b'\\', ..] => {
+                    escape(rest, HalfPairs::Refused).map_err(|_| "an escape sequence is invalid")?
+                }
                 _ => {
                     self.take(1);
                     return Ok(text);
@@ -193,7 +195,7 @@ impl<'a> Reader<'a> {
             is_escaped = byte == b'\\' && !is_escaped;
             is_end
         });
-        let pattern = self.take(end.ok_or("a pattern has no end")?);
+        let pattern = self.take(end.ok_or("a regular expression is not terminated")?);
         self.take(1);
         Ok(Bson::Regex(pattern.into(), self.word().into()))
     }
@@ -214,7 +216,7 @@ impl<'a> Reader<'a> {
             _ => return number(word),
         };
         if self.peek() != Some(b'(') {
-            return Err("a bracket is expected");
+            return Err("an opening parenthesis is expected");
         }
         let arguments = self.list(b')', |reader| reader.value(depth + 1))?;
         let [argument] = arguments.try_into().map_err(|_| "one argument is expected")?;
@@ -225,7 +227,7 @@ impl<'a> Reader<'a> {
 fn number(word: &str) -> Read<Bson<'static>> {
     let digits = word.strip_prefix('-').unwrap_or(word);
     if !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit()) {
-        let number: i64 = word.parse().map_err(|_| "an integer has more than 64 bits")?;
+        let number: i64 = word.parse().map_err(|_| "an integer exceeds 64 bits")?;
         return Ok(i32::try_from(number).map_or(Bson::Int64(number), Bson::Int32));
     }
     let is_number = digits.starts_with(|c: char| c.is_ascii_digit()) || matches!(digits, "NaN" | "Infinity");
@@ -280,7 +282,7 @@ fn typed(fields: Document<'_>) -> Read<Bson<'_>> {
         }
         _ => return Ok(Bson::Document(fields)),
     };
-    found.ok_or("the value before does not suit the type that it names")
+    found.ok_or("the preceding value is invalid for its declared type")
 }
 
 impl<'a> Bson<'a> {

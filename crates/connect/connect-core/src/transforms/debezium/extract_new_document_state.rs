@@ -86,8 +86,8 @@ impl Transform for ExtractNewDocumentState {
             }
             return Ok(Some(record));
         };
-        let id =
-            extended_json::value(&id).map_err(|problem| Failure::data(format!("the key's id: {problem}")))?;
+        let id = extended_json::value(&id)
+            .map_err(|problem| Failure::data(format!("the id field of the key: {problem}")))?;
         let change = std::mem::take(&mut record.value).value;
         add_headers(&self.headers, change.as_struct(), &mut record.headers);
         match change.as_struct() {
@@ -188,9 +188,9 @@ fn parsed<'a>(parent: &'a Struct, name: &str) -> Outcome<Option<Document<'a>>> {
         Some(Value::String(text)) => extended_json::document(text)
             .map(Some)
             .map_err(|problem| Failure::data(format!("{name}: {problem}"))),
-        Some(_) => {
-            Err(Failure::data(format!("{name} is not text; use ExtractNewRecordState for changes of tables")))
-        }
+        Some(_) => Err(Failure::data(format!(
+            "{name} is not a string; use ExtractNewRecordState for change events from tables"
+        ))),
     }
 }
 

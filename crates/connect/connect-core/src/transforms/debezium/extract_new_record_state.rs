@@ -313,7 +313,7 @@ impl ExtractNewRecordState {
 
     fn warn_of_truncation(&self, topic: &str) {
         let text = format!(
-            "{topic}: the table was truncated, and ExtractNewRecordState left that event out; delete the old rows in each copy"
+            "{topic}: the table was truncated, and ExtractNewRecordState dropped that event; delete the old rows in each target table"
         );
         self.warnings.incident(format!("truncate-left-out:{topic}"), text);
     }

@@ -66,7 +66,7 @@ impl Unclear {
     fn element(self, name: Option<&str>, elements: &[Value]) -> Result<Schema, String> {
         let mut known = elements.iter().filter(|element| !element.is_null());
         let Some(first) = known.next() else {
-            return self.schema(None, &Value::Null)?.ok_or_else(|| "a list has only nulls".to_owned());
+            return self.schema(None, &Value::Null)?.ok_or_else(|| "an array contains only nulls".to_owned());
         };
         if let Value::Map(_) = first {
             let mut distinct: Vec<Schema> = Vec::new();
@@ -79,7 +79,8 @@ impl Unclear {
             }
             return merged(distinct);
         }
-        let schema = self.schema(None, first)?.ok_or_else(|| "a list has only empty lists".to_owned())?;
+        let schema =
+            self.schema(None, first)?.ok_or_else(|| "an array contains only empty arrays".to_owned())?;
         for element in known {
             let is_same = match (first, element) {
                 (Value::Array(_), Value::Array(_)) => true,
@@ -94,7 +95,7 @@ impl Unclear {
 }
 
 fn mixed() -> String {
-    "a list has values of several types".to_owned()
+    "an array contains values of different types".to_owned()
 }
 
 /// A struct with the fields of all. A field that is null in one of them has the type of the others.

@@ -45,8 +45,8 @@ pub(super) fn check_not_columns<'a>(
         let has_column = |row: &&str| member(value, row).is_some_and(|row| member(row, column).is_some());
         if ["after", "before"].iter().any(has_column) {
             return Err(Failure::data(format!(
-                "{name} is a column within a change event, where this transform cannot hide it; put ExtractNewRecordState \
-                 before it, or set column.exclude.list in the source"
+                "{name} is a column inside a change event, where this transform cannot hide it; put ExtractNewRecordState before it, or set \
+                 column.exclude.list in the source"
             )));
         }
     }

@@ -49,7 +49,10 @@ mod tests {
     fn new_snapshot_is_no_divergence() {
         assert!(is_harmless("repeated:public.orders", "gets all rows again"));
         assert!(is_harmless("truncate:public.orders", &format!("was emptied, but {UNORDERED}")));
-        assert!(!is_harmless("truncate:public.orders", "was emptied, but a transform drops that event"));
+        assert!(!is_harmless(
+            "truncate:public.orders",
+            "was emptied, but a transform drops the truncate event"
+        ));
     }
 
     #[test]

@@ -38,7 +38,10 @@ impl TopicCopy {
         self.barrier = None;
 
         if !is_applied {
-            self.need("the sink cannot repeat a migration of the source in place".to_owned(), true);
+            self.need(
+                "the sink cannot apply the source's schema change to the existing table".to_owned(),
+                true,
+            );
             // A table that is being filled has the wrong form, too.
             self.barrier = self.state.break_off().then_some(Barrier::Abandon);
         }
@@ -55,8 +58,8 @@ impl Writing {
         let Some(copy) = self.copies.topics.get_mut(raw.topic()) else {
             if self.sink.keeps_rows() {
                 let text = format!(
-                    "{}: the source has renamed or dropped a column, or dropped a partition, which this sink cannot repeat. The \
-                     target differs from the source: empty it, and run ottla connector snapshot",
+                    "{}: the source has renamed or dropped a column, or dropped a partition, which this sink cannot apply to the target. \
+                     The target differs from the source: empty it, and run ottla connector snapshot",
                     raw.topic()
                 );
                 self.topics.warnings.incident(format!("migration:{}", raw.topic()), text);

@@ -202,7 +202,7 @@ impl Writing {
             copy.barrier = Some(Barrier::Abandon);
         }
         if copy.source.is_some() {
-            copy.need("records have left the topic before the sink has read them".to_owned(), has_read);
+            copy.need("records were deleted from the topic before the sink read them".to_owned(), has_read);
         }
         self.copies.is_shown = true;
         copy.source.is_some()
@@ -286,7 +286,7 @@ impl Writing {
                         continue;
                     }
                     // The target's words may have a secret, and the need is stored.
-                    ("it cannot be altered for its records".to_owned(), String::new())
+                    ("it cannot be altered to match the records".to_owned(), String::new())
                 }
             };
             self.stop_at(&partition, offset, stops);
@@ -416,7 +416,7 @@ impl Writing {
                 let destination = match first {
                     Some(first) => sink.begin(first, &copy.state.hints).await?,
                     None => Destination::InPlace(
-                        "a transform or a converter has left out its first record".to_owned(),
+                        "a transform or a converter dropped the first record of the snapshot".to_owned(),
                     ),
                 };
                 let takes_skipped = matches!(destination, Destination::Nowhere(_));
@@ -465,7 +465,7 @@ impl Writing {
                     if !sink.swap(table).await? {
                         copy.state.filling = None;
                         copy.need(
-                            "its last copy was gone before it could replace the table".to_owned(),
+                            "the table with its last snapshot disappeared before it could replace the target table".to_owned(),
                             true,
                         );
                         return Ok(());
@@ -473,7 +473,7 @@ impl Writing {
                     tracing::info!(
                         connector = self.topics.connector,
                         table,
-                        "a new copy has replaced the table"
+                        "a new snapshot has replaced the target table"
                     );
                 }
                 let obstacle = copy.state.filling.take().and_then(|filling| filling.obstacle);
@@ -524,11 +524,13 @@ impl Writing {
         let (mut conditions, mut tables) = (Vec::new(), Vec::new());
         for (topic, copy) in &self.copies.topics {
             if let Some(cause) = &copy.state.need {
-                let effect =
-                    if copy.state.is_frozen { "stays as it is" } else { "is not equal to its source" };
+                let effect = if copy.state.is_frozen { "is not updated" } else { "differs from its source" };
                 let remedy = match (&copy.source, &copy.unasked) {
                     (Some(source), None) => {
-                        format!("The sink asks {} for one, whose status shows when it comes", source.name)
+                        format!(
+                            "The sink has requested a snapshot from {}; that connector's status shows when it will run",
+                            source.name
+                        )
                     }
                     (Some(source), Some(cause)) => {
                         format!("Run ottla connector snapshot {} TABLE, since {cause}", source.name)
@@ -540,14 +542,14 @@ impl Writing {
                 };
                 conditions.push((
                     topic.to_string(),
-                    format!("{topic}: its table {effect} until it gets a new copy, since {cause}. {remedy}"),
+                    format!("{topic}: the target table {effect} until it gets a new snapshot, since {cause}. {remedy}"),
                 ));
-                tables.push((topic.to_string(), "waits for a new copy".to_owned()));
+                tables.push((topic.to_string(), "waits for a new snapshot".to_owned()));
             }
             if copy.state.filling.is_some() {
                 tables.push((
                     topic.to_string(),
-                    format!("gets a new copy, {} so far", rounded_rows(copy.rows)),
+                    format!("gets a new snapshot, {} so far", rounded_rows(copy.rows)),
                 ));
             }
         }
@@ -555,7 +557,7 @@ impl Writing {
         for (topic, cause) in holds.causes() {
             conditions.push((
                 format!("{topic}:waits"),
-                format!("{topic} waits, while other topics continue: {cause}"),
+                format!("{topic} is blocked, while other topics continue: {cause}"),
             ));
             tables.push((topic.to_owned(), format!("waits: {cause}")));
         }

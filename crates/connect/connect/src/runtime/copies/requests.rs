@@ -44,7 +44,10 @@ pub(in super::super) async fn snapshot(
     })?;
 
     if requests && !is_due {
-        source.ask(&clients, "", topic, "its topic lacks a whole snapshot").await.map_err(failed)?;
+        source
+            .ask(&clients, "", topic, "its topic does not contain a complete snapshot")
+            .await
+            .map_err(failed)?;
     }
     Ok(Answer::ok(json!({ "topic": topic })))
 }

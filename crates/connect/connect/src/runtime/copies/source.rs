@@ -119,7 +119,7 @@ impl CopySource {
         };
         let sent = tokio::time::timeout(TIMEOUT, send)
             .await
-            .unwrap_or_else(|_| Err("Kafka does not answer".to_owned()));
+            .unwrap_or_else(|_| Err("Kafka does not respond".to_owned()));
         producer.close(Duration::ZERO).await;
         sent.map_err(|cause| format!("the topic {} cannot be written: {cause}", self.signals))
     }

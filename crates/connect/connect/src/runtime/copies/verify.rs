@@ -104,7 +104,9 @@ impl Verifications {
     ) -> Result<Answer, String> {
         let sink = Party::find(worker, user, name)?;
         if !matches!(sink.built_in.start, StartTask::Sink(_)) {
-            return Err(format!("{name} is a source: name the sink that keeps its copy"));
+            return Err(format!(
+                "{name} is a source connector; specify the sink connector that writes the target tables"
+            ));
         }
         let clients = Clients::new(worker, &sink.owner.with_group(name), &sink.context.settings);
         let mut topics = existing_topics(&clients, &sink.context.settings).await.map_err(cause_of)?;
@@ -136,7 +138,7 @@ impl Verifications {
             Box::pin(verification.find_tables(&mut topics)).await.map_err(cause_of)?;
         }
         if let Some(unknown) = tables.iter().find(|table| !topics.iter().any(|topic| is_of(topic, table))) {
-            return Err(format!("{name} reads no topic of the table {unknown}"));
+            return Err(format!("{name} does not read a topic of the table {unknown}"));
         }
         topics.retain(|topic| tables.is_empty() || tables.iter().any(|table| is_of(topic, table)));
         let first = topics.first().ok_or_else(|| format!("{name} has no topics yet"))?;
@@ -237,7 +239,7 @@ impl Verification {
             let is_expected = AnewSettings::read(&table.party.entry.settings).announces;
             if is_expected || !table.sample().await?.record.value.value.is_null() {
                 return Err(TaskError::Stop(format!(
-                    "the table has not arrived: see ottla connector status {}",
+                    "the table has not arrived in the target yet: see ottla connector status {}",
                     table.party.name
                 )));
             }
@@ -249,7 +251,7 @@ impl Verification {
         let mut sink = start(self.sink.context.clone()).await.map_err(unknown)?;
         let unsupported = || {
             TaskError::retriable(
-                "only clickhouse, iceberg and jdbc can be verified, if they keep rows by their keys"
+                "only clickhouse, iceberg and jdbc sinks can be verified, and only if they upsert rows by key"
                     .to_owned(),
             )
         };
@@ -368,7 +370,7 @@ impl Verification {
             }
             let is_running = self.worker.state.read().connectors.target(name) == TargetState::Started;
             if start.elapsed() > PATIENCE || !is_running {
-                let state = if is_copying { "fills a new copy of the table" } else { "is behind" };
+                let state = if is_copying { "is loading a new snapshot of the table" } else { "is behind" };
                 return Err(TaskError::retriable(format!(
                     "the sink {state}: see ottla connector status {name}"
                 )));
@@ -380,9 +382,10 @@ impl Verification {
     fn check_wanted(&self) -> Result<(), TaskError> {
         match Arc::strong_count(&self.report) > 1 && self.report.lock().asked.elapsed() < PATIENCE {
             true => Ok(()),
-            false => {
-                Err(TaskError::retriable("no request has asked for the result for five minutes".to_owned()))
-            }
+            false => Err(TaskError::retriable(
+                "the verification was canceled because its result was not requested for five minutes"
+                    .to_owned(),
+            )),
         }
     }
 }
@@ -402,14 +405,16 @@ impl<'a> SourceTable<'a> {
     fn find(verification: &'a Verification, topic: &'a str) -> Result<Self, String> {
         let Verification { worker, caller, sink, .. } = verification;
         let source = CopySource::find(worker, topic).ok_or(
-            "no source of this cluster can read its whole table: that needs ottla.snapshot.anew=auto or ask, and no filters",
+            "no source connector in this cluster can read the whole source table: this requires ottla.snapshot.anew=auto or ask, and no filters",
         )?;
         let mut party = Party::find(worker, User { config: &worker.config, caller }, &source.name)?;
         let pattern = source.table_pattern(topic);
         let settings = &mut party.context.settings;
         let is_of_documents = settings.get("connector.class").is_some_and(|class| class.contains("Mongo"));
         if !is_of_documents && !ottla_debezium::anew::has_schemas(settings) {
-            return Err("its events have no schemas: create source and sink with --with-schemas".to_owned());
+            return Err(
+                "its events have no schemas: create the source and the sink with --with-schemas".to_owned()
+            );
         }
         settings.retain(|key, _| !key.starts_with("schema.history."));
         // Other sinks may lose the values that only this header has, of which the source must then warn.
@@ -440,7 +445,7 @@ impl<'a> SourceTable<'a> {
     async fn start(&mut self) -> Result<Box<dyn Source>, TaskError> {
         self.verification.report.lock().rows = 0;
         let StartTask::Source(start) = self.party.built_in.start else {
-            return Err(TaskError::retriable(format!("{} is not a source", self.party.name)));
+            return Err(TaskError::retriable(format!("{} is not a source connector", self.party.name)));
         };
         start(self.party.context.clone()).await.map_err(|error| self.failed(error))
     }
@@ -463,7 +468,7 @@ impl<'a> SourceTable<'a> {
             let transformed = self.pipelines.iter_mut().try_fold(Some(row), |record, pipeline| {
                 record.map_or(Ok(None), |record| pipeline.transform(record, Some(0)))
             });
-            let refused = |cause| TaskError::Stop(format!("a transform refuses a row: {cause}"));
+            let refused = |cause| TaskError::Stop(format!("a transform rejected a row: {cause}"));
             records
                 .extend(transformed.map_err(|failure| refused(failure.cause))?.map(|row| self.for_sink(row)));
         }

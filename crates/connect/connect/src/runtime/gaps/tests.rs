@@ -88,7 +88,7 @@ async fn sink_behind_the_start_offset_warns_once_for_each_gap() {
     assert!(first.starts_with("orders, partition 0: the sink has skipped offsets 3 to 6,"), "{first}");
     assert_eq!(scene.warnings().await, first);
     scene.delete_before(8).await;
-    assert!(scene.warnings().await.ends_with("earlier gaps of this partition"));
+    assert!(scene.warnings().await.ends_with("earlier gaps in this partition"));
 }
 
 #[tokio::test]

@@ -130,7 +130,9 @@ impl Child {
             Phase::Failed { cause, .. } => Some(cause.clone()),
             Phase::Away if !self.is_admitted => Some(secured_refusal("the connector", "")),
             Phase::Away if self.is_installed() => None,
-            Phase::Away => Some("Apache's worker is missing: ottla connect install worker".to_owned()),
+            Phase::Away => {
+                Some("the Java worker is not installed: run ottla connect install worker".to_owned())
+            }
         };
         Some(Outage { worker_id: self.worker_id.clone(), cause })
     }
@@ -174,7 +176,7 @@ impl Child {
         match settled.ok().and_then(Result::ok).as_deref() {
             Some(Phase::Ready(worker)) => Ok(Arc::clone(worker)),
             Some(Phase::Failed { cause, .. }) => {
-                Err(refused(&format!("{reason} needs Java, and Apache's worker does not start: {cause}")))
+                Err(refused(&format!("{reason} needs Java, and the Java worker failed to start: {cause}")))
             }
             Some(Phase::Away) | None => Err(starting()),
         }
@@ -194,10 +196,7 @@ impl Outage {
 }
 
 fn starting() -> Answer {
-    Answer::error(
-        503,
-        "Apache's worker, which runs connectors that need Java, still starts: try again in a moment",
-    )
+    Answer::error(503, "the Java worker is still starting: try again in a moment")
 }
 
 impl ReadyWorker {

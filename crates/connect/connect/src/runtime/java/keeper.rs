@@ -77,13 +77,13 @@ impl Keeper {
                     tracing::warn!(
                         status,
                         delay_s = delay.as_secs(),
-                        "Apache's worker has ended and is started again"
+                        "the Java worker exited; restarting it"
                     );
                     self.progress.send_replace(Phase::Away);
                     delay
                 }
                 AfterEnd::GiveUp => {
-                    tracing::error!("connectors that need Java do not run: {cause}");
+                    tracing::error!("connectors that require Java cannot run: {cause}");
                     self.progress.send_replace(Phase::Failed { cause, at: Instant::now() });
                     RETRY_PAUSE
                 }
@@ -99,7 +99,7 @@ impl Keeper {
     /// Starts a process, or tells what is missing.
     async fn start(&self) -> Result<Process, String> {
         if !has_worker(&self.setup.home) {
-            return Err("Apache's worker is missing: ottla connect install worker".to_owned());
+            return Err("the Java worker is not installed: run ottla connect install worker".to_owned());
         }
         let mut setup = self.setup.clone();
         let options = setup.options.others.unwrap_or_default();
@@ -127,7 +127,7 @@ impl Keeper {
             logs_traces: false,
         };
         let plugins = installed_at(&self.setup.home);
-        tracing::info!("Apache's worker starts, for connectors that need Java");
+        tracing::info!("starting the Java worker for connectors that require Java");
         Process::start(supervisor, rest, plugins).map_err(|error| error.to_string())
     }
 
@@ -152,7 +152,7 @@ impl Keeper {
                 ready = &mut process.ready, if !is_ready => if let Ok(elapsed) = ready {
                     is_ready = true;
                     restarts.handle_ready();
-                    tracing::info!(elapsed_ms = elapsed.as_millis(), "Apache's worker has started");
+                    tracing::info!(elapsed_ms = elapsed.as_millis(), "the Java worker has started");
                     let (rest, plugins) = (process.rest.clone(), process.plugins.clone());
                     let classes = classes(&rest).await;
                     self.progress.send_replace(Phase::Ready(Arc::new(ReadyWorker { rest, classes, plugins })));
@@ -166,8 +166,8 @@ impl Keeper {
             let is_outdated = demand.used.is_some_and(|used| used > process.started)
                 && installed_at(&self.setup.home) != process.plugins;
             if is_outdated || !demand.is_there(Instant::now()) {
-                let why = if is_outdated { "there are new plugins" } else { "no connector needs it" };
-                tracing::info!("Apache's worker stops: {why}");
+                let why = if is_outdated { "new plugins were installed" } else { "no connector needs it" };
+                tracing::info!("stopping the Java worker: {why}");
                 self.progress.send_replace(Phase::Away);
                 process.stop().await;
                 return End::Told;

@@ -33,7 +33,9 @@ fn unknown_name(class: &str) -> Option<String> {
     }
     let word = class.to_ascii_lowercase();
     let (_, built_in) = SYSTEMS.iter().find(|(parts, _)| parts.iter().any(|part| word.contains(part)))?;
-    Some(format!("there is no connector {class}. Built in: {built_in}; ottla connect list shows all"))
+    Some(format!(
+        "there is no connector {class}. Built-in connectors: {built_in}; ottla connect list shows all connectors"
+    ))
 }
 
 /// Why a connector does not run without Java or its jars, and the command that helps. `reason` is the setting that needs Java.
@@ -50,12 +52,12 @@ pub(super) fn refusal(reason: &str, class: &str) -> String {
     match key {
         "connector.class" => format!("{reason} needs Java: install it with {connector}"),
         "ottla.runtime" => {
-            format!("{reason} needs Apache's worker and the Java class: install them with {connector}")
+            format!("{reason} requires the Java worker and the Java class: install them with {connector}")
         }
         _ if key.ends_with("converter") || key.ends_with(".type") => format!(
             "{reason} is not built in and needs Java: install it with {BY_COORDINATES}, and the connector with {connector}"
         ),
-        _ => format!("{reason} needs Java: install the connector with {connector}, or leave the setting out"),
+        _ => format!("{reason} needs Java: install the connector with {connector}, or remove the setting"),
     }
 }
 
@@ -65,8 +67,8 @@ pub(super) fn secured_refusal(reason: &str, class: &str) -> String {
         return refusal;
     }
     format!(
-        "{reason} needs Java, and a node with TLS or logins does not start Apache's worker, since that would run without them: run it \
-         with a login of its own, by ottla connect --distributed FILE"
+        "{reason} needs Java, and a node with TLS or authentication does not start the Java worker, which would run without them: run the \
+         worker with its own credentials, using ottla connect --distributed FILE"
     )
 }
 
@@ -141,7 +143,7 @@ mod tests {
             (
                 "plugin.name=decoderbufs",
                 "Postgres",
-                "ottla connect install debezium-postgres, or leave the setting out",
+                "ottla connect install debezium-postgres, or remove the setting",
             ),
             ("ottla.runtime=java", "FileStreamSource", "ottla connect install worker"),
         ] {

@@ -32,14 +32,13 @@ pub(super) fn mode(name: &str, class: &str, settings: &Settings) -> Result<Mode,
     let letters = setting(settings, TOPIC);
     let rewind = |reason: &str| {
         format!(
-            "{reason}. Have the sink write all records of its topics again: ottla connector stop {name}, then reset-offsets, dismiss \
-             and resume"
+            "{reason}. To make the sink rewrite all records of its topics, run ottla connector stop {name}, then reset-offsets, dismiss and resume"
         )
     };
     let by_key = |is_whole_row_of_key: bool| match is_whole_row_of_key && !changes_keys(settings) {
         true => Ok(Mode::ByKey),
         false => Err(rewind(
-            "an old record could overwrite newer data, and with these settings its key does not show whether it would",
+            "an old record could overwrite newer data, and with these settings the sink cannot detect this from the record's key",
         )),
     };
     let mode = match class.rsplit('.').next().unwrap_or(class).trim_end_matches("SinkConnector") {
@@ -77,9 +76,9 @@ pub(super) fn mode(name: &str, class: &str, settings: &Settings) -> Result<Mode,
         "Mongo" | "Qdrant" => by_key(false)?,
         _ => {
             return Err(format!(
-                "this sink writes each offset once and in order, so it accepts no older record. If its table is append-only, create a \
+                "this sink writes each offset once and in order, so it cannot accept older records. If its table is append-only, create a \
                  second connector with topics={letters} for that table; otherwise create a connector with another name for a new table. \
-                 Then: ottla connector dismiss {name}"
+                 Then run: ottla connector dismiss {name}"
             ));
         }
     };

@@ -78,7 +78,7 @@ impl Reader {
             }
         }
         Err(TaskError::retriable(format!(
-            "Kafka returns no records of {partition} at offset {}",
+            "Kafka returned no records from {partition} at offset {}",
             range.start
         )))
     }

@@ -24,7 +24,10 @@ pub(in crate::runtime) async fn retry(worker: &Worker, name: &str) -> Result<Ans
     let (config, topic) = (&worker.config, setting(&settings, TOPIC));
     let class = config.plugins.connector(setting(&settings, "connector.class"));
     let Some(class) = class.filter(|_| config.plugins.runtime(&settings) == Runtime::Ottla) else {
-        return Err(refused(400, "it runs in Java. Create a second connector that reads their topic"));
+        return Err(refused(
+            400,
+            "the connector runs in Java. Create a second connector that reads the dead-letter topic",
+        ));
     };
     mode(name, class.class, &settings).map_err(|cause| refused(400, &cause))?;
     if config.context.cluster.has_acls()
@@ -34,7 +37,10 @@ pub(in crate::runtime) async fn retry(worker: &Worker, name: &str) -> Result<Ans
         owner.check_topic(config, AclOperation::Read, topic).map_err(|denial| refused(403, &denial))?;
     }
     if !is_started(worker, name) {
-        return Err(refused(400, &format!("it does not run. First: ottla connector resume {name}")));
+        return Err(refused(
+            400,
+            &format!("the connector is not running. First run: ottla connector resume {name}"),
+        ));
     }
     let known = state_of(worker, name);
     if !known.is_running {
@@ -56,7 +62,7 @@ pub(in crate::runtime) async fn dismiss(worker: &Arc<Worker>, name: &str) -> Res
     if state_of(worker, name).is_running && is_started(worker, name) {
         return Err(Answer::error(
             400,
-            &format!("a retry is under way: wait for its end, or run ottla connector stop {name}"),
+            &format!("a retry is in progress: wait for it to finish, or run ottla connector stop {name}"),
         ));
     }
     let settings = worker.config.resolved(&settings).unwrap_or(settings);

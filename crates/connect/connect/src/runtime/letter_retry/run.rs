@@ -36,13 +36,13 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a target may take none of the records that are on their way.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
-const GONE: &str = "its topic no longer has this record; unless a newer one has replaced it, copy the dead-letter record to that topic, \
-    whose other consumers then receive it too";
+const GONE: &str = "the original topic no longer has this record; unless a newer record has replaced it, copy the dead-letter record to \
+    that topic, whose other consumers then receive it too";
 const TRUNCATED: &str = "its table was emptied by TRUNCATE after this record";
 const PARTLY_NEWER: &str = "the sink has written a newer record of this key with other columns, so this one would mix old and new values; \
-     have the sink write all records again with stop, reset-offsets, dismiss and resume";
+     to make the sink rewrite all records, use stop, reset-offsets, dismiss and resume";
 const UNREADABLE: &str =
-    "the sink has written a newer record of this key, which its present settings cannot read";
+    "the sink has written a newer record of this key, which it cannot read with its current settings";
 
 struct Retry<'a> {
     task: &'a Task,
@@ -344,7 +344,7 @@ impl Retry<'_> {
             if open.len() < before {
                 deadline = Instant::now() + DELIVERY_TIMEOUT;
             } else if Instant::now() > deadline {
-                let cause = news.problem.unwrap_or_else(|| "the target does not answer".to_owned());
+                let cause = news.problem.unwrap_or_else(|| "the target does not respond".to_owned());
                 for raw in std::mem::take(open).into_values() {
                     self.fail(&raw, self.refusal(&cause)).await?;
                 }

@@ -69,7 +69,11 @@ impl MissingTopics {
         };
         let asked = tokio::time::timeout(CREATE_TIMEOUT, Box::pin(ask)).await;
         if let Err(error) = asked.unwrap_or_else(|elapsed| Err(elapsed.to_string())) {
-            tracing::warn!(error, connector = self.connector, "a sink cannot ask for its new topics");
+            tracing::warn!(
+                error,
+                connector = self.connector,
+                "a sink cannot request the creation of its new topics"
+            );
         }
     }
 

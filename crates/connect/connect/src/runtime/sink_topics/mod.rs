@@ -235,12 +235,13 @@ impl SinkTopics {
         let cause = match start.is_new {
             true => "was deleted and created again, and the target keeps the records of the old topic",
             false => {
-                "is a copy from a backup or a mirror, so the target may have records that it lacks, and get its last ones twice"
+                "was restored from a backup or a mirror, so the target may have records that the topic lacks, and may receive the topic's \
+                 last records twice"
             }
         };
         let text = format!(
-            "{topic} {cause}. The sink adds {added} to the offsets of new records, so that the target neither skips them nor replaces \
-             old ones. Names of files, ids and columns show these offsets"
+            "{topic} {cause}. The sink adds {added} to the offsets of new records, so that the target neither skips them nor replaces old \
+             ones. File names, IDs and columns use the shifted offsets"
         );
         self.warnings.incident(format!("shift:{topic}"), text);
     }
@@ -308,7 +309,7 @@ impl SinkTopics {
             tracing::warn!(
                 error,
                 connector = self.connector,
-                "after a restore, the sink may repeat more records"
+                "after a restore, the sink may write more duplicate records"
             );
         }
     }
@@ -344,7 +345,7 @@ async fn await_restore(admin: &Admin, partition: &TopicPartition, end: i64) -> R
     match found.filter(|found| found.offset.0 < end) {
         None => Ok(()),
         Some(_) => Err(TaskError::retriable(format!(
-            "{} is being restored, and the sink continues once it has all its records. If the restore has ended early, run it again",
+            "{} is being restored, and the sink continues when the restore is complete. If the restore was interrupted, run it again",
             partition.topic
         ))),
     }

@@ -57,7 +57,7 @@ async fn refused_record_is_left_out_or_stops_the_task() {
         Box::pin(copy(&worker, "all")).await.unwrap();
         let incidents = worker.state.read().statuses.find("a").unwrap().incidents.clone();
         let warning = format!("{:?}", incidents["left-out:lines"]);
-        assert!(warning.contains("were left out") && warning.contains("without a key"), "{warning}");
+        assert!(warning.contains("were skipped") && warning.contains("without a key"), "{warning}");
         let reading = [
             servers,
             ("group.id", "g"),

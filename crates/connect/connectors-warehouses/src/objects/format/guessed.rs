@@ -83,7 +83,7 @@ impl Encoder for GuessedFile {
     fn add(&mut self, _: Option<&Arc<Schema>>, value: &Value) -> Result<(), String> {
         if !matches!(value, Value::Map(fields) if fields.len() <= FIELDS_MAX) {
             return Err(format!(
-                "columns need a JSON object with at most {FIELDS_MAX} fields; format.class=JsonFormat accepts any value"
+                "column inference requires a JSON object with at most {FIELDS_MAX} fields; format.class=JsonFormat accepts any value"
             ));
         }
         let text = json_of(value)?;

@@ -54,7 +54,7 @@ impl Encoder for PlainBytes {
         let bytes = match value {
             Value::Bytes(bytes) => &**bytes,
             Value::String(text) => text.as_bytes(),
-            _ => return Err("ByteArrayFormat writes bytes and text: set value.converter=org.apache.kafka.connect.converters.ByteArrayConverter".to_owned()),
+            _ => return Err("ByteArrayFormat accepts only bytes and text: set value.converter=org.apache.kafka.connect.converters.ByteArrayConverter".to_owned()),
         };
         self.bytes.extend_from_slice(bytes);
         self.bytes.extend_from_slice(&self.separator);

@@ -82,7 +82,7 @@ impl Format {
             }
             Self::Parquet { codec, settings } => {
                 let schema = schema.ok_or(
-                    "Parquet needs records with a schema: for plain JSON, set ottla.guess.columns=true",
+                    "Parquet requires records with a schema: for plain JSON, set ottla.guess.columns=true",
                 )?;
                 Box::new(parquet::ParquetFile::new(schema, *codec, settings)?)
             }

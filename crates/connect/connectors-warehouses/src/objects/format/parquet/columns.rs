@@ -82,7 +82,7 @@ impl Columns {
         match (&node.kind, value) {
             (_, Value::Null) if node.is_optional => self.add_absent(node, node.definition - 1, repetition),
             (_, Value::Null) => {
-                return Err(at("the value is null, and the schema does not allow it".to_owned()));
+                return Err(at("the value is null, but the schema does not allow it".to_owned()));
             }
             (NodeKind::Leaf(column), _) => {
                 self.bytes += self.columns[*column].add(value, node.definition, repetition).map_err(at)?;
@@ -112,7 +112,7 @@ impl Columns {
                     self.add_absent(&parts.1, node.definition, repetition);
                 }
             }
-            _ => return Err(at(format!("{} does not suit the schema", java_class(value)))),
+            _ => return Err(at(format!("{} does not match the schema", java_class(value)))),
         }
         Ok(())
     }
@@ -171,7 +171,7 @@ impl Column {
                 data.extend_from_slice(bytes);
                 push(ends, data.len()) + bytes.len()
             }
-            _ => return Err(format!("{} does not suit the schema", java_class(value))),
+            _ => return Err(format!("{} does not match the schema", java_class(value))),
         };
         self.add_levels(definition, repetition);
         Ok(size + 2 * size_of::<i16>())
@@ -232,7 +232,7 @@ impl Column {
             (ColumnWriter::FixedLenByteArrayColumnWriter(writer), Values::Bytes { data, ends }) => {
                 writer.write_batch(&pieces(data, &ends), definitions, repetitions)
             }
-            _ => Err(ParquetError::General("a column has another type than its schema".to_owned())),
+            _ => Err(ParquetError::General("a column's type does not match its schema".to_owned())),
         };
         written.map(|_| ())
     }

@@ -42,7 +42,7 @@ pub(super) enum NodeKind {
 pub(super) fn message(schema: &Schema) -> Result<(TypePtr, Node, Columns), String> {
     if !matches!(schema.kind(), Kind::Struct(_)) {
         let kind = schema.kind().json_name();
-        return Err(format!("Parquet needs records with fields, and this one is of the type {kind}"));
+        return Err(format!("Parquet requires records with fields, but this record is of the type {kind}"));
     }
     // Elements that may be null need a level of their own. Without any, Confluent's connectors write the older form.
     let mut builder = Builder { has_element_level: has_optional_elements(schema), columns: Vec::new() };
@@ -87,7 +87,7 @@ struct Builder {
 impl Builder {
     fn fields(&mut self, fields: &[Field], levels: Levels) -> Result<(Vec<TypePtr>, NodeKind), String> {
         if fields.is_empty() {
-            return Err("Parquet has no structs without fields".to_owned());
+            return Err("Parquet does not support structs without fields".to_owned());
         }
         let (mut types, mut nodes) = (Vec::new(), Vec::new());
         for field in fields {
