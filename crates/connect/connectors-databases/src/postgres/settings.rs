@@ -294,7 +294,7 @@ mod tests {
         check(
             "decimal.handling.mode",
             "exact",
-            "decimal.handling.mode: 'exact' is none of precise, double, string",
+            "decimal.handling.mode: 'exact' is not one of precise, double, string",
         );
         check("skipped.operations", "x", "skipped.operations: 'x' must be 'none' or a list of c, u, d and t");
         let slot = "slot.name: a slot name must consist of 1 to 63 lowercase letters, digits and underscores";
