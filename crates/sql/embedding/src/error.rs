@@ -6,13 +6,13 @@ use std::io;
 pub const WORKING_MODELS: &str = "sentence-transformers/all-MiniLM-L6-v2 works for English, and \
                                   sentence-transformers/paraphrase-multilingual-MiniLM-L12-v2 for 50 languages";
 
-const FETCH: &str = "`ottla model fetch NAME DIR` makes a whole folder";
+const FETCH: &str = "run `ottla model fetch NAME DIR` to download the complete model";
 
 /// Why a folder gives no model. Each message ends with the remedy.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
     /// A file does not exist.
-    #[error("{file} is missing, which a model of sentence-transformers has; {FETCH}")]
+    #[error("{file} is missing, but a sentence-transformers model requires it; {FETCH}")]
     Missing {
         /// Its path in the folder.
         file: &'static str,

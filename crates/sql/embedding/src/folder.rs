@@ -40,7 +40,7 @@ pub(crate) fn open(folder: &Path, file: &'static str) -> Result<(File, u64), Loa
 pub(crate) fn read_json(folder: &Path, file: &'static str) -> Result<Json, LoadError> {
     let (mut opened, length) = open(folder, file)?;
     if length > JSON_BYTES_MAX {
-        return Err(LoadError::damaged(file, format!("it has {length} bytes")));
+        return Err(LoadError::damaged(file, format!("its size of {length} bytes exceeds the limit")));
     }
     let mut bytes = Vec::new();
     opened.read_to_end(&mut bytes).map_err(|error| LoadError::of_io(file, error))?;
@@ -50,7 +50,9 @@ pub(crate) fn read_json(folder: &Path, file: &'static str) -> Result<Json, LoadE
         false => LoadError::damaged(file, format!("it is not JSON: {error}")),
     })?;
     let has_right_kind = if file == MODULES { json.is_array() } else { json.is_object() };
-    has_right_kind.then_some(json).ok_or_else(|| LoadError::damaged(file, "it has other JSON"))
+    has_right_kind
+        .then_some(json)
+        .ok_or_else(|| LoadError::damaged(file, "its top-level JSON value has the wrong type"))
 }
 
 /// Null if the file does not exist.
@@ -68,7 +70,7 @@ pub(crate) fn check_start(file: &'static str, start: &[u8]) -> Result<(), LoadEr
     if starts_with(b"version https://git-lfs") {
         return Err(LoadError::damaged(
             file,
-            "it is only a pointer of Git LFS, which `git lfs pull` replaces",
+            "it is a Git LFS pointer; run `git lfs pull` to download the file",
         ));
     }
     if starts_with(b"<!doctype") || starts_with(b"<html") {

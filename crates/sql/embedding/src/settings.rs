@@ -86,7 +86,7 @@ impl Shape {
             }
         }
         if !config["auto_map"].is_null() {
-            return Err(LoadError::Unsupported("a model with Python code of its own".to_owned()));
+            return Err(LoadError::Unsupported("a model with custom Python code".to_owned()));
         }
         let of = |key| size(CONFIG, config, key, SIZE_MAX);
         let shape = Self {
@@ -129,7 +129,7 @@ impl Pooling {
         match modes[..] {
             ["mean_tokens" | "mean"] => Ok(Self::Mean),
             ["cls_token" | "cls"] => Ok(Self::First),
-            [] => Err(LoadError::damaged(POOLING, "it names no pooling mode")),
+            [] => Err(LoadError::damaged(POOLING, "it specifies no pooling mode")),
             _ => Err(LoadError::unsupported("pooling", &modes.join(" with ").into())),
         }
     }
@@ -155,7 +155,7 @@ fn read_modules(modules: &Json) -> Result<bool, LoadError> {
         }
     }
     if modules.len() < 2 {
-        return Err(LoadError::Unsupported("a model without the module Pooling".to_owned()));
+        return Err(LoadError::Unsupported("a model without a Pooling module".to_owned()));
     }
     Ok(modules.len() == expected.len())
 }

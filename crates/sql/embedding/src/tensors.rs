@@ -38,7 +38,7 @@ impl Tensors {
         file.read_exact_at(&mut first, 0).map_err(failed)?;
         folder::check_start(WEIGHTS, &first)?;
         let length = u64::from_le_bytes(*first.first_chunk().ok_or_else(|| damaged("it is cut off"))?);
-        let other_format = || damaged("it is not in the format safetensors");
+        let other_format = || damaged("it is not in the safetensors format");
         if length > JSON_BYTES_MAX {
             return Err(other_format());
         }
@@ -59,7 +59,9 @@ impl Tensors {
     pub(crate) fn read(&self, name: &str, shape: &[usize]) -> Result<Vec<f32>, LoadError> {
         let tensor = self.find(name).ok_or_else(|| damaged(format!("it has no tensor {name}")))?;
         if tensor["shape"] != Json::from(shape) {
-            return Err(damaged(format!("{name} does not have the shape {shape:?}, which config.json says")));
+            return Err(damaged(format!(
+                "{name} does not have the shape {shape:?}, which config.json specifies"
+            )));
         }
         let (width, append): (usize, Append) = match tensor["dtype"].as_str() {
             Some("F32") => {
@@ -87,7 +89,7 @@ impl Tensors {
             from += part.len() as u64;
         }
         if !numbers.iter().fold(true, |all, number| all & number.is_finite()) {
-            return Err(damaged(format!("{name} has NaN or an infinite number")));
+            return Err(damaged(format!("{name} contains NaN or infinity")));
         }
         Ok(numbers)
     }

@@ -246,7 +246,7 @@ fn damaged_files_are_named_with_the_remedy() {
     check(Folder::new().with(CONFIG, "num_attention_heads", 0.into()), CONFIG, "not a number from 1");
     check(Folder::new().with(CONFIG, "num_attention_heads", 5.into()), CONFIG, "does not divide");
     check(Folder::new().with(TOKENIZER, "model/vocab/late", 99.into()), TOKENIZER, "more tokens than");
-    check(Folder::new().with(INPUT, "max_seq_length", 2.into()), TOKENIZER, "no room");
+    check(Folder::new().with(INPUT, "max_seq_length", 2.into()), TOKENIZER, "max_seq_length is too small");
     check(Folder::new().with_weights("F32", |_| f32::NAN.to_le_bytes().into()), WEIGHTS, "NaN");
     check(Folder::new().with_weights("F32", |_| vec![0; 2]), WEIGHTS, "wrong number of bytes");
     let folder = Folder::new();

@@ -134,7 +134,10 @@ impl Attributes {
         ];
         lists.extend(self.tensor(&format!("{prefix}_tensor"))?);
         lists.retain(|list| list.dims.count() > 0);
-        require!(lists.len() == 1 && lists[0].dims.len() == 1, "there is not exactly one list `{prefix}_…`");
+        require!(
+            lists.len() == 1 && lists[0].dims.len() == 1,
+            "expected exactly one list attribute `{prefix}_…`"
+        );
         Ok(lists.remove(0))
     }
 

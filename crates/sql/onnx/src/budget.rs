@@ -34,11 +34,11 @@ impl Budget {
     /// Counts `times` rounds of `steps`, before they are taken.
     pub(crate) fn work(&mut self, times: usize, steps: usize) -> Result<()> {
         self.steps = self.steps.saturating_add(times.saturating_mul(steps));
-        limit(self.steps, MAX_ROW_STEPS, "steps for a row")
+        limit(self.steps, MAX_ROW_STEPS, "steps per row")
     }
 
     pub(crate) fn store(&mut self, values: usize) -> Result<()> {
         self.values = self.values.saturating_add(values);
-        limit(self.values, MAX_ROW_VALUES, "computed values for a row")
+        limit(self.values, MAX_ROW_VALUES, "computed values per row")
     }
 }

@@ -121,7 +121,7 @@ impl Model {
         if row.len() != self.features.len() {
             let (wanted, given) = (self.features.len(), row.len());
             return Err(Error::Row(format!(
-                "the model has {wanted} features and got {given} values; give one for each"
+                "the model expects {wanted} features, but got {given} values; pass one value per feature"
             )));
         }
         let mut cells = self.features.iter().zip(row);
@@ -166,7 +166,7 @@ fn one_row(input: &proto::ValueInfo) -> Result<(Element, Dims)> {
                 return Err(unsupported(&format!("a fixed batch of {rows} rows")));
             }
             (_, Some(size)) => size,
-            (_, None) => return Err(unsupported("an open count of features")),
+            (_, None) => return Err(unsupported("a variable number of features")),
         });
     }
     Ok((Element::from_code(tensor.element.into())?, Dims::signed(&sizes)?))
@@ -190,7 +190,7 @@ fn integer((feature, value): (&Feature, &Value), element: Element) -> Result<i64
         (Element::Boolean, Value::Boolean(value)) => Ok((*value).into()),
         (Element::Int32, Value::Integer(value)) if i32::try_from(*value).is_err() => {
             Err(Error::Row(format!(
-                "feature `{}` has 32 bits, too few for {value}; export the model with int64",
+                "feature `{}` is a 32-bit integer, and {value} is out of range; export the model with int64",
                 feature.name
             )))
         }
@@ -207,7 +207,7 @@ fn mismatch(Feature { name, kind }: &Feature, value: &Value) -> Error {
         Value::Text(_) => ("text", "cast it"),
         Value::Boolean(_) => ("a boolean", "cast it"),
     };
-    Error::Row(format!("feature `{name}` takes {kind} and got {given}; {remedy}"))
+    Error::Row(format!("feature `{name}` expects {kind} but got {given}; {remedy}"))
 }
 
 fn prediction(output: &Output, role: &Role, tensor: &Tensor, budget: &mut Budget) -> Result<Prediction> {

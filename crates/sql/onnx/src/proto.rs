@@ -28,7 +28,7 @@ fn other_format(bytes: &[u8]) -> Option<Error> {
         [b'P', b'K', 3, 4, ..] => ("a ZIP archive, as PyTorch and Keras save them", convert),
         [0x89, b'H', b'D', b'F', ..] => ("an HDF5 file", convert),
         [0x1f, 0x8b, ..] | [0x78, 0x01 | 0x5e | 0x9c | 0xda, ..] => {
-            ("compressed", "unpack it; convert it if it is of joblib")
+            ("compressed", "decompress it, and convert it if it is a joblib file")
         }
         [b'{', ..] => ("JSON", convert),
         [b'<', ..] => ("HTML or XML", "download the raw file"),
@@ -82,7 +82,7 @@ impl Census {
         self.messages += 1;
         limit(self.messages, MAX_MESSAGES, "nodes, attributes and tensors")?;
         limit(depth, MAX_NESTING, "levels of nested messages")?;
-        let broken = |_| damaged!("it is cut short, or not in the format of ONNX");
+        let broken = |_| damaged!("it is cut short, or not in the ONNX format");
         while !bytes.is_empty() {
             let (tag, wire_type) = decode_key(&mut bytes).map_err(broken)?;
             let length = match wire_type {
@@ -92,7 +92,7 @@ impl Census {
                 WireType::LengthDelimited => decode_varint(&mut bytes).map_err(broken)?,
                 WireType::StartGroup | WireType::EndGroup => u64::MAX,
             };
-            require!(length <= bytes.len() as u64, "it is cut short, or not in the format of ONNX");
+            require!(length <= bytes.len() as u64, "it is cut short, or not in the ONNX format");
             let (field, rest) = bytes.split_at(length as usize);
             bytes = rest;
             match (wire_type, part.child(tag)) {

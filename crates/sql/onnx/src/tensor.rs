@@ -145,7 +145,7 @@ impl Dims {
         for (size, &second) in long.sizes[long.rank - short.rank..].iter_mut().zip(short.iter()) {
             require!(
                 *size == second || *size == 1 || second == 1,
-                "the shapes {self:?} and {other:?} do not fit"
+                "the shapes {self:?} and {other:?} are incompatible"
             );
             if *size == 1 {
                 *size = second;
@@ -251,7 +251,10 @@ impl Tensor {
                 numbers(dims, stored.small_integers, raw, |[byte]| byte.into())?,
             ),
             Element::Text => {
-                require!(stored.texts.len() == dims.count(), "the data do not fill the shape {dims:?}");
+                require!(
+                    stored.texts.len() == dims.count(),
+                    "the data size does not match the shape {dims:?}"
+                );
                 Self::from_texts(dims, stored.texts.into_iter().map(Arc::from).collect())
             }
         };
@@ -296,12 +299,16 @@ impl Tensor {
         match *self.dims {
             [columns] if columns > 0 => Ok((1, columns)),
             [rows, columns] if columns > 0 => Ok((rows, columns)),
-            _ => Err(damaged!("the shape {:?} is not one of rows and columns", self.dims)),
+            _ => Err(damaged!("the shape {:?} is not a matrix of rows and columns", self.dims)),
         }
     }
 
     pub(crate) fn reshaped(&self, dims: Dims) -> Result<Self> {
-        require!(dims.count() == self.dims.count(), "the shape {:?} cannot become {dims:?}", self.dims);
+        require!(
+            dims.count() == self.dims.count(),
+            "the shape {:?} cannot be reshaped to {dims:?}",
+            self.dims
+        );
         Ok(Self { element: self.element, dims, data: self.data.clone() })
     }
 
@@ -332,7 +339,7 @@ impl Tensor {
             let fits = dims.len() == first.len()
                 && dims[..axis] == first[..axis]
                 && dims[axis + 1..] == first[axis + 1..];
-            require!(fits, "the shapes {first:?} and {dims:?} do not fit");
+            require!(fits, "the shapes {first:?} and {dims:?} are incompatible");
             if widest.common_element(part)? != widest.element {
                 widest = part;
             }
@@ -373,9 +380,9 @@ fn numbers<const N: usize, T: Into<U>, U>(
     read: fn([u8; N]) -> T,
 ) -> Result<Vec<U>> {
     if raw.is_empty() {
-        require!(list.len() == dims.count(), "the data do not fill the shape {dims:?}");
+        require!(list.len() == dims.count(), "the data size does not match the shape {dims:?}");
         return Ok(list.into_iter().map(Into::into).collect());
     }
-    require!(raw.len() == dims.count() * N, "the data do not fill the shape {dims:?}");
+    require!(raw.len() == dims.count() * N, "the data size does not match the shape {dims:?}");
     Ok(raw.as_chunks().0.iter().map(|&bytes| read(bytes).into()).collect())
 }

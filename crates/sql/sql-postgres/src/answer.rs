@@ -214,7 +214,7 @@ impl Work {
         ended.map_err(|error| match error.to_string() {
             // Arrow panics at some of the places where it finds this.
             panic if panic.contains("offset overflow") => QueryError::batch_too_large(),
-            panic => QueryError::new(code::INTERNAL, format!("the query has met a bug: {panic}")),
+            panic => QueryError::new(code::INTERNAL, format!("internal error in the query: {panic}")),
         })?
     }
 }
@@ -242,7 +242,7 @@ pub(crate) async fn wait<T>(engine: &Handle, deadline: Instant, event: impl Futu
 pub(crate) fn timed_out() -> QueryError {
     QueryError::new(
         code::CANCELLED,
-        "canceling statement due to statement timeout; a condition on _time makes a query read less, and \
-         statement_timeout and ottla.query.timeout.ms set the limit",
+        "canceling statement due to statement timeout; add a condition on _time to read less data, or \
+         raise statement_timeout and ottla.query.timeout.ms",
     )
 }

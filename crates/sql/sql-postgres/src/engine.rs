@@ -113,7 +113,7 @@ impl Engine {
             .thread_stack_size(STACK_BYTES)
             .on_thread_start(move || {
                 if let Err(error) = rustix::process::nice(niceness) {
-                    tracing::debug!(%error, "the threads for queries keep their priority");
+                    tracing::debug!(%error, "cannot lower the priority of query threads");
                 }
             })
             .enable_all()

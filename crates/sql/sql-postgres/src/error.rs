@@ -72,7 +72,7 @@ impl QueryError {
     pub(crate) fn batch_too_large() -> Self {
         Self::new(
             code::LIMIT,
-            "the values of one column may have 2 GiB in a batch of rows; ask for shorter values",
+            "a column exceeds the maximum of 2 GiB per batch of rows; select shorter values",
         )
     }
 
@@ -135,8 +135,9 @@ impl QueryError {
             DataFusionError::ResourcesExhausted(cause) => Self::new(
                 code::MEMORY,
                 format!(
-                    "the query needs more memory or temporary files than it may have; ask for fewer rows or columns, or raise \
-                     ottla.query.memory, ottla.query.process.memory or ottla.query.spill.bytes ({})",
+                    "the query exceeds its limit on memory or temporary files; select fewer rows or \
+                     columns, or raise ottla.query.memory, ottla.query.process.memory or \
+                     ottla.query.spill.bytes ({})",
                     cause.lines().next().unwrap_or_default()
                 ),
             ),
@@ -148,7 +149,7 @@ impl QueryError {
             }
             DataFusionError::Execution(text) if text.contains("memory allocation failed") => Self::new(
                 code::MEMORY,
-                format!("the query needs more than ottla.query.process.memory ({text})"),
+                format!("the query needs more memory than ottla.query.process.memory ({text})"),
             ),
             DataFusionError::Internal(text) => Self::new(code::INTERNAL, text),
             _ => Self::new(code::DATA, root.message()),

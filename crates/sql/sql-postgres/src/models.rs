@@ -116,7 +116,10 @@ impl ModelCall {
     pub(crate) fn value<'a>(&self, answer: &'a Answer) -> Result<Cell<'a>> {
         let json = answer.as_ref().map_err(|cause| QueryError::new(code::DATA, cause))?;
         read_cell(json, &self.result).ok_or_else(|| {
-            QueryError::new(code::DATA, format!("the answer {json:.60} does not fit its type"))
+            QueryError::new(
+                code::DATA,
+                format!("the model's response {json:.60} does not fit the result type"),
+            )
         })
     }
 
@@ -124,7 +127,7 @@ impl ModelCall {
         let client = self
             .client
             .as_ref()
-            .ok_or_else(|| QueryError::unsupported(format!("{} in this place", self.name())))?;
+            .ok_or_else(|| QueryError::unsupported(format!("{} in this part of a query", self.name())))?;
         let function = &self.model.usage.function;
         let mut answers = client.answers.lock();
         if !function.is_expensive() {
@@ -134,10 +137,12 @@ impl ModelCall {
         let new: IndexSet<&str> =
             inputs.iter().flatten().filter(|input| !answers.contains_key(*input)).collect();
         if function.is_expensive() && answers.len() + new.len() > TEXTS_MAX {
-            let remedy = "choose the rows in a subquery with LIMIT, or create a materialized view";
+            let remedy = "select fewer rows in a subquery with LIMIT, or create a materialized view";
             return Err(QueryError::new(
                 code::LIMIT,
-                format!("a query may send {TEXTS_MAX} different texts to a model; {remedy}"),
+                format!(
+                    "the query exceeds the maximum of {TEXTS_MAX} different texts sent to a model; {remedy}"
+                ),
             ));
         }
 

@@ -142,8 +142,9 @@ impl Question {
             .iter()
             .filter(|word| ["join", "union", "except", "intersect", "from"].contains(&word.as_str()));
         if tables.count() > TABLES_MAX || tokens.iter().filter(|token| !is_value(token)).count() > WORDS_MAX {
-            let limits =
-                format!("a statement may have {WORDS_MAX} names and operators, and {TABLES_MAX} tables");
+            let limits = format!(
+                "the statement exceeds the maximum of {WORDS_MAX} identifiers and operators, or of {TABLES_MAX} tables"
+            );
             return Err(QueryError::new(code::LIMIT, limits));
         }
         let number = |token: &Token| match token {
@@ -191,7 +192,10 @@ impl Question {
 impl Statement {
     pub(crate) fn split(text: &str) -> Result<Vec<Self>> {
         if text.len() > TEXT_BYTES_MAX {
-            return Err(QueryError::new(code::LIMIT, format!("a statement may have {TEXT_BYTES_MAX} bytes")));
+            return Err(QueryError::new(
+                code::LIMIT,
+                format!("the statement exceeds the maximum of {TEXT_BYTES_MAX} bytes"),
+            ));
         }
         // Without unescaping, the tokens give the text of each statement again.
         let tokens = Tokenizer::new(&PostgreSqlDialect {}, text)
@@ -199,7 +203,7 @@ impl Statement {
             .tokenize()
             .map_err(ParserError::from)?;
         if tokens.iter().any(|token| written(token).contains('\0')) {
-            return Err(QueryError::new(code::SYNTAX, "a statement cannot have a null character"));
+            return Err(QueryError::new(code::SYNTAX, "a statement cannot contain a null character"));
         }
         let statements = tokens.split(|token| *token == Token::SemiColon);
         statements.filter(|tokens| !tokens.iter().all(is_space)).map(Self::of).collect()
@@ -300,7 +304,7 @@ impl Statement {
 }
 
 fn no_question() -> QueryError {
-    QueryError::new(code::SYNTAX, "one query is expected, such as SELECT * FROM orders LIMIT 10")
+    QueryError::new(code::SYNTAX, "expected exactly one query, such as SELECT * FROM orders LIMIT 10")
 }
 
 /// The error for a statement that begins with this word, and is no question.
@@ -309,7 +313,7 @@ pub(crate) fn refusal(first_word: &str) -> QueryError {
     let writes =
         "INSERT UPDATE DELETE MERGE CREATE DROP ALTER TRUNCATE COPY GRANT REVOKE VACUUM ANALYZE COMMENT INTO";
     if writes.split(' ').any(|known| known == word) {
-        let remedy = "ottla produce writes records, CREATE MATERIALIZED VIEW keeps a result up to date, and ottla query --output writes files";
+        let remedy = "use ottla produce to write records, CREATE MATERIALIZED VIEW to keep a result up to date, or ottla query --output to write files";
         return QueryError::new(
             code::READ_ONLY,
             format!("cannot execute {word}: queries only read; {remedy}"),
@@ -317,7 +321,7 @@ pub(crate) fn refusal(first_word: &str) -> QueryError {
     }
     QueryError::new(
         code::SYNTAX,
-        format!("a query begins with SELECT, WITH, VALUES or EXPLAIN, not with {word}"),
+        format!("a query must begin with SELECT, WITH, VALUES or EXPLAIN, not with {word}"),
     )
 }
 
@@ -357,7 +361,7 @@ fn copy(tokens: &[Token]) -> Result<Statement> {
     let (source, rest) = tokens.split_at(to.unwrap_or(tokens.len()));
     let mut rest = rest.iter().filter(|token| !is_space(token)).skip(1);
     if !rest.next().is_some_and(|token| is_word(token, "stdout")) {
-        let message = "cannot execute COPY with a file or FROM: queries only read; psql's \\copy … TO writes a file, and ottla produce reads one";
+        let message = "cannot execute COPY with a file or FROM: queries only read; use psql's \\copy … TO to export a file, or ottla produce to import one";
         return Err(QueryError::new(code::READ_ONLY, message));
     }
     let options: Vec<_> =

@@ -456,7 +456,7 @@ impl ScalarUDFImpl for Subplan {
             ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
         });
         let results = results.map_err(|error| {
-            DataFusionError::ResourcesExhausted(format!("a subquery gets no thread: {error}"))
+            DataFusionError::ResourcesExhausted(format!("cannot start a thread for a subquery: {error}"))
         })?;
         Ok(ColumnarValue::Array(results?))
     }

@@ -19,7 +19,7 @@ pub const TEAM: &str = "ottla.team";
 pub const KINDS: [&str; 5] = ["stream", "ksqlDB table", "type", "insert query", "model"];
 
 const NO_DECLARATION: &str =
-    "a .ksql file may have CREATE STREAM, TABLE, TYPE and MODEL, INSERT INTO … SELECT, SET and UNSET";
+    "a .ksql file may contain only CREATE STREAM, TABLE, TYPE and MODEL, INSERT INTO … SELECT, SET and UNSET";
 
 /// A stream, table, type, `INSERT INTO … SELECT` or model.
 #[derive(Debug, Clone, Default)]

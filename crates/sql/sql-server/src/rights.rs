@@ -29,17 +29,17 @@ pub(crate) enum Forbidden {
     #[error("the model {name} may not be used: {denied}")]
     Model { name: String, denied: Denied },
     #[error(
-        "{0} has fields that ottla.console.masks hides, so streaming SQL on it needs the role administer; the port for queries shows its other fields"
+        "{0} has fields that ottla.console.masks hides, so streaming SQL on it needs the role administer; use the query port to read its other fields"
     )]
     Masked(String),
     #[error("{0}")]
     Token(String),
     #[error("the new owner must be you or one of your teams; only an administrator can choose {0}")]
     NewOwner(Principal),
-    #[error("it belongs to {0}; only an administrator can give it to a single user")]
+    #[error("it belongs to {0}; only an administrator can transfer it to a single user")]
     OfTeam(Principal),
     #[error(
-        "{0} cannot own it: check that name, and that it may read the sources, write the result and use the models"
+        "{0} cannot own it: check the name, and that this principal has permission to read the sources, write the result and use the models"
     )]
     UnfitOwner(Principal),
 }
@@ -296,7 +296,7 @@ impl Rights {
                 Ok(Caller { member: Some(principal.as_str().into()), ..Caller::new(team, *address) })
             }
             None => Err(Forbidden::Token(format!(
-                "the view needs groups in the token of {principal}, and would outlive that token: let a team own it, with SET ROLE or --team"
+                "the view depends on groups in the token of {principal}, and would outlive that token; make a team its owner with SET ROLE or --team"
             ))),
         }
     }

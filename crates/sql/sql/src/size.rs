@@ -19,8 +19,8 @@ pub const EXPLODED_BYTES_MAX: usize = 256 << 20;
 /// The rows that wait for the client of a push or pull query.
 pub const RESULT_BYTES_MAX: usize = 1 << 30;
 
-pub const TOO_LARGE: &str = "a value is too large: a text may have 16 MiB, a row 64 MiB, and the rows that \
-    table functions make of one row 256 MiB; shorten the arguments with SUBSTRING or SLICE";
+pub const TOO_LARGE: &str = "a value is too large: the limits are 16 MiB per string, 64 MiB per row, and 256 MiB for the rows \
+    that table functions produce from one row; shorten the arguments with SUBSTRING or SLICE";
 
 impl Fault {
     /// Null in place of the value, as in ksqlDB. A limit stays a fault, since ksqlDB would have had a value.

@@ -74,7 +74,7 @@ impl RepeatedRows {
 /// The warning of a query that has read a record with [`OVERLAP_HEADER`].
 pub fn overlap_warning(source: &Source) -> String {
     format!(
-        "{} may have rows twice, since a connector has written a snapshot after earlier records; to count each key once, read the topic as a TABLE",
+        "{} may return rows twice, because a connector wrote a snapshot after earlier records; to count each key once, read the topic as a TABLE",
         source.name
     )
 }

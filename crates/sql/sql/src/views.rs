@@ -16,11 +16,11 @@ struct ViewOperator;
 
 impl Operator for ViewOperator {
     fn on_row(&self, _: &mut Context<'_>, _: usize, _: Row) -> Result<(), Failure> {
-        Err(Failure("the rows of a view go through its circuit".to_owned()))
+        Err(Failure("internal error: the rows of a view must be processed by its dataflow".to_owned()))
     }
 
     fn describe(&self) -> String {
-        "MATERIALIZED VIEW: EXPLAIN MATERIALIZED VIEW at the port for queries shows its steps".to_owned()
+        "MATERIALIZED VIEW: run EXPLAIN MATERIALIZED VIEW on the query port to see its steps".to_owned()
     }
 }
 

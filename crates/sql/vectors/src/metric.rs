@@ -33,10 +33,16 @@ pub enum Unfit {
 impl fmt::Display for Unfit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Dimensions(one, other) => write!(f, "one vector has {one} numbers, and the other {other}"),
-            Self::Size(size) => write!(f, "a vector has {size} numbers, and may have 1 to {DIMENSIONS_MAX}"),
-            Self::Number(number) => write!(f, "a vector has {number:e}, and may have numbers up to ±3.4e38"),
-            Self::Zero => f.write_str("a vector of zeros has no cosine"),
+            Self::Dimensions(one, other) => {
+                write!(f, "one vector has {one} dimensions, but the other has {other}")
+            }
+            Self::Size(size) => {
+                write!(f, "a vector has {size} dimensions, but must have 1 to {DIMENSIONS_MAX}")
+            }
+            Self::Number(number) => {
+                write!(f, "a vector contains {number:e}, which is outside the range ±3.4e38")
+            }
+            Self::Zero => f.write_str("the cosine distance is undefined for a zero vector"),
         }
     }
 }

@@ -94,11 +94,11 @@ impl Tokenizer {
         let Self { raw_tokens, normalized_tokens, pieces, frame, .. } = &tokenizer;
         let ids = raw_tokens.ids().chain(normalized_tokens.ids()).chain(pieces.ids()).chain(frame.concat());
         if ids.max().is_some_and(|id| id as usize >= settings.shape.vocabulary) {
-            return Err(damaged("it has more tokens than vocab_size in config.json says"));
+            return Err(damaged("it has more tokens than vocab_size in config.json allows"));
         }
         if !(1..settings.tokens_max).contains(&frame.concat().len()) {
             return Err(damaged(
-                "it puts no tokens around a text, or max_seq_length leaves no room for a text",
+                "it defines no special tokens around the text, or max_seq_length is too small",
             ));
         }
         Ok(tokenizer)
@@ -162,7 +162,7 @@ fn read_frame(processor: &Json) -> Result<[Vec<u32>; 2], LoadError> {
                     side.push(id_of(id)?);
                 }
             }
-            sides.try_into().map_err(|_| damaged("its template does not have the text once"))
+            sides.try_into().map_err(|_| damaged("its template does not contain the text exactly once"))
         }
         _ => Err(LoadError::unsupported("post-processor", &processor["type"])),
     }

@@ -125,7 +125,7 @@ pub(super) fn top(node: &mut Attributes) -> Result<Kernel> {
         let around @ (_, size, inner) = x.dims.around(axis);
         let count = match call.integers_or(1, &listed)? {
             &[count] if (0..=size as i64).contains(&count) && x.element != Element::Text => count as usize,
-            _ => return Err(damaged!("`k` does not fit {size} numbers")),
+            _ => return Err(damaged!("`k` is out of range for {size} numbers")),
         };
         call.budget.work(x.dims.count(), size.max(1).ilog2() as usize)?;
         let dims = x.dims.replace(axis, &[count])?;
@@ -197,7 +197,7 @@ pub(super) fn cumulative_sum(node: &mut Attributes) -> Result<Kernel> {
     kernel(|call| {
         let x = call.input(0)?;
         let &[axis] = call.input(1)?.integers()? else {
-            return Err(damaged!("there is not exactly one axis"));
+            return Err(damaged!("expected exactly one axis"));
         };
         let precision = if x.element == Element::Float { Element::Float } else { Element::Double };
         let sums = along(&elementwise::convert(x, precision)?, x.dims.around(x.dims.axis(axis)?), |line| {

@@ -45,7 +45,7 @@ impl Categories {
     fn find<'a>(&'a self, x: &'a Tensor) -> Result<impl Iterator<Item = Option<usize>> + 'a> {
         require!(
             x.element.kind() == self.kind,
-            "a category is {} and the input {}",
+            "a category is {}, but the input is {}",
             self.kind,
             x.element.kind()
         );

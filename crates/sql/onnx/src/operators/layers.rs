@@ -33,7 +33,7 @@ pub(super) fn matmul(_: &mut Attributes) -> Result<Kernel> {
         let last = a.dims.axis(-1)?;
         require!(
             b.dims.first() == Some(&a.dims[last]),
-            "the shapes {:?} and {:?} do not fit",
+            "the shapes {:?} and {:?} are incompatible",
             a.dims,
             b.dims
         );
@@ -55,7 +55,7 @@ pub(super) fn gemm(node: &mut Attributes) -> Result<Kernel> {
             {
                 (rows, depth, columns)
             }
-            _ => return Err(damaged!("the shapes {:?} and {:?} do not fit", a.dims, b.dims)),
+            _ => return Err(damaged!("the shapes {:?} and {:?} are incompatible", a.dims, b.dims)),
         };
         let dims = Dims::new([rows, columns])?;
         let (x, weights) = (a.reals()?, b.reals()?);
@@ -71,7 +71,7 @@ pub(super) fn gemm(node: &mut Attributes) -> Result<Kernel> {
         if let Some(bias) = call.optional(2).filter(|_| beta != 0.0) {
             require!(
                 dims.broadcast(bias.dims)? == dims,
-                "the shapes {dims:?} and {:?} do not fit",
+                "the shapes {dims:?} and {:?} are incompatible",
                 bias.dims
             );
             let terms = bias.reals()?;
@@ -94,7 +94,11 @@ pub(super) fn batch_normalization(node: &mut Attributes) -> Result<Kernel> {
         let (_, channels, inner) = x.dims.around(x.dims.axis(1)?);
         let parameter = |index| {
             let values = call.input(index)?.reals()?;
-            require!(values.len() == channels, "{} parameters do not fit {channels} channels", values.len());
+            require!(
+                values.len() == channels,
+                "{} parameters do not match {channels} channels",
+                values.len()
+            );
             Ok(values)
         };
         let (scale, bias, mean, variance) = (parameter(1)?, parameter(2)?, parameter(3)?, parameter(4)?);

@@ -29,7 +29,7 @@ pub(super) fn constant_of_shape(node: &mut Attributes) -> Result<Kernel> {
     let value = node
         .tensor("value")?
         .unwrap_or_else(|| Tensor::from_reals(Element::Float, Dims::default(), vec![0.0]));
-    require!(value.dims.count() == 1, "there is not exactly one value");
+    require!(value.dims.count() == 1, "expected exactly one value");
     kernel(move |call| {
         let dims = Dims::signed(call.input(0)?.integers()?)?;
         Ok(value.pick(dims, repeat_n(0, dims.count())))
@@ -94,7 +94,10 @@ pub(super) fn unsqueeze(node: &mut Attributes) -> Result<Kernel> {
         let ones = Dims::new(repeat_n(1, x.dims.len() + axes.len()))?;
         let mut added = [false; MAX_RANK];
         for &axis in axes {
-            require!(!std::mem::replace(&mut added[ones.axis(axis)?], true), "axis {axis} is named twice");
+            require!(
+                !std::mem::replace(&mut added[ones.axis(axis)?], true),
+                "axis {axis} is specified twice"
+            );
         }
         let mut sizes = x.dims.iter().copied();
         x.reshaped(Dims::new(
@@ -118,7 +121,7 @@ pub(super) fn transpose(node: &mut Attributes) -> Result<Kernel> {
 
 pub(super) fn permute(x: &Tensor, order: &[usize]) -> Result<Tensor> {
     let complete = order.len() == x.dims.len() && (0..order.len()).all(|axis| order.contains(&axis));
-    require!(complete, "{order:?} is not an order of the axes of {:?}", x.dims);
+    require!(complete, "{order:?} is not a permutation of the axes of {:?}", x.dims);
     let dims = Dims::new(order.iter().map(|&axis| x.dims[axis]))?;
     let old = x.dims.strides();
     let strides = std::array::from_fn(|axis| order.get(axis).map_or(0, |&axis| old[axis]));

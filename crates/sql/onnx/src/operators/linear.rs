@@ -19,7 +19,7 @@ impl Linear {
         let fits = !coefficients.is_empty() && coefficients.len().is_multiple_of(scores);
         require!(
             fits && [0, scores].contains(&intercepts.len()),
-            "the coefficients do not fit {scores} scores"
+            "the coefficients do not match {scores} scores"
         );
         intercepts.resize(scores, 0.0);
         Ok(Self { columns: coefficients.len() / scores, coefficients, intercepts })
@@ -28,7 +28,7 @@ impl Linear {
     fn input<'a>(&self, call: &mut Call<'a>) -> Result<&'a Tensor> {
         let x = call.input(0)?;
         let (rows, columns) = x.matrix()?;
-        require!(columns == self.columns, "{columns} features meet {} coefficients", self.columns);
+        require!(columns == self.columns, "{columns} features do not match {} coefficients", self.columns);
         call.budget.work(rows, self.coefficients.len())?;
         Ok(x)
     }
@@ -47,7 +47,7 @@ pub(super) fn classifier(node: &mut Attributes) -> Result<Kernel> {
     let (width, count) = (classes.dims.count(), intercepts.len());
     require!(
         width > 1 && (count == width || (count, width) == (1, 2)),
-        "{count} intercepts do not fit {width} classes"
+        "{count} intercepts do not match {width} classes"
     );
     let transform = if count == 1 { Transform::refuse(node)? } else { Transform::read(node)? };
     let linear = Linear::new(node.floats("coefficients")?, intercepts, count)?;

@@ -11,7 +11,7 @@ fn by_column<'a, T>(parameters: &'a [T], x: &Tensor) -> Result<impl Iterator<Ite
     let (_, columns) = x.matrix()?;
     require!(
         [1, columns].contains(&parameters.len()),
-        "{} parameters do not fit {columns} features",
+        "{} parameters do not match {columns} features",
         parameters.len()
     );
     Ok(parameters.iter().cycle())
@@ -85,7 +85,7 @@ pub(super) fn normalizer(node: &mut Attributes) -> Result<Kernel> {
 pub(super) fn vectorizer(node: &mut Attributes) -> Result<Kernel> {
     let widths = node.integers("inputdimensions")?;
     kernel(move |call| {
-        require!(widths.len() == call.inputs.len(), "`inputdimensions` do not fit the inputs");
+        require!(widths.len() == call.inputs.len(), "`inputdimensions` do not match the inputs");
         let mut parts = Vec::new();
         for (x, &width) in call.all()?.into_iter().zip(&widths) {
             let (rows, columns) = x.matrix()?;

@@ -15,12 +15,12 @@ pub(super) fn scan(node: &mut Attributes) -> Result<Kernel> {
     let body = Graph::new(node.graph("body")?, Opsets { standard: Some(node.opset), ml: None })?;
     node.memory += body.memory;
     let scanned = node.integer("num_scan_inputs")?.unwrap_or(0) as usize;
-    require!((1..=body.inputs.len()).contains(&scanned), "`num_scan_inputs` does not fit the body");
+    require!((1..=body.inputs.len()).contains(&scanned), "`num_scan_inputs` does not match the body");
     let states = body.inputs.len() - scanned;
     require!(states <= body.outputs.len(), "the body has too few outputs");
     Ok(Box::new(move |call| {
         let inputs = call.all()?;
-        require!(inputs.len() == body.inputs.len(), "the inputs do not fit the body");
+        require!(inputs.len() == body.inputs.len(), "the inputs do not match the body");
         let (initial, lists) = inputs.split_at(states);
         let rounds = lists[0].dims.first().copied().unwrap_or(0);
         require!(

@@ -56,7 +56,7 @@ pub(super) fn gather_elements(node: &mut Attributes) -> Result<Kernel> {
         let (axis, dims) = (x.dims.axis(axis)?, indexes.dims);
         let fits = dims.len() == x.dims.len()
             && (0..dims.len()).all(|other| other == axis || dims[other] <= x.dims[other]);
-        require!(fits, "the shapes {:?} and {dims:?} do not fit", x.dims);
+        require!(fits, "the shapes {:?} and {dims:?} are incompatible", x.dims);
         let mut strides = x.dims.strides();
         let stride = std::mem::take(&mut strides[axis]) as usize;
         let offsets = dims.walk(0, strides).zip(positions(indexes, x.dims[axis])?);
@@ -74,7 +74,7 @@ pub(super) fn slice(node: &mut Attributes) -> Result<Kernel> {
         let even = starts.len() == ends.len() && fits(axes) && fits(steps);
         require!(
             even && (1..=x.dims.len()).contains(&starts.len()),
-            "starts, ends, axes and steps do not fit"
+            "starts, ends, axes and steps do not match"
         );
         let mut result = None;
         for (index, (&start, &end)) in starts.iter().zip(ends).enumerate() {
@@ -108,7 +108,7 @@ pub(super) fn split(node: &mut Attributes) -> Result<Kernel> {
         let size = x.dims[axis];
         require!(
             lengths.is_empty() || lengths.len() == parts,
-            "{} lengths do not fit {parts} outputs",
+            "{} lengths do not match {parts} outputs",
             lengths.len()
         );
         call.budget.store(parts * size_of::<Tensor>() / 8)?;

@@ -44,12 +44,12 @@ impl Vectors {
         let parameters = match node.floats("kernel_params")?[..] {
             [] => [0.0; 3],
             [gamma, offset, degree] => [gamma, offset, degree],
-            _ => return Err(damaged!("`kernel_params` are not three")),
+            _ => return Err(damaged!("`kernel_params` does not have three values")),
         };
         let values = node.floats("support_vectors")?;
         require!(
             !values.is_empty() && values.len().is_multiple_of(count),
-            "the support vectors are not {count}"
+            "the number of support vectors is not {count}"
         );
         Ok(Self { columns: values.len() / count, values, function, parameters })
     }
@@ -58,7 +58,11 @@ impl Vectors {
     fn input<'a>(&self, call: &mut Call<'a>, steps: usize) -> Result<&'a Tensor> {
         let x = call.input(0)?;
         let (rows, columns) = x.matrix()?;
-        require!(columns == self.columns, "{columns} features meet support vectors of {}", self.columns);
+        require!(
+            columns == self.columns,
+            "{columns} features do not match support vectors of length {}",
+            self.columns
+        );
         call.budget.work(rows, self.values.len() + steps)?;
         Ok(x)
     }
@@ -84,7 +88,7 @@ pub(super) fn regressor(node: &mut Attributes) -> Result<Kernel> {
     let (coefficients, rho) = (node.floats("coefficients")?, node.floats("rho")?);
     require!(
         coefficients.len() == count && rho.len() == 1,
-        "the coefficients do not fit {count} support vectors"
+        "the coefficients do not match {count} support vectors"
     );
     kernel(move |call| {
         scores::score(vectors.input(call, count)?, 1, |row, scores| {
@@ -112,10 +116,10 @@ pub(super) fn classifier(node: &mut Attributes) -> Result<Kernel> {
     let vectors = Vectors::read(node, total)?;
     let count = classes.dims.count();
     let fits = count > 1 && ranges.len() == count && coefficients.len() == (count - 1).saturating_mul(total);
-    require!(fits && rho.len() == count * (count - 1) / 2, "the coefficients do not fit {count} classes");
+    require!(fits && rho.len() == count * (count - 1) / 2, "the coefficients do not match {count} classes");
     require!(
         slopes.len() == offsets.len() && [0, rho.len()].contains(&slopes.len()),
-        "`prob_a` or `prob_b` does not fit"
+        "`prob_a` or `prob_b` has the wrong length"
     );
     let width = if slopes.is_empty() { rho.len().max(2) } else { count };
     let steps = coefficients.len() + rho.len() + slopes.len() * 4 * COUPLING_ROUNDS;

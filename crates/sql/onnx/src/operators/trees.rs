@@ -199,7 +199,7 @@ pub(super) fn regressor(node: &mut Attributes) -> Result<Kernel> {
     let average = node.choice("aggregate_function", &[("SUM", false), ("AVERAGE", true)])?;
     let transform = if width == 1 { Transform::refuse(node)? } else { Transform::read(node)? };
     let forest = Forest::read(node, "target", width)?;
-    require!([0, width].contains(&forest.base.len()), "the base values do not fit {width} targets");
+    require!([0, width].contains(&forest.base.len()), "the base values do not match {width} targets");
     kernel(move |call| {
         let x = forest.input(call)?;
         scores::score(x, width, |row, scores| {
@@ -233,7 +233,7 @@ pub(super) fn classifier(node: &mut Attributes) -> Result<Kernel> {
         return Err(Error::unsupported("a pair of classes with weights for the second only"));
     }
     let fits = [0, width].contains(&forest.base.len()) || single && forest.base.len() == 1;
-    require!(fits, "the base values do not fit {width} classes");
+    require!(fits, "the base values do not match {width} classes");
     let sum = match (single, transform) {
         (false, _) => Sum::PerClass,
         (true, Transform::Softmax) => return Err(Error::unsupported("SOFTMAX of a single score")),

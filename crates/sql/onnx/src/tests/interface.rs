@@ -79,7 +79,10 @@ fn wrong_row_names_its_feature() {
         refusal(name, &columns(country, Value::Float(6.5))),
         "feature `hour` takes an integer and got a number with a fraction; cast it"
     );
-    assert_eq!(refusal(name, &[]), "the model has 6 features and got 0 values; give one for each");
+    assert_eq!(
+        refusal(name, &[]),
+        "the model expects 6 features, but got 0 values; pass one value per feature"
+    );
 }
 
 #[test]

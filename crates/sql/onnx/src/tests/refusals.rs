@@ -64,7 +64,7 @@ fn other_format_is_named() {
     refused(b"\x80\x04\x95\x10", "a Python pickle");
     refused(b"PK\x03\x04", "a ZIP archive");
     refused(b"version https://git-lfs.github.com/spec/v1\noid sha256:00\n", "git lfs pull");
-    refused(b"hello, world", "not in the format of ONNX");
+    refused(b"hello, world", "not in the ONNX format");
 }
 
 #[test]
@@ -115,9 +115,9 @@ fn input_that_no_row_can_fill_is_refused() {
     };
     changed(NETWORK, "the type float16 in input `X`", |graph| input(graph).element = 10);
     changed(NETWORK, "a fixed batch of 32 rows", size(0, Some(32)));
-    changed(NETWORK, "an open count of features", size(1, None));
+    changed(NETWORK, "a variable number of features", size(1, None));
     changed(NETWORK, "16384 features", size(1, Some(20_000)));
-    changed(NETWORK, "[1, 3] and [4, 5] do not fit in operator MatMul", size(1, Some(3)));
+    changed(NETWORK, "[1, 3] and [4, 5] are incompatible in operator MatMul", size(1, Some(3)));
 }
 
 #[test]
@@ -142,17 +142,17 @@ fn index_out_of_range_is_refused() {
 #[test]
 fn huge_shape_is_refused_before_it_is_allocated() {
     changed(NETWORK, "values in a tensor", |graph| graph.initializers[0].dims = vec![1 << 40, 1 << 40]);
-    changed(NETWORK, "the data do not fill", |graph| graph.initializers[0].dims = vec![1000, 1000]);
+    changed(NETWORK, "the data size does not match", |graph| graph.initializers[0].dims = vec![1000, 1000]);
     changed(NETWORK, "values in a tensor", |graph| add_zeros(graph, [0, i64::MAX]));
 }
 
 #[test]
 fn work_of_a_row_is_limited() {
-    changed(NETWORK, "steps for a row", |graph| {
+    changed(NETWORK, "steps per row", |graph| {
         add_zeros(graph, [400, 400]);
         add(graph, "MatMul", &["zeros", "zeros"], "product");
     });
-    changed(NETWORK, "computed values for a row", |graph| {
+    changed(NETWORK, "computed values per row", |graph| {
         add_zeros(graph, [500, 500]);
         (0..40).for_each(|copy| add(graph, "Flatten", &["zeros"], &format!("copy{copy}")));
     });

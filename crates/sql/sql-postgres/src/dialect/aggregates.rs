@@ -77,7 +77,7 @@ impl Binder<'_> {
         };
         if function.over.is_none() && values().any(has_parameter) && !values().any(Expr::any_column_refs) {
             return Err(QueryError::unsupported(
-                "an aggregate in a subquery whose columns are all from outside",
+                "an aggregate in a subquery that refers only to columns of the outer query",
             ));
         }
 
@@ -157,8 +157,8 @@ impl Binder<'_> {
                     && let Some(field) = self.field_of(value) =>
             {
                 let message = format!(
-                    "function {name}(text) does not exist: {field} is text, since not all its values are numbers, or it has none; \
-                     write {name}(try_cast(\"{field}\" AS numeric))"
+                    "function {name}(text) does not exist: {field} is text, because it has non-numeric \
+                     values or no values; write {name}(try_cast(\"{field}\" AS numeric))"
                 );
                 Err(QueryError::new(code::NO_FUNCTION, message))
             }

@@ -34,7 +34,7 @@ type Comparison = ([Typed; 2], Operator);
 fn usage() -> QueryError {
     QueryError::new(
         code::UNSUPPORTED,
-        "an as-of join is INNER or LEFT, and compares its two sides by equalities and one inequality, as in ON a.k = b.k AND a.t >= b.t; test other conditions after the join",
+        "an as-of join must be INNER or LEFT, with equalities and exactly one inequality, as in ON a.k = b.k AND a.t >= b.t; move other conditions to WHERE",
     )
 }
 
@@ -70,7 +70,7 @@ impl Binder<'_> {
         let rows = self.source_rows(TableName::Source(name.to_owned(), Records::Of(View::History)), &spec)?;
 
         if spec.watermark.is_none() && !spec.has_changes {
-            self.context.notices.add(format!("{name} has no WATERMARK, so its topic may be compacted; a query or a rebuild then lacks its earlier versions"));
+            self.context.notices.add(format!("{name} has no WATERMARK, so its topic may be compacted; a query or a rebuild would then miss earlier row versions"));
         }
 
         let is_call = super::time_windows::unwrapped(time, "proctime").is_some();
@@ -78,8 +78,8 @@ impl Binder<'_> {
             self.within(Level::of_clause(left.scope.clone(), "FOR SYSTEM_TIME"), |binder| binder.expr(time))?;
         let since = if is_call || self.is_proctime(&time.expr, &left.plan) {
             self.context.notices.add(format!(
-                "AS OF proctime() uses the version that {name} had when each record was written, so older records find none; a plain JOIN \
-                 uses the current one"
+                "AS OF proctime() uses the version that {name} had when each record was written, so \
+                 older records find no match; use a plain JOIN for the current version"
             ));
             value_of(&rows.columns, "_time")?
         } else {
@@ -132,7 +132,7 @@ impl Binder<'_> {
         }) {
             return Err(QueryError::new(
                 code::INVALID,
-                "FOR SYSTEM_TIME AS OF needs a source with a PRIMARY KEY, and equalities on exactly that key; ASOF JOIN accepts any",
+                "FOR SYSTEM_TIME AS OF requires a source with a PRIMARY KEY, and equalities on exactly that key; use ASOF JOIN for other columns",
             ));
         }
 

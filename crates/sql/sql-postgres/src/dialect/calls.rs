@@ -75,7 +75,7 @@ impl Binder<'_> {
             FunctionArguments::Subquery(query) => {
                 return Err(QueryError::new(
                     code::SYNTAX,
-                    format!("a subquery as an argument needs parentheses of its own: {query:.60}"),
+                    format!("a subquery used as an argument requires its own parentheses: {query:.60}"),
                 ));
             }
             // PostgreSQL reserves the word, but many records have such a field.

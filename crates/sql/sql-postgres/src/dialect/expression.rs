@@ -44,8 +44,11 @@ impl Binder<'_> {
     }
 
     pub(super) fn check_depth(&self, more: usize) -> Result<()> {
-        let message =
-            || format!("an expression may have {DEPTH_MAX} operators in a row; IN accepts longer lists");
+        let message = || {
+            format!(
+                "the expression exceeds the maximum of {DEPTH_MAX} chained operators; use IN for long lists"
+            )
+        };
         (self.depth + more <= DEPTH_MAX).then_some(()).ok_or_else(|| QueryError::new(code::LIMIT, message()))
     }
 
@@ -181,7 +184,7 @@ impl Binder<'_> {
                 self.context.cast(Typed::untyped(Some(format!("\\x{digits}"))), &DataType::Binary)?
             }
             Value::SingleQuotedByteStringLiteral(_) => {
-                return Err(QueryError::unsupported("a string of bits"));
+                return Err(QueryError::unsupported("a bit string"));
             }
             Value::Placeholder(name) => {
                 let index =
@@ -582,7 +585,7 @@ impl Binder<'_> {
             if patterns.len() > EXPANDED_MAX {
                 return Err(QueryError::new(
                     code::LIMIT,
-                    format!("ANY and ALL may have {EXPANDED_MAX} patterns"),
+                    format!("ANY and ALL accept at most {EXPANDED_MAX} patterns"),
                 ));
             }
             let terms =

@@ -209,12 +209,12 @@ impl Binder<'_> {
             TableFactor::Table { sample: Some(_), .. } | TableFactor::Derived { sample: Some(_), .. } => {
                 Err(QueryError::new(
                     code::UNSUPPORTED,
-                    "TABLESAMPLE is not supported; WHERE random() < 0.01 takes a sample",
+                    "TABLESAMPLE is not supported; use WHERE random() < 0.01 to sample rows",
                 ))
             }
             _ if versioned(factor).is_some() => Err(QueryError::new(
                 code::SYNTAX,
-                "FOR SYSTEM_TIME AS OF belongs to the right side of a JOIN; latest(name, time) has the rows at one time",
+                "FOR SYSTEM_TIME AS OF is allowed only on the right side of a JOIN; use latest(name, time) to read the rows at a point in time",
             )),
             TableFactor::Table { name, alias, args: None, .. } => {
                 let rows = self.table(&parts(name).iter().map(folded).collect::<Vec<_>>())?;
@@ -416,7 +416,12 @@ impl Binder<'_> {
             ("latest", [_, time]) => match self.constant(time, &self.context.zone().data_type())?.literal() {
                 Some(ScalarValue::TimestampMicrosecond(Some(instant), _)) => View::LatestAt(*instant),
                 _ if self.is_described => View::Latest,
-                _ => return Err(QueryError::new(code::DATA, "the time of latest() is null")),
+                _ => {
+                    return Err(QueryError::new(
+                        code::DATA,
+                        "the time argument of latest() must not be null",
+                    ));
+                }
             },
             _ => return Err(usage()),
         };

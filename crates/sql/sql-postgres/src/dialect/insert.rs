@@ -58,7 +58,7 @@ impl Binder<'_> {
         let (Some(query), None, None) = (&insert.source, &insert.on, &insert.returning) else {
             return Err(QueryError::new(
                 code::UNSUPPORTED,
-                "INSERT accepts VALUES or a query, and no ON CONFLICT or RETURNING; a row always replaces the one with its PRIMARY KEY",
+                "INSERT supports only VALUES or a query, without ON CONFLICT or RETURNING; a new row always replaces the row with the same PRIMARY KEY",
             ));
         };
 
@@ -71,7 +71,7 @@ impl Binder<'_> {
                     QueryError::new(
                         code::NO_COLUMN,
                         format!(
-                            "column \"{name}\" of {} does not exist, is generated, or is named twice",
+                            "column \"{name}\" of {} does not exist, is generated, or is specified twice",
                             target.name
                         ),
                     )

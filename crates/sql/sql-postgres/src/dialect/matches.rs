@@ -103,7 +103,9 @@ impl Program {
         if self.instructions.len() > INSTRUCTIONS_MAX {
             return Err(QueryError::new(
                 code::LIMIT,
-                format!("a pattern may have {INSTRUCTIONS_MAX} parts, with its repetitions"),
+                format!(
+                    "the pattern exceeds the maximum of {INSTRUCTIONS_MAX} elements, including repetitions"
+                ),
             ));
         }
         match pattern {
@@ -154,7 +156,10 @@ impl Program {
             Quantifier::Range(least, most) => (least, Some(most)),
         };
         if most.is_some_and(|most| most < least.max(1)) {
-            return Err(QueryError::new(code::DATA, format!("the quantifier {quantifier} allows no row")));
+            return Err(QueryError::new(
+                code::DATA,
+                format!("the quantifier {quantifier} cannot match any row"),
+            ));
         }
         (0..least).try_for_each(|_| self.add(pattern))?;
         let mut forks = Vec::new();
@@ -258,7 +263,10 @@ impl Binder<'_> {
             }
             let name = folded(&symbol.symbol);
             let unknown = || {
-                QueryError::new(code::INVALID, format!("DEFINE names {name}, which is not in the pattern"))
+                QueryError::new(
+                    code::INVALID,
+                    format!("DEFINE refers to {name}, which is not in the pattern"),
+                )
             };
             let variable = program.variables.iter().position(|own| *own == name).ok_or_else(unknown)?;
             if qualifiers(&symbol.definition)
@@ -266,7 +274,7 @@ impl Binder<'_> {
                 .any(|other| *other != name && program.variables.contains(other))
             {
                 let message = format!(
-                    "the condition of {name} can see its own row, and others by PREV(column, n) and NEXT, but no other variable"
+                    "the condition of {name} cannot refer to another variable; use the current row, PREV(column, n) or NEXT"
                 );
                 return Err(QueryError::new(code::UNSUPPORTED, message));
             }
@@ -285,7 +293,7 @@ impl Binder<'_> {
             if !order[0].is_ascending {
                 return Err(QueryError::new(
                     code::INVALID,
-                    "WITHIN needs an ORDER BY that begins with a time, ascending",
+                    "WITHIN requires an ORDER BY that begins with a timestamp in ascending order",
                 ));
             }
             order[0].value = self.time(order[0].value.clone())?;

@@ -192,7 +192,7 @@ impl Parameter {
     /// A text takes the type that its place needs, since drivers send many values as texts.
     fn value(&self, context: &Context) -> Result<Typed> {
         if self.text.as_ref().is_some_and(|text| text.contains('\0')) {
-            return Err(QueryError::new(code::DATA, "a parameter cannot have a null character"));
+            return Err(QueryError::new(code::DATA, "a parameter cannot contain a null character"));
         }
         let value = Typed::untyped(self.text.clone());
         match context.type_named(self.postgres_type.name()) {
@@ -281,7 +281,7 @@ impl<'a> Binder<'a> {
     /// Ends this run of the binder.
     fn needs<T>(&mut self, need: Need) -> Result<T> {
         self.need = Some(need);
-        Err(QueryError::new(code::INTERNAL, "the binder lacks a table or a value"))
+        Err(QueryError::new(code::INTERNAL, "internal error: the binder is missing a table or a value"))
     }
 
     /// The value of an expression that uses no column.

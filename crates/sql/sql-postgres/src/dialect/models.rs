@@ -75,8 +75,8 @@ impl Binder<'_> {
 
         Err(QueryError::new(
             code::UNSUPPORTED,
-            "a model in this correlated subquery would also get the rows that the outer conditions exclude; \
-             call the model outside the subquery, or write a join",
+            "a model in this correlated subquery would also be called for the rows that the outer \
+             conditions exclude; call the model outside the subquery, or write a join",
         ))
     }
 
@@ -136,7 +136,10 @@ impl Binder<'_> {
     fn features(&self, model: &ModelSignature, written: &[&ast::Expr], values: &[Typed]) -> Result<Typed> {
         let wrong = |problem: String| {
             let names = Vec::from_iter(model.features.iter().take(40).map(|(name, _)| &**name)).join(", ");
-            QueryError::new(code::TYPES, format!("{problem}; the model {} takes {names}", model.usage.model))
+            QueryError::new(
+                code::TYPES,
+                format!("{problem}; the model {} expects {names}", model.usage.model),
+            )
         };
         if let [vector] = values
             && (item_of(&vector.data_type).is_some() || vector.data_type == crate::cells::JSONB)
@@ -150,7 +153,7 @@ impl Binder<'_> {
         }
         if values.len() != model.features.len() {
             return Err(wrong(format!(
-                "{} features are given, and {} are needed",
+                "got {} features, but expected {}",
                 values.len(),
                 model.features.len()
             )));

@@ -157,7 +157,7 @@ impl Binder<'_> {
         }
         if table.captures < self.captures.len() && !is_fixed(&table.rows.plan) {
             return Err(QueryError::unsupported(format!(
-                "a subquery of {name}, which is recursive or uses columns from outside,"
+                "a subquery of {name}, which is recursive or refers to columns of an outer query,"
             )));
         }
         let Rows { plan, columns, order } = table.rows.clone();

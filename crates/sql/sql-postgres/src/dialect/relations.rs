@@ -51,7 +51,9 @@ fn declared_time(spec: &SourceSpec, columns: &[Column]) -> Result<Typed> {
     let wrong = || {
         QueryError::new(
             code::TYPES,
-            format!("a watermark needs a timestamp; add a column such as at AS to_timestamp({name})"),
+            format!(
+                "a watermark requires a timestamp column; add a column such as at AS to_timestamp({name})"
+            ),
         )
     };
     matches!(time.data_type, DataType::Timestamp(..)).then_some(time).ok_or_else(wrong)
@@ -129,7 +131,7 @@ impl<'a> Binder<'a> {
         let missing = || {
             QueryError::new(
                 code::INVALID,
-                format!("{clause} needs a declared source, and {name} is none; see CREATE SOURCE"),
+                format!("{clause} requires a declared source, but {name} is not one; see CREATE SOURCE"),
             )
         };
         SourceSpec::parse(
@@ -144,7 +146,7 @@ impl<'a> Binder<'a> {
                 View::Named => self.view_rows(name, &relation.text),
                 _ => Err(QueryError::new(
                     code::INVALID,
-                    format!("{name} is a plain view, which has no records for latest() or history()"),
+                    format!("{name} is a plain view, so it does not support latest() or history()"),
                 )),
             };
         }
@@ -242,7 +244,7 @@ impl<'a> Binder<'a> {
                 || plans::contains(&value.expr, &|part: &Expr| Subplan::of(part).is_some())
             {
                 let message = format!(
-                    "the generated column {} must depend on its record alone; proctime() is the record's timestamp",
+                    "the generated column {} must depend only on its own record; use proctime() for the record's timestamp",
                     column.name
                 );
                 return Err(QueryError::new(code::INVALID, message));
@@ -294,7 +296,9 @@ impl<'a> Binder<'a> {
         if self.texts.len() > DEPTH_MAX || self.view_uses > USES_MAX {
             return Err(QueryError::new(
                 code::LIMIT,
-                format!("a query may use plain views {USES_MAX} times, and {DEPTH_MAX} within each other"),
+                format!(
+                    "the query exceeds the maximum of {USES_MAX} references to plain views, or of {DEPTH_MAX} nested views"
+                ),
             ));
         }
 
@@ -308,7 +312,10 @@ impl<'a> Binder<'a> {
         self.texts.pop();
 
         if names.len() > rows.columns.len() {
-            return Err(QueryError::new(code::SYNTAX, "the view names more columns than its query has"));
+            return Err(QueryError::new(
+                code::SYNTAX,
+                "the view specifies more column names than its query has columns",
+            ));
         }
         rows.columns.iter_mut().zip(&names).for_each(|(column, name)| column.name = folded(name));
         Ok(rows)

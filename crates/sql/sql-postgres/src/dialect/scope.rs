@@ -234,7 +234,7 @@ impl Binder<'_> {
         let steps: String =
             table[length..].iter().map(|name| step("->", name)).chain([step("->>", name)]).collect();
         let column = &parts[length - 1];
-        let remedy = format!("; for a member of its JSON, write {column}{steps}");
+        let remedy = format!("; to read a JSON field, write {column}{steps}");
         let has_json = [JSONB, datafusion::arrow::datatypes::DataType::Utf8].contains(&value.data_type);
         Err(QueryError::new(
             code::NO_TABLE,
@@ -253,7 +253,7 @@ impl Binder<'_> {
         let missing = || {
             QueryError::new(
                 code::NO_COLUMN,
-                format!("the value has no field {name}; ->> reads a member of JSON"),
+                format!("the value has no field {name}; use ->> to read a JSON field"),
             )
         };
         Ok(fields[find(&fields, name)?.ok_or_else(missing)?].value.clone())

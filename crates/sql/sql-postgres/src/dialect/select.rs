@@ -140,7 +140,9 @@ impl Binder<'_> {
             SelectItem::ExprWithAlias { alias, .. } if alias.quote_style == Some('\'') => {
                 return Err(QueryError::new(
                     code::SYNTAX,
-                    format!("syntax error at {alias}: || joins texts, and a name has double quotes"),
+                    format!(
+                        "syntax error at {alias}: use || to concatenate strings, and double quotes for an identifier"
+                    ),
                 ));
             }
             SelectItem::ExprWithAlias { expr, alias } => (self.spelling(alias), self.expr(expr)?),
@@ -227,7 +229,7 @@ impl Binder<'_> {
             if sets.len() * grouping.sets.len() > GROUPING_SETS_MAX {
                 return Err(QueryError::new(
                     code::LIMIT,
-                    format!("GROUP BY may have {GROUPING_SETS_MAX} sets"),
+                    format!("GROUP BY exceeds the maximum of {GROUPING_SETS_MAX} grouping sets"),
                 ));
             }
             grouping.sets = grouping

@@ -167,7 +167,7 @@ impl Binder<'_> {
         if kind == "session" && (!rest.is_empty() || values.iter().any(|value| value.literal().is_some())) {
             return Err(QueryError::new(
                 code::SYNTAX,
-                "write GROUP BY key, …, session(time, gap), with the names of the keys",
+                "write GROUP BY key, …, session(time, gap), and specify the keys by name",
             ));
         }
 
@@ -197,7 +197,7 @@ impl Binder<'_> {
         let missing = || {
             QueryError::new(
                 code::NO_FUNCTION,
-                format!("{name} needs one GROUP BY {kind}(…) with the same arguments"),
+                format!("{name} requires one GROUP BY {kind}(…) with the same arguments"),
             )
         };
         let [start, end] = window.ok_or_else(missing)?.bounds.clone();
@@ -229,7 +229,7 @@ impl Binder<'_> {
             DataType::Date32 => self.context.cast(value, &LOCAL),
             _ => Err(QueryError::new(
                 code::TYPES,
-                "the time of a window or a pattern must be a timestamp: _time, a cast as in t::timestamptz, or to_timestamp(ms / 1000.0)",
+                "the time column of a window or a pattern must be a timestamp; use _time, a cast as in t::timestamptz, or to_timestamp(ms / 1000.0)",
             )),
         }
     }
@@ -243,7 +243,9 @@ impl Binder<'_> {
             Some(interval @ Cell::Interval(0, ..)) => Ok(intervals::length(&interval)),
             _ => Err(QueryError::new(
                 code::DATA,
-                format!("{written} must be a fixed time; for months, group by date_trunc('month', …)"),
+                format!(
+                    "{written} must be a fixed-length interval; for months, group by date_trunc('month', …)"
+                ),
             )),
         }
     }
@@ -279,7 +281,7 @@ fn hop_starts(time: &Typed, slide: i64, size: i64, offset: i64) -> Result<Typed>
     if size / slide > HOPS_MAX {
         return Err(QueryError::new(
             code::LIMIT,
-            format!("the size of a hopping window may be {HOPS_MAX} times its slide"),
+            format!("the size of a hopping window must not exceed {HOPS_MAX} times its slide"),
         ));
     }
     let arguments = [time.clone()].into_iter().chain([slide, size, offset].map(Typed::constant)).collect();

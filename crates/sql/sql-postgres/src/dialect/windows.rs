@@ -186,7 +186,7 @@ impl Binder<'_> {
                 None if self.is_described => *number = Typed::constant(1i64),
                 None => {
                     return Err(QueryError::unsupported(format!(
-                        "{name} with a number that is null or no constant"
+                        "{name} with a null or non-constant number"
                     )));
                 }
                 Some(..=0) if !["lag", "lead"].contains(&name) => {

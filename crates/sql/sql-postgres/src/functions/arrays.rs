@@ -177,7 +177,7 @@ fn series<'a>(step: i128, items: impl Iterator<Item = Cell<'a>>) -> Result<Cell<
     let items: Vec<_> = items.take(SERIES_MAX + 1).collect();
     if items.len() > SERIES_MAX {
         let message = format!(
-            "a series may have {SERIES_MAX} items, unless it is in FROM between two constant integers"
+            "the series exceeds the maximum of {SERIES_MAX} items; a longer series must be in FROM, with constant integer bounds"
         );
         return Err(QueryError::new(code::LIMIT, message));
     }

@@ -76,8 +76,10 @@ impl<'t> Builder<'t> {
         let value = (!cell.is_null()).then_some(cell);
         self.bytes += cell.bytes().len() + 8 * cell.items().len();
         if self.bytes > self.bytes_max {
-            let message =
-                format!("a function returns more than {} MiB at once", self.bytes_max.div_ceil(1 << 20));
+            let message = format!(
+                "a function result exceeds the maximum of {} MiB per batch",
+                self.bytes_max.div_ceil(1 << 20)
+            );
             return Err(QueryError::new(code::LIMIT, message));
         }
         match (&mut self.values, self.data_type) {

@@ -53,7 +53,7 @@ impl Context {
         if !is_number_to_time && !to.is_nested() && *to != JSONB && can_cast_types(from, to) {
             return Ok(Typed::new(cast(value.expr, to.clone()), to.clone()));
         }
-        let hint = if is_number_to_time { "; to_timestamp() takes seconds since 1970" } else { "" };
+        let hint = if is_number_to_time { "; use to_timestamp() to convert seconds since 1970" } else { "" };
         Err(QueryError::new(code::TYPES, format!("cannot cast type {} to {}{hint}", shown(from), shown(to))))
     }
 

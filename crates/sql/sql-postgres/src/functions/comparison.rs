@@ -158,7 +158,7 @@ impl Context {
             None if array.data_type != DataType::Utf8 => {
                 return Err(QueryError::new(
                     code::TYPES,
-                    "ANY and ALL need an array or a subquery on their right side",
+                    "ANY and ALL require an array or a subquery on their right side",
                 ));
             }
             None if value.data_type.is_decimal() => compared_type(&value.data_type, &NUMERIC, operator)?,

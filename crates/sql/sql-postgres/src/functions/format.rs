@@ -180,7 +180,7 @@ fn parse(written: &str, pattern: &str) -> Result<i64> {
             "SS" if number < 60 => second = number,
             "MS" | "US" if digits.len() <= width => micros = number * 10i64.pow(6 - digits.len() as u32),
             "HH" | "HH12" | "SS" | "MS" | "US" => return Err(wrong(name)),
-            _ => return Err(QueryError::unsupported(format!("reading {name} from a text"))),
+            _ => return Err(QueryError::unsupported(format!("parsing {name} from a string"))),
         }
     }
     let hour = if has_half_days { hour % 12 + if is_afternoon { 12 } else { 0 } } else { hour };
@@ -236,7 +236,7 @@ fn format_number(digits: i128, scale: u32, pattern: &str) -> Result<String> {
         QueryError::new(
             code::UNSUPPORTED,
             format!(
-                "the pattern '{pattern}' is not supported; it may have FM, $, 9, 0, commas, a point and %, as in FM$999,990.00"
+                "the pattern '{pattern}' is not supported; a pattern can contain FM, $, 9, 0, commas, a decimal point and %, as in FM$999,990.00"
             ),
         )
     };

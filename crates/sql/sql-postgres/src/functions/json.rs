@@ -54,7 +54,10 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     ("-(jsonb, int) jsonb", |a, _| {
         of_tree(&a[0], |json| match json {
             Json::Array(_) => changed(json, &[Cell::Text(a[1].int().to_string().into())], None, false),
-            _ => Err(QueryError::new(code::DATA, "only an array has items to delete by their index")),
+            _ => Err(QueryError::new(
+                code::DATA,
+                "cannot delete by index from a JSON value that is not an array",
+            )),
         })
     }),
     ("#-(jsonb, _text) jsonb", |a, _| of_tree(&a[0], |json| changed(json, a[1].items(), None, false))),
@@ -123,7 +126,7 @@ pub(crate) fn object<'a>(
     context: &Context,
 ) -> Result<Cell<'static>> {
     let member = |(name, value): (&Cell<'_>, &Cell<'_>)| match to_json(name, context) {
-        Json::Null => Err(QueryError::new(code::DATA, "the name of a member must not be null")),
+        Json::Null => Err(QueryError::new(code::DATA, "a JSON object key must not be null")),
         Json::String(name) => Ok((name, to_json(value, context))),
         name => Ok((shown_text(&name, None), to_json(value, context))),
     };
@@ -141,7 +144,7 @@ pub(super) fn scalar(json: &str, to: &DataType) -> Result<Cell<'static>> {
     };
     scalar.ok_or_else(|| {
         let message = format!(
-            "cannot cast jsonb {} to type {}; ->> returns the text of a string",
+            "cannot cast jsonb {} to type {}; use ->> to get the text of a string",
             type_name(json),
             shown(to)
         );

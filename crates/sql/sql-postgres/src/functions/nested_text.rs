@@ -12,7 +12,7 @@ use crate::error::{QueryError, Result, code};
 use crate::settings::TypeRules;
 
 /// How a user gets the earlier types.
-pub(crate) const REMEDY: &str = "query-types in ottla.legacy keeps the types of release 4a38489d";
+pub(crate) const REMEDY: &str = "set query-types in ottla.legacy to keep the types of release 4a38489d";
 
 /// The functions that test a text, besides `LIKE`.
 const TESTS: [&str; 9] =
@@ -31,7 +31,7 @@ impl Context {
     pub(crate) fn implicit_text(&self, value: Typed, place: &str) -> Result<Typed> {
         if value.data_type == JSONB {
             self.notices.add(format!(
-                "{place} gets jsonb as PostgreSQL prints it, with sorted members and spaces; write ::text to confirm that. {REMEDY}"
+                "{place} gets jsonb in PostgreSQL's text format, with sorted keys and added spaces; write ::text to confirm that. {REMEDY}"
             ));
         }
         self.cast(value, &DataType::Utf8)
@@ -72,7 +72,7 @@ impl Context {
 
         let advice = match value.data_type {
             DataType::Timestamp(..) if pattern.contains(['T', 'Z']) => {
-                "a time as 2026-12-22 10:00:00+00, without T and Z; compare it with times, or match _value ->> 'name'"
+                "a timestamp formatted as 2026-12-22 10:00:00+00, without T and Z; compare it with timestamps, or match _value ->> 'name'"
             }
             DataType::Utf8 if is_cast && is_compact => {
                 "the text of jsonb with a space after each colon; without the cast, both spellings match"
@@ -93,7 +93,7 @@ impl Context {
 
         let error = QueryError::new(
             code::INVALID_TEXT,
-            "invalid input syntax for type jsonb: a JSON string or number stands beside a literal that is not JSON; ->> gives its text",
+            "invalid input syntax for type jsonb: a JSON string or number is used with a literal that is not valid JSON; use ->> to get its text",
         );
         let convert = |value: Typed| {
             if value.data_type == JSONB { self.nested_text(value, error.clone()) } else { Ok(value) }

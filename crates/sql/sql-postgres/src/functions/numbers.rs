@@ -241,7 +241,7 @@ pub(super) fn out_of_range(data_type: &DataType) -> QueryError {
             format!("; it must fit numeric({precision},{scale})")
         }
         DataType::Decimal128(..) => {
-            "; a numeric has 38 digits, so round it or cast it to double precision".to_owned()
+            "; a numeric has at most 38 digits, so round it or cast it to double precision".to_owned()
         }
         whole if whole.is_integer() => "; cast to a larger type, such as numeric".to_owned(),
         _ => String::new(),
@@ -328,7 +328,7 @@ fn double_rounded(a: &[Cell<'_>], divide: fn(i256, i256) -> i256) -> Result<Cell
 }
 
 fn no_buckets() -> QueryError {
-    QueryError::new(code::DATA, "width_bucket needs two different bounds and at least one bucket")
+    QueryError::new(code::DATA, "width_bucket requires two different bounds and at least one bucket")
 }
 
 fn whole(number: Option<i64>) -> Result<Cell<'static>> {

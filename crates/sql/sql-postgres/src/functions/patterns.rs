@@ -71,7 +71,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
 /// Each character of a pattern, with whether the escape character stands before it.
 fn escaped(pattern: &str, escape: &str) -> Result<Vec<(char, bool)>> {
     let wrong =
-        || QueryError::new(code::DATA, "ESCAPE takes one character, with which the pattern must not end");
+        || QueryError::new(code::DATA, "ESCAPE must be one character, and the pattern must not end with it");
     if escape.chars().count() > 1 {
         return Err(wrong());
     }
@@ -96,7 +96,7 @@ fn compile(pattern: &str, flags: &str) -> Result<Rc<Regex>> {
             return Ok(Rc::clone(known));
         }
         if let Some(flag) = flags.chars().find(|flag| !"gcimnsx".contains(*flag)) {
-            return Err(QueryError::unsupported(format!("the flag {flag} of regular expressions")));
+            return Err(QueryError::unsupported(format!("the regular expression flag {flag}")));
         }
         let has_lines = flags.contains(['m', 'n']);
         let regex = RegexBuilder::new(&translated(pattern)?)
@@ -180,7 +180,7 @@ fn translated(pattern: &str) -> Result<String> {
             Some('d') => out.push_str("[0-9]"),
             Some('b' | 'B') => {
                 let message =
-                    r"\b is a backspace in PostgreSQL's regular expressions; \y is the boundary of a word";
+                    r"\b is a backspace in PostgreSQL's regular expressions; use \y for a word boundary";
                 return Err(QueryError::new(code::UNSUPPORTED, message));
             }
             Some(plain) if !plain.is_ascii_alphanumeric() => out.push_str(&regex::escape(&plain.to_string())),

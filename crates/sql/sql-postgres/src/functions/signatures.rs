@@ -200,11 +200,13 @@ pub(crate) fn missing(name: &str, arguments: &[Typed]) -> QueryError {
         |value: &Typed| if value.is_untyped() { "unknown".to_owned() } else { shown(&value.data_type) };
     let types: Vec<String> = arguments.iter().map(shown).collect();
     let remedy = if arguments.iter().any(|value| [JSONB, DataType::Utf8].contains(&value.data_type)) {
-        "check the name, or cast the arguments, for a number in JSON as in (data->>'n')::numeric"
+        "check the name, or cast the arguments; cast a JSON number as in (data->>'n')::numeric"
     } else if ["/", "*", "%", "to_timestamp"].contains(&name)
         && arguments.iter().any(|value| rank(&value.data_type) >= Some((1, 0)))
     {
-        &format!("the value is a time already, and extract(epoch from value) gives its seconds. {REMEDY}")
+        &format!(
+            "the value is already a timestamp; use extract(epoch from value) to get its seconds. {REMEDY}"
+        )
     } else {
         "check the name and the number of arguments, or cast them as in value::numeric or value::text"
     };

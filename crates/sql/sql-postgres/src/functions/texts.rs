@@ -117,7 +117,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         let character = u32::try_from(a[0].int()).ok().and_then(char::from_u32).filter(|own| *own != '\0');
         text(
             character
-                .ok_or_else(|| QueryError::new(code::DATA, "no character of a text has this code"))?
+                .ok_or_else(|| QueryError::new(code::DATA, "the code is not a valid character code"))?
                 .to_string(),
         )
     }),
@@ -147,7 +147,11 @@ pub(super) const FUNCTIONS: &[Definition] = &[
             other => return Err(QueryError::unsupported(format!("the encoding {other}"))),
         };
         Ok(Cell::Bytes(
-            bytes.ok_or_else(|| QueryError::new(code::DATA, format!("a text is no {}", a[1].str())))?.into(),
+            bytes
+                .ok_or_else(|| {
+                    QueryError::new(code::DATA, format!("the string is not valid {}", a[1].str()))
+                })?
+                .into(),
         ))
     }),
     ("convert_to(text, text) bytea", |a, _| in_utf8(&a[1]).map(|()| Cell::Bytes(a[0].bytes().into()))),
@@ -220,7 +224,8 @@ fn is_trimmed(a: &[Cell<'_>], character: char) -> bool {
 
 fn repeats(bytes: usize, count: i64) -> Result<usize> {
     let (count, bytes_max) = (count.max(0) as usize, TEXT_BYTES_MAX.min(super::builder::bytes_max()));
-    let too_long = || QueryError::new(code::LIMIT, format!("a text may have {bytes_max} bytes"));
+    let too_long =
+        || QueryError::new(code::LIMIT, format!("the string exceeds the maximum of {bytes_max} bytes"));
     (bytes.saturating_mul(count) <= bytes_max).then_some(count).ok_or_else(too_long)
 }
 
@@ -272,7 +277,12 @@ fn format<'a>(a: &'a [Cell<'a>], context: &Context) -> Result<Cell<'a>> {
     if a[0].is_null() {
         return Ok(Cell::Null);
     }
-    let wrong = || QueryError::new(code::DATA, "format takes %s, %I, %L and %%, with a value for each");
+    let wrong = || {
+        QueryError::new(
+            code::DATA,
+            "format supports only %s, %I, %L and %%, and requires an argument for each placeholder",
+        )
+    };
     let (mut out, mut rest, mut index) = (String::new(), a[0].str(), 0);
     while let Some((before, after)) = rest.split_once('%') {
         out.push_str(before);

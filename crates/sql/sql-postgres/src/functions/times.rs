@@ -118,7 +118,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
         civil(micros).filter(|_| seconds.is_finite()).map(|_| Cell::Instant(micros)).ok_or_else(|| {
             QueryError::new(
                 code::OUT_OF_RANGE,
-                "timestamp out of range; to_timestamp() takes seconds, so divide milliseconds by 1000.0",
+                "timestamp out of range; to_timestamp() expects seconds, so divide milliseconds by 1000.0",
             )
         })
     }),
@@ -245,7 +245,7 @@ fn binned<'a>(a: &'a [Cell<'a>], _: &Context) -> Result<Cell<'a>> {
         }
         _ => Err(QueryError::new(
             code::DATA,
-            "the stride of date_bin must be positive, and have either months or days and time",
+            "the stride of date_bin must be positive, and must not mix months with days or time",
         )),
     }
 }

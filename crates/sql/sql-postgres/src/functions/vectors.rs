@@ -39,7 +39,8 @@ fn distance(metric: Metric, one: &Cell<'_>, other: &Cell<'_>) -> Result<f64> {
         numbers_of(one).zip(numbers_of(other)).ok_or_else(|| invalid("a vector must not contain nulls"))?;
     match metric.distance(&one, &other) {
         Err(Unfit::Zero) => Ok(f64::NAN),
-        distance => distance.map_err(|unfit| invalid(format!("the vectors have no distance: {unfit}"))),
+        distance => distance
+            .map_err(|unfit| invalid(format!("cannot compute the distance between the vectors: {unfit}"))),
     }
 }
 
@@ -115,7 +116,7 @@ impl Context {
             && one != other
         {
             let message = format!(
-                "the vectors of two models cannot be compared: {one} and {other}; use the model that has filled the column"
+                "the vectors of two models cannot be compared: {one} and {other}; use the model that produced the column"
             );
             return Err(QueryError::new(code::TYPES, message));
         }

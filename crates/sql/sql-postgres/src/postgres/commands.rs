@@ -51,8 +51,9 @@ impl Connection<'_> {
             }
             Statement::Begin { wants_snapshot, read_only } => {
                 if wants_snapshot {
-                    self.socket
-                        .send_notice("each query sees the records of its own start, as with READ COMMITTED");
+                    self.socket.send_notice(
+                        "each query sees the records committed before it started, as with READ COMMITTED",
+                    );
                 }
                 self.transaction = TransactionStatus::Transaction;
                 self.later_settings.get_or_insert_with(|| [(); 2].map(|()| self.session.settings.clone()));

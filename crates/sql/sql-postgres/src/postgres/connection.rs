@@ -122,8 +122,10 @@ impl<'a> Connection<'a> {
             served = Box::pin(self.run()) => return served,
             Some(cause) = ended.recv() => cause,
         };
-        self.socket
-            .send_error("FATAL", &QueryError::new(code::LOGIN, format!("the login has ended: {cause}")));
+        self.socket.send_error(
+            "FATAL",
+            &QueryError::new(code::LOGIN, format!("the login is no longer valid: {cause}")),
+        );
         tokio::time::timeout(std::time::Duration::from_secs(1), self.socket.flush()).await?
     }
 
@@ -253,7 +255,7 @@ impl<'a> Connection<'a> {
                 self.socket.send(Backend::CloseComplete(CloseComplete::new()));
                 Ok(())
             }
-            _ => Err(QueryError::new(code::PROTOCOL, "the client has sent a message out of turn")),
+            _ => Err(QueryError::new(code::PROTOCOL, "the client sent an unexpected protocol message")),
         }
     }
 
@@ -275,7 +277,7 @@ impl<'a> Connection<'a> {
             return Err(QueryError::new(
                 code::LIMIT,
                 format!(
-                    "a session may have {STATEMENTS_MAX} prepared statements, of {STATEMENT_BYTES_MAX} bytes together"
+                    "the session exceeds the maximum of {STATEMENTS_MAX} prepared statements, or of {STATEMENT_BYTES_MAX} bytes for all of them"
                 ),
             ));
         }
@@ -302,7 +304,7 @@ impl<'a> Connection<'a> {
             let wrong = || {
                 QueryError::new(
                     code::DATA,
-                    format!("the parameter ${} is no {postgres_type} that can be read", index + 1),
+                    format!("the parameter ${} is not a valid {postgres_type}", index + 1),
                 )
             };
             let text = value.as_deref().map(|bytes| read(bytes).ok_or_else(wrong)).transpose()?;
@@ -390,8 +392,8 @@ impl<'a> Connection<'a> {
         for (field, kind) in fields {
             if self.field_kinds.get(field).unwrap_or_else(|| *first.entry(field).or_insert(kind)) != kind {
                 let message = format!(
-                    "the type of {field} has changed, since a record needs a wider one; let the client reload the types and repeat the \
-                     query (in DuckDB: CALL pg_clear_cache())"
+                    "the type of {field} has changed, because a record requires a wider type; reload the \
+                     types in the client and retry the query (in DuckDB: CALL pg_clear_cache())"
                 );
                 return Err(QueryError::new(code::UNSUPPORTED, message));
             }
@@ -578,7 +580,9 @@ impl<'a> Connection<'a> {
         if self.portals.len() >= PORTALS_MAX || self.portals.values().filter(is_open).count() > CURSORS_MAX {
             return Err(QueryError::new(
                 code::LIMIT,
-                format!("a session may have {CURSORS_MAX} open cursors; close some"),
+                format!(
+                    "the session has reached the maximum of {CURSORS_MAX} open cursors; close unused cursors"
+                ),
             ));
         }
         self.portals.insert(name, portal);

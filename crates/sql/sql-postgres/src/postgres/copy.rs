@@ -36,7 +36,7 @@ impl CopyOptions {
         let wrong = |word: &str| {
             QueryError::new(
                 code::SYNTAX,
-                format!("the option {word} of COPY is not known, or has a wrong value"),
+                format!("the COPY option {word} is not recognized, or has an invalid value"),
             )
         };
         let is_filler =

@@ -74,7 +74,7 @@ async fn start(
                 }
             }
             version if version >> 16 == MAJOR_VERSION => break (version, body),
-            _ => return Err(invalid("the client does not speak version 3 of PostgreSQL's protocol")),
+            _ => return Err(invalid("the client does not use version 3 of the PostgreSQL protocol")),
         }
     };
     let startup = String::from_utf8_lossy(&startup);
@@ -94,7 +94,9 @@ async fn start(
     }
     let user = parameters.iter().find(|(name, _)| *name == "user").map_or("", |(_, user)| user);
     let caller = match tls {
-        Some(_) => Err(QueryError::new(code::LOGIN, "this port needs TLS; connect with sslmode=verify-full")),
+        Some(_) => {
+            Err(QueryError::new(code::LOGIN, "this port requires TLS; connect with sslmode=verify-full"))
+        }
         None => log_in(&service.0.context.logins, &mut socket, user, certificate.as_ref(), address).await?,
     };
     match caller.and_then(|login| Ok((configured(service.session(&login.caller)?, &parameters)?, login))) {
@@ -144,7 +146,7 @@ fn configured(mut session: Session, parameters: &[(&str, &str)]) -> Result<Sessi
             "replication" => {
                 return Err(QueryError::new(
                     code::UNSUPPORTED,
-                    "there is no replication; a Kafka client follows a topic",
+                    "PostgreSQL replication is not supported; use a Kafka consumer to follow a topic",
                 ));
             }
             "options" => {

@@ -171,7 +171,7 @@ impl QueryService {
             Box::pin(Connection::new(&self, admitted, role).run_until(ended)).await
         };
         if let Err::<(), io::Error>(error) = served.await {
-            tracing::debug!(%address, %error, "a connection for queries has ended");
+            tracing::debug!(%address, %error, "a query connection has ended");
         }
     }
 }
@@ -208,7 +208,7 @@ impl Service for QueryService {
                 .serve_each(|stream, address| self.clone().serve(stream, address), stopped.clone())
                 .await
             {
-                tracing::error!(%error, "the listener for queries has stopped");
+                tracing::error!(%error, "the query listener has stopped");
                 let _ = stopped.wait_for(|stopped| *stopped).await;
             }
         })

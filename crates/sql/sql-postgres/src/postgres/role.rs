@@ -76,7 +76,7 @@ impl Connection<'_> {
         if settings.team() != self.role.team.as_deref()
             && (!self.pending_views.is_empty() || self.pending_views.has_savepoints())
         {
-            let message = "the changes of this transaction are made at its COMMIT, so its role cannot change after the first one or within a savepoint";
+            let message = "cannot change the role after the first change in a transaction or within a savepoint, because changes are applied at COMMIT";
             return Err(QueryError::new(code::UNSUPPORTED, message));
         }
         self.role.login_for(&self.service.0.context.logins, &settings).map(drop)

@@ -49,7 +49,7 @@ impl Socket {
     pub(super) async fn read_first(&mut self) -> io::Result<BytesMut> {
         let length = self.stream.read_u32().await? as usize;
         if !(8..=FIRST_MESSAGE_BYTES_MAX).contains(&length) {
-            return Err(invalid("the client does not speak PostgreSQL's protocol"));
+            return Err(invalid("the client does not use the PostgreSQL protocol"));
         }
         let mut body = BytesMut::zeroed(length - 4);
         self.stream.read_exact(&mut body).await?;
@@ -165,7 +165,9 @@ impl Socket {
 fn decode(mut frame: BytesMut) -> io::Result<Frontend> {
     let mut context = DecodeContext::new(ProtocolVersion::PROTOCOL3_0);
     (context.awaiting_frontend_ssl, context.awaiting_frontend_startup) = (false, false);
-    Frontend::decode(&mut frame, &context).map_err(invalid)?.ok_or_else(|| invalid("a message is cut off"))
+    Frontend::decode(&mut frame, &context)
+        .map_err(invalid)?
+        .ok_or_else(|| invalid("a protocol message is cut off"))
 }
 
 fn fields(severity: &str, code: &str, message: &str) -> Vec<(u8, String)> {

@@ -84,12 +84,11 @@ impl Connection<'_> {
             return Ok(());
         };
         let message =
-            format!("this transaction drops or replaces a view, so {name} can be read only after its COMMIT");
+            format!("this transaction drops or replaces a view, so {name} can be read only after COMMIT");
         let views =
             self.pending_views.take_creations().ok_or_else(|| QueryError::new(code::UNSUPPORTED, message))?;
-        self.socket.send_notice(
-            "the views of this transaction are created now, and a ROLLBACK does not take that back",
-        );
+        self.socket
+            .send_notice("the views of this transaction are created now, and ROLLBACK will not remove them");
         self.make_views(views).await
     }
 

@@ -102,8 +102,11 @@ fn listen(argument: &str) -> io::Result<Infallible> {
 
 /// The directory is the node's own, so the spills in it are those of a process that has died.
 fn with_spill_directory(mut limits: Limits) -> io::Result<Limits> {
-    let with_remedy =
-        |error: io::Error| io::Error::other(format!("is ottla.query.spill.dir writable? {error}"));
+    let with_remedy = |error: io::Error| {
+        io::Error::other(format!(
+            "cannot write temporary files; check that ottla.query.spill.dir is writable: {error}"
+        ))
+    };
     for entry in
         limits.spill_directory.iter().filter_map(|directory| directory.read_dir().ok()).flatten().flatten()
     {
@@ -182,7 +185,7 @@ impl Server {
                     }
                     Some(_) if count == 1 => {
                         let message = format!(
-                            "a row may have {} MiB, an eighth of ottla.query.process.memory",
+                            "a row exceeds the maximum of {} MiB, which is an eighth of ottla.query.process.memory",
                             self.row_bytes_max >> 20
                         );
                         return Err(QueryError::new(code::LIMIT, message));
@@ -229,7 +232,10 @@ impl Server {
             })
         };
         let source = source().map_err(|error| {
-            QueryError::new(code::CONNECTION, format!("queries cannot reach their node: {error}"))
+            QueryError::new(
+                code::CONNECTION,
+                format!("the query process cannot connect to its node: {error}"),
+            )
         })?;
         Ok(Arc::clone(clusters.entry(key).or_insert_with(|| Arc::new(Cluster::new(source)))))
     }

@@ -155,7 +155,7 @@ impl QueryProcess {
             else {
                 return Err(QueryError::new(
                     code::INTERNAL,
-                    format!("the process for queries cannot be reached: {broken}"),
+                    format!("the query process cannot be reached: {broken}"),
                 ));
             };
             attempts += 1;
@@ -163,7 +163,7 @@ impl QueryProcess {
                 return Err(error);
             }
             if output.described.is_none() || attempts == ATTEMPTS_MAX {
-                error.message += "; another query that ran at the same time may be the cause, so ask again";
+                error.message += "; a concurrent query may be the cause, so retry the query";
                 return Err(error);
             }
             output.notices.take();
@@ -227,7 +227,7 @@ impl QueryProcess {
             return Ok(Arc::clone(child));
         }
         let child = self.spawn().map_err(|error| {
-            QueryError::new(code::INTERNAL, format!("the process for queries cannot start: {error}"))
+            QueryError::new(code::INTERNAL, format!("the query process cannot start: {error}"))
         })?;
         Ok(Arc::clone(current.insert(Arc::new(child))))
     }
@@ -260,7 +260,7 @@ impl QueryProcess {
                 if line == child::READY {
                     sender.send_replace(State::Ready);
                 } else if !line.is_empty() && !line.starts_with("note:") {
-                    tracing::debug!(line, "the process for queries has written");
+                    tracing::debug!(line, "output of the query process");
                     said = if said.starts_with(OUT_OF_MEMORY) { said } else { line };
                 }
             }
@@ -282,7 +282,9 @@ impl Child {
     async fn connect(&self) -> io::Result<UnixStream> {
         let stream = UnixStream::connect(format!("\0{}", self.socket)).await?;
         let is_ours = stream.peer_cred()?.pid() == Some(self.id as i32);
-        is_ours.then_some(stream).ok_or_else(|| io::Error::other("another process has its socket"))
+        is_ours
+            .then_some(stream)
+            .ok_or_else(|| io::Error::other("another process is listening on its socket"))
     }
 }
 
@@ -290,14 +292,14 @@ impl Child {
 fn cause(signal: Option<i32>, said: &str, process_bytes: usize) -> QueryError {
     if said.starts_with(OUT_OF_MEMORY) || said.contains("out of memory") {
         let message = format!(
-            "the query needs more than the {} MiB of memory that the process for queries may have; ask for fewer rows or shorter \
-             values, or raise ottla.query.memory and ottla.query.process.memory",
+            "the query needs more than the {} MiB of memory available to the query process; select fewer \
+             rows or shorter values, or raise ottla.query.memory and ottla.query.process.memory",
             process_bytes >> 20
         );
         return QueryError::new(code::MEMORY, message);
     }
     let how = match signal {
-        Some(9) => "was killed, which the system does when the machine or container lacks memory; see ottla.query.process.memory".to_owned(),
+        Some(9) => "was killed, probably because the machine or container ran out of memory; see ottla.query.process.memory".to_owned(),
         Some(signal) => format!("has ended with signal {signal}: {said:.500}"),
         None => format!("has ended: {said:.500}"),
     };

@@ -75,7 +75,7 @@ impl Planner {
     async fn check_is_no_topic(&self, name: &str) -> Result<()> {
         if self.moment.relation(name).await?.is_none() && self.moment.has_table(name).await? {
             let message = format!(
-                "cannot execute DROP TABLE: {name} is not a declared table; SHOW OBJECTS has its kind, and ottla topics deletes a topic"
+                "cannot execute DROP TABLE: {name} is not a declared table; use SHOW OBJECTS to see its kind, or ottla topics to delete a topic"
             );
             return Err(QueryError::new(code::READ_ONLY, message));
         }
@@ -156,7 +156,9 @@ impl Planner {
             let hidden = || {
                 QueryError::new(
                     code::DENIED,
-                    format!("the definition of {name} names topics that you may not see"),
+                    format!(
+                        "the definition of {name} refers to topics that you do not have permission to see"
+                    ),
                 )
             };
             let create = CreateView::of(view.definition.as_ref().ok_or_else(hidden)?);

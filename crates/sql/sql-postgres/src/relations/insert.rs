@@ -70,14 +70,14 @@ impl Planner {
         if spec.has_changes || spec.has_schemas {
             return Err(QueryError::new(
                 code::UNSUPPORTED,
-                format!("INSERT writes plain JSON, and {name} has another format; use ottla produce"),
+                format!("INSERT supports only plain JSON, but {name} has another format; use ottla produce"),
             ));
         }
         let topic = relation.inputs[0].clone();
         if self.moment.views(false).await?.iter().any(|view| view.0["name"] == *topic) {
             return Err(QueryError::new(
                 code::READ_ONLY,
-                format!("cannot execute INSERT: only the materialized view {topic} writes its topic"),
+                format!("cannot execute INSERT: only the materialized view {topic} can write to its topic"),
             ));
         }
 
@@ -120,7 +120,7 @@ impl Planner {
                 return Err(QueryError::new(
                     code::LIMIT,
                     format!(
-                        "an INSERT may have {} MiB of rows; divide it, or use a materialized view",
+                        "the INSERT exceeds the maximum of {} MiB of rows; split it, or use a materialized view",
                         BYTES_MAX >> 20
                     ),
                 ));
@@ -175,7 +175,7 @@ impl Planner {
         failure.map_or(Ok(Started::of(RecordBatch::try_from_iter([("rows", count)])?)), |error| {
             Err(QueryError::new(
                 code::INVALID,
-                format!("{topic} has acknowledged {written} of {} rows: {error}", records.len()),
+                format!("{topic} has acknowledged only {written} of {} rows: {error}", records.len()),
             ))
         })
     }

@@ -12,7 +12,8 @@ use crate::views::statement::microseconds;
 
 const OPTIONS: &str = "topic, partitions, idle_timeout, max_clock_skew and max_lag";
 const FORMAT: &str = "write FORMAT PLAIN | UPSERT | DEBEZIUM ENCODE JSON | AVRO | PROTOBUF";
-const WATERMARK: &str = "write WATERMARK FOR t AS t - INTERVAL '5 seconds', once";
+const WATERMARK: &str =
+    "write WATERMARK FOR t AS t - INTERVAL '5 seconds'; a source can have only one watermark";
 
 const IDLE_TIMEOUT: i64 = 10 * SECOND;
 
@@ -136,7 +137,9 @@ impl SourceSpec {
                 spec.read_format(parser)?;
             }
             if only_appends && !spec.key.is_empty() {
-                return Err(invalid("APPEND ONLY excludes a PRIMARY KEY, by which a record replaces a row"));
+                return Err(invalid(
+                    "APPEND ONLY cannot be used with a PRIMARY KEY, because a record would replace the row with the same key",
+                ));
             }
             spec.watermark.iter_mut().for_each(|(_, rule)| rule.has_versions = !spec.key.is_empty());
             spec.resolve_names().map(|()| spec)
@@ -195,7 +198,7 @@ impl SourceSpec {
                 self.set_key(parser, vec![name.clone()])?;
             } else if !skips(parser, "null") && !skips(parser, "stored") {
                 return Err(invalid(format!(
-                    "the column {name} may have NOT NULL and PRIMARY KEY, but not {}",
+                    "the column {name} may have the constraints NOT NULL and PRIMARY KEY, but not {}",
                     parser.peek_token_ref()
                 )));
             }
@@ -222,7 +225,7 @@ impl SourceSpec {
             ("max_lag", Some((_, rule)), Some(period @ SECOND..)) => rule.lag_max = Some(period),
             ("idle_timeout" | "max_clock_skew" | "max_lag", ..) => {
                 return Err(invalid(format!(
-                    "{name} needs a WATERMARK, and an interval of at least '1 second'"
+                    "{name} requires a WATERMARK, and an interval of at least '1 second'"
                 )));
             }
             _ => {
@@ -258,7 +261,7 @@ impl SourceSpec {
         {
             return Err(QueryError::new(
                 code::DUPLICATE_COLUMN,
-                format!("column \"{name}\" specified more than once, or is one that every topic has"),
+                format!("column \"{name}\" specified more than once, or conflicts with a system column"),
             ));
         }
 

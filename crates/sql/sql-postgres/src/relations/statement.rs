@@ -192,7 +192,7 @@ fn check_body(kind: RelationKind, mut words: &[&str]) -> Result<()> {
         (_, Some("(")) => Ok(()),
         (_, Some("as")) => Err(QueryError::new(
             code::READ_ONLY,
-            "cannot execute CREATE TABLE AS: CREATE MATERIALIZED VIEW stores a result, in dbt with +materialized: materialized_view",
+            "cannot execute CREATE TABLE AS: use CREATE MATERIALIZED VIEW to store a result, or in dbt +materialized: materialized_view",
         )),
         _ => Err(usage(
             "CREATE SOURCE name (column type, …) [WITH (topic = 'name')] [FORMAT PLAIN ENCODE JSON]",

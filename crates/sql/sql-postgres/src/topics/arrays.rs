@@ -93,7 +93,7 @@ impl Items {
                 QueryError::new(
                     code::DATA,
                     format!(
-                        "{json:.60} is not an array of {}; -> reads its items as jsonb",
+                        "{json:.60} is not an array of {}; use -> to read its items as jsonb",
                         postgres_type(item)
                     ),
                 )

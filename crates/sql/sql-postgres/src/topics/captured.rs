@@ -53,7 +53,7 @@ impl Moment {
             (topic, markers) = self.with_snapshot(topic, markers).await?;
         }
         if view == View::Latest && ViewClient(&self.cluster).is_diverged(&topic.name).await {
-            self.notices.add(format!("the table of {name} was dropped, or changed without events; ottla connector status shows the cause"));
+            self.notices.add(format!("the source table of {name} was dropped, or changed without change events; ottla connector status shows the cause"));
         }
         if markers.is_replacing() {
             self.notices.add(format!(
@@ -61,7 +61,7 @@ impl Moment {
             ));
         }
         if markers.lacks_start() && view == View::Latest {
-            self.notices.add(format!("{name} has lost the start of its last snapshot, and may have deleted rows until ottla connector snapshot writes another"));
+            self.notices.add(format!("{name} has lost the start of its last snapshot, so it may still show deleted rows; run ottla connector snapshot to write a new snapshot"));
         }
         if markers.0.is_empty() {
             return Ok((topic, state));

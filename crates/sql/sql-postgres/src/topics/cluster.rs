@@ -102,7 +102,7 @@ impl Cluster {
         let mut ends = self.ends(name, count).await?;
         if count > 1 && !until_stable(&mut ends, || self.list(name, 0..count, OffsetSpec::Latest)).await? {
             notices.add(format!(
-        "a transaction has ended in only some partitions of {name}, so the result may have a part of it; see ottla transactions find-hanging, or ottla mirror status"
+        "a transaction has ended in only some partitions of {name}, so the result may include only part of that transaction; see ottla transactions find-hanging, or ottla mirror status"
     ));
         }
 
@@ -137,7 +137,7 @@ impl Cluster {
         }
         Err(QueryError::new(
             code::REMOVED,
-            format!("the topic {} was replaced while it was read; ask again", topic.name),
+            format!("the topic {} was replaced while it was being read; retry the query", topic.name),
         ))
     }
 

@@ -201,7 +201,7 @@ fn kind(schema: &Value, seen: Option<&Shape>) -> Kind {
 
 async fn run(cluster: &Cluster, statements: &str) -> Result<Value> {
     let failed = |cause: &dyn std::fmt::Display| {
-        QueryError::new(code::CONNECTION, format!("the SQL server cannot be asked: {cause}"))
+        QueryError::new(code::CONNECTION, format!("the SQL server is unavailable: {cause}"))
     };
     let server = cluster.source.sql.as_ref().ok_or_else(|| failed(&"there is none"))?;
     let body = json!({"ksql": statements}).to_string();

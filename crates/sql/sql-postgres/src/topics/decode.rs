@@ -349,7 +349,7 @@ impl Decoder {
             if is_repeated(record) {
                 return Some(());
             } else if is_overlap(record) {
-                self.overlaps.add(|| format!("the one at offset {}", record.offset().0));
+                self.overlaps.add(|| format!("the record at offset {}", record.offset().0));
             }
         }
         if let "\"u\"" | "\"d\"" = members::member(event, "op")? {
@@ -375,19 +375,19 @@ impl Decoder {
             format!("values of {topic} are not JSON objects, so their fields are null")
         });
         notices.count(&mut self.unavailable, || {
-            format!("change events of {topic} lack large values, which count as null; REPLICA IDENTITY FULL on their table prevents that")
+            format!("change events of {topic} lack large values, which are read as null; set REPLICA IDENTITY FULL on the source table to prevent that")
         });
         notices.count(&mut self.keyless, || format!("latest() leaves out records of {topic} without a key"));
         notices.count(&mut self.unordered, || {
-            format!("change events of {topic} have the time of a TRUNCATE in another partition, and count as later; with one partition the order is exact")
+            format!("change events of {topic} have the time of a TRUNCATE in another partition, and are applied after it; use one partition for an exact order")
         });
         notices.count(&mut self.overlaps, || {
             format!(
-                "{topic} has no key, and may have rows twice until ottla connector snapshot replaces them"
+                "{topic} has no key, and may return rows twice until ottla connector snapshot replaces them"
             )
         });
         notices.count(&mut self.incomplete, || {
-            format!("the table of {topic} has lost a column, which is read as null")
+            format!("a column was dropped from the source table of {topic}, and is read as null")
         });
 
         let mut arrays = Vec::new();
@@ -400,7 +400,7 @@ impl Decoder {
             arrays.push(values.finish(field.data_type())?);
             notices.count(misfits, || {
                 let (name, data_type) = (&column.name, postgres_type(field.data_type()));
-                format!("values of {topic}.{name} are no {data_type} and count as null; _value ->> '{name}' has their text")
+                format!("values of {topic}.{name} are not valid {data_type} and are read as null; use _value ->> '{name}' to get their text")
             });
         }
         let options = RecordBatchOptions::new().with_row_count(Some(std::mem::take(&mut self.rows)));
@@ -510,13 +510,13 @@ pub(crate) fn is_overlap(record: &ConsumerRecord<'_>) -> bool {
 
 pub(super) fn overlap_notice(topic: &str) -> String {
     format!(
-        "{topic} may have rows twice, since a connector has written a snapshot after earlier records; latest('{topic}') has each key once"
+        "{topic} may return rows twice, because a connector wrote a snapshot after earlier records; latest('{topic}') returns one row per key"
     )
 }
 
 pub(super) fn repeated_rows_notice(topic: &str) -> String {
     format!(
-        "the rows that a connector has sent to {topic} a second time are left out; latest('{topic}') and history('{topic}') have them"
+        "rows that a connector sent to {topic} a second time are left out; latest('{topic}') and history('{topic}') include them"
     )
 }
 

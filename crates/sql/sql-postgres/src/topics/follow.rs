@@ -108,7 +108,7 @@ impl Follower {
         let oldest = records.iter().map(|record| record.timestamp().0).fold(previous_poll, i64::min);
         if self.polled_at_ms.saturating_sub(oldest) > self.delay_ms_max {
             let message = format!(
-                "the subscriber is further behind than delete.retention.ms of {}, so it may miss deletions; subscribe again",
+                "the subscriber's lag exceeds delete.retention.ms of {}, so it may miss deletions; subscribe again",
                 self.topic.name
             );
             return Err(QueryError::new(code::REMOVED, message));
@@ -126,7 +126,7 @@ impl Follower {
         let changed = || {
             QueryError::new(
                 code::REMOVED,
-                format!("the values of {} have got another schema; subscribe again", self.topic.name),
+                format!("the value schema of {} has changed; subscribe again", self.topic.name),
             )
         };
         let row = |value| self.codec.decode(value).ok_or_else(changed);

@@ -200,7 +200,7 @@ impl Layout {
             Some(_) if layout.unwraps_changes && !is_of_changes => {}
             Some(declared) if ["DELIMITED", "KAFKA", "PROTOBUF_NOSR"].contains(&&*declared.value_format) => {
                 layout.problems.push(format!(
-                    "values in the format {} are only in the column _value",
+                    "values in the format {} are available only in the column _value",
                     declared.value_format
                 ));
             }
@@ -213,9 +213,9 @@ impl Layout {
         layout.add_seen(fields);
         if layout.fields.len() > FIELDS_MAX {
             layout.fields.truncate(FIELDS_MAX);
-            layout
-                .problems
-                .push(format!("only {FIELDS_MAX} fields are columns; _value ->> 'name' reads the others"));
+            layout.problems.push(format!(
+                "only {FIELDS_MAX} fields become columns; use _value ->> 'name' to read the other fields"
+            ));
         }
         for column in layout.fields.iter().filter(|column| column.kind == Kind::Text) {
             if let Origin::Field(name) = &column.origin
@@ -333,9 +333,10 @@ impl Layout {
             keys if has_members => {
                 keys.iter().for_each(|(name, kind)| self.add(name, *kind, Origin::KeyField(name.clone())))
             }
-            _ => self
-                .problems
-                .push(format!("keys in the format {} are only in the column _key", declared.key_format)),
+            _ => self.problems.push(format!(
+                "keys in the format {} are available only in the column _key",
+                declared.key_format
+            )),
         }
         if self.window.is_some() {
             self.add("windowstart", Kind::INSTANT, Origin::WindowStart);

@@ -227,7 +227,7 @@ impl Moment {
                     ("^-?[0-9.]+$", "numeric")
                 };
                 format!(
-                    "{}.{column} has {content}, so it is ordered as text; for its values, write \
+                    "{}.{column} has {content}, so it is ordered as text; to order it by value, write \
                      CASE WHEN \"{column}\" ~ '{pattern}' THEN \"{column}\"::{to} END",
                     topic.name
                 )
@@ -323,7 +323,7 @@ impl Moment {
             };
             let listed = Box::pin(listed).await;
             if let Err(error) = &listed {
-                self.notices.add(format!("streams and tables of streaming SQL are unknown: {error}"));
+                self.notices.add(format!("cannot list the streams and tables of streaming SQL: {error}"));
             }
             let (declarations, views) = listed.ok().unzip();
             let [views, relations] = views.unwrap_or_default();

@@ -53,7 +53,7 @@ impl Mark {
             _ => return None,
         };
         let warning = format!(
-            "->> '{name}' gives text, so its values are ordered as text; write column.{name}, or cast it with ::{cast}"
+            "->> '{name}' returns text, so its values are ordered as text; write column.{name}, or cast it with ::{cast}"
         );
         Some(Self::Misordered(warning.into()))
     }
@@ -81,7 +81,8 @@ impl Context {
         let context = self.clone();
         let kernel = move |arguments: &[ColumnarValue], rows| {
             let data_type = kind.data_type(context.zone());
-            let problem = || format!("values of the field {name} are no {}", postgres_type(&data_type));
+            let problem =
+                || format!("values of the field {name} are not valid {}", postgres_type(&data_type));
             let mut values = ColumnBuilder::new(kind);
             let mut misfits = Tally::default();
             for object in arguments[0].to_array(rows)?.as_string::<i64>() {
@@ -99,7 +100,9 @@ impl Context {
                 }
             }
 
-            context.notices.count(&mut misfits, || problem() + " and count as null; ->> has their text");
+            context
+                .notices
+                .count(&mut misfits, || problem() + " and are read as null; use ->> to get their text");
             Ok(values.finish(&data_type)?)
         };
 

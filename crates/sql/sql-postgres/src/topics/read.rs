@@ -100,7 +100,7 @@ impl RangeReader {
             }
             if let Some((partition, _)) = self.unread.first().filter(|_| moved.elapsed() > SILENCE_MAX) {
                 let message = format!(
-                    "the partition {partition} has sent nothing for {SILENCE_MAX:?}; has it a leader?"
+                    "the partition {partition} has sent nothing for {SILENCE_MAX:?}; check that it has a leader"
                 );
                 return Err(QueryError::new(code::CONNECTION, message));
             }
@@ -134,7 +134,7 @@ pub(super) fn explained(topic: &Topic, error: ConsumerError) -> QueryError {
             QueryError::new(
                 code::REMOVED,
                 format!(
-                    "records of {partition} were removed before the query had read them; ask again, with a condition on _time"
+                    "records of {partition} were removed before the query had read them; retry the query with a condition on _time"
                 ),
             )
         }

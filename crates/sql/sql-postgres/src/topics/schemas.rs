@@ -136,11 +136,12 @@ impl WriterSchemas {
     }
 
     async fn schemas(&self) -> Result<Schemas> {
-        let registry = self.registry.as_ref().ok_or_else(|| unavailable(&"there is no schema registry"))?;
+        let registry =
+            self.registry.as_ref().ok_or_else(|| unavailable(&"no schema registry is configured"))?;
         Ok(Schemas::new(registry.registry().await.map_err(|error| unavailable(&error))?))
     }
 }
 
 fn unavailable(cause: &dyn std::fmt::Display) -> QueryError {
-    QueryError::new(code::CONNECTION, format!("records name schemas that cannot be fetched: {cause}"))
+    QueryError::new(code::CONNECTION, format!("cannot fetch the schemas that the records refer to: {cause}"))
 }

@@ -147,7 +147,7 @@ impl TopicTable {
             );
             return Err(QueryError::new(
                 code::INVALID,
-                format!("latest() needs keys, and the records of {name} have none; {remedy}"),
+                format!("latest() requires keys, but the records of {name} have none; {remedy}"),
             ));
         }
         let all: Vec<Expr> = self.columns.iter().map(|column| ident(&column.name)).collect();
@@ -435,14 +435,14 @@ impl Reader {
             table.layout.learn_truncations(truncations);
             return Err(QueryError::new(
                 code::REMOVED,
-                format!("the table of {name} was truncated; the next query will know that, so ask again"),
+                format!("the source table of {name} was truncated; retry the query"),
             ));
         }
         if let Some(signs) = compaction {
             signs.has_gap.fetch_or(reader.has_met_gap(), Ordering::SeqCst);
             signs.has_later_record.fetch_or(has_later_record, Ordering::SeqCst);
             if signs.has_gap.load(Ordering::SeqCst) && signs.has_later_record.load(Ordering::SeqCst) {
-                let remedy = "ask for a time within its min.compaction.lag.ms, or keep the history in a topic without compaction";
+                let remedy = "specify a time within its min.compaction.lag.ms, or keep the history in a topic without compaction";
                 let message = format!(
                     "compaction or ottla forget has removed records of {name}, so its state at that time is not known; {remedy}"
                 );

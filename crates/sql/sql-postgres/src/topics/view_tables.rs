@@ -56,7 +56,8 @@ impl Moment {
             if all.iter().flatten().chain(&names.topics).any(is_of_view) {
                 let cause = self.notices.take().pop().filter(|_| self.cluster.source.sql.is_some());
                 let cause = cause.unwrap_or_else(|| {
-                    "no SQL server is known here; ask a node that has ottla.sql.listener".to_owned()
+                    "this node does not know an SQL server; connect to a node that has ottla.sql.listener"
+                        .to_owned()
                 });
                 return Err(QueryError::new(
                     code::CONNECTION,

@@ -87,7 +87,7 @@ impl ChangeFilter {
 
         let bytes = self.matching.capacity() * KEY_BYTES;
         if bytes > self.bytes_max {
-            let message = "too many rows meet the condition of SUBSCRIBE; subscribe to a view with that condition, or raise ottla.query.memory";
+            let message = "too many rows match the SUBSCRIBE condition; subscribe to a view with that condition, or raise ottla.query.memory";
             return Err(QueryError::new(code::MEMORY, message));
         }
         self.memory.try_resize(bytes)?;

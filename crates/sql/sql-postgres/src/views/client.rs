@@ -79,10 +79,10 @@ pub(super) async fn post(
     let failed = |cause: &dyn std::fmt::Display| {
         QueryError::new(
             code::CONNECTION,
-            format!("the SQL server, which keeps the views, cannot be asked: {cause}"),
+            format!("the SQL server, which manages the views, is unavailable: {cause}"),
         )
     };
-    let server = server.ok_or_else(|| failed(&"this node has no ottla.sql.listener"))?;
+    let server = server.ok_or_else(|| failed(&"ottla.sql.listener is not set on this node"))?;
     let asked = async {
         let target = format!("/views/{action}");
         let response = match action {

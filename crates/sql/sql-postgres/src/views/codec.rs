@@ -33,7 +33,7 @@ const LONG: u8 = ZERO + 8;
 pub(super) fn damaged() -> QueryError {
     QueryError::new(
         code::INTERNAL,
-        "the view's state is damaged; CREATE OR REPLACE MATERIALIZED VIEW rebuilds it",
+        "the view's state is damaged; rebuild it with CREATE OR REPLACE MATERIALIZED VIEW",
     )
 }
 

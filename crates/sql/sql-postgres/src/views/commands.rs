@@ -66,7 +66,7 @@ fn drop_unused_members(source: &mut ViewSource, definition: &Definition) {
 }
 
 fn unsupported_filter() -> QueryError {
-    let message = "the condition of SUBSCRIBE must depend on the row alone; for now() or a subquery, subscribe to a view with that condition";
+    let message = "the condition of SUBSCRIBE must depend only on the row; for now() or a subquery, subscribe to a view with that condition";
     QueryError::new(code::UNSUPPORTED, message)
 }
 
@@ -111,7 +111,7 @@ impl Planner {
                 let hidden = || {
                     QueryError::new(
                         code::DENIED,
-                        format!("the plan of {name} names topics that you may not see"),
+                        format!("the plan of {name} refers to topics that you do not have permission to see"),
                     )
                 };
                 return explained(&ViewCircuit::new(
@@ -145,7 +145,7 @@ impl Planner {
             return Err(QueryError::new(
                 code::NO_TABLE,
                 format!(
-                    "{name} was created in ksqlDB's dialect. SELECT reads it here; ottla sql drops it, describes it, and follows it with EMIT CHANGES"
+                    "{name} was created in ksqlDB's dialect, so only SELECT works on it here; use ottla sql to drop it, describe it, or follow it with EMIT CHANGES"
                 ),
             ));
         }
@@ -205,7 +205,7 @@ impl Planner {
             return Err(QueryError::new(
                 code::INVALID,
                 format!(
-                    "an alert follows rows by their key, and {watched} has none; create that view WITH (key = 'columns')"
+                    "an alert requires a view with a key, but {watched} has none; create that view WITH (key = 'columns')"
                 ),
             ));
         }
@@ -224,7 +224,7 @@ impl Planner {
         loop {
             match ViewCircuit::planned(&definition)? {
                 Ok(_) if definition.sources.is_empty() => {
-                    return Err(refusal("a query without a topic", "it would never change"));
+                    return Err(refusal("a query without a topic", "its result would never change"));
                 }
                 Ok(circuit) => return Ok(circuit),
                 Err(Need::Table(name)) if let Some(relation) = self.relation_for(&name).await? => {

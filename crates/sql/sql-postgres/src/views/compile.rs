@@ -132,12 +132,12 @@ fn bind(definition: &Definition, context: &Context) -> Result<Result<Bound, Need
             Err(Need::Kept(name)) if !known.models.is_empty() => {
                 return Err(refusal(
                     format_args!("two uses of {name}"),
-                    "its model would be called twice; make a view of it first",
+                    "its model would be called twice; store its result in a separate materialized view first",
                 ));
             }
             Err(Need::Kept(_)) => return Err(not_repeatable("random")),
             Err(Need::TableNames) => {
-                return Err(refusal("regclass", "it follows only topics and other views"));
+                return Err(refusal("regclass", "it can read only topics and other views"));
             }
             Err(need @ (Need::Field(..) | Need::Model(_))) => return Ok(Err(need)),
         }
@@ -147,7 +147,7 @@ fn bind(definition: &Definition, context: &Context) -> Result<Result<Bound, Need
 fn not_repeatable(function: &str) -> QueryError {
     refusal(
         format_args!("{function}()"),
-        "its rows would differ each time; md5() of a key takes a steady sample",
+        "its result would not be deterministic; use md5() of a key for a repeatable sample",
     )
 }
 
@@ -155,7 +155,7 @@ impl ViewCircuit {
     pub(super) fn new(definition: &Definition) -> Result<Self> {
         Self::planned(definition)?.map_err(|need| match need {
             Need::Field(_, error) => error,
-            _ => QueryError::new(code::NO_TABLE, "the definition of the view lacks one of its sources"),
+            _ => QueryError::new(code::NO_TABLE, "a source is missing from the view's definition"),
         })
     }
 
@@ -208,13 +208,15 @@ impl ViewCircuit {
 
 fn column_names(mut names: Vec<String>, definition: &Definition) -> Result<Vec<String>> {
     if definition.column_names.len() > names.len() {
-        return Err(QueryError::new(code::SYNTAX, "the view names more columns than its query has"));
+        return Err(QueryError::new(
+            code::SYNTAX,
+            "the view specifies more column names than its query has columns",
+        ));
     }
     names[..definition.column_names.len()].clone_from_slice(&definition.column_names);
     match names.iter().enumerate().find(|(index, name)| names[..*index].contains(name)) {
         Some((_, name)) => {
-            let message =
-                format!("column \"{name}\" specified more than once; give one of them another name with AS");
+            let message = format!("column \"{name}\" specified more than once; rename one of them with AS");
             Err(QueryError::new(code::DUPLICATE_COLUMN, message))
         }
         None => Ok(names),
@@ -303,7 +305,7 @@ impl Compiler<'_> {
                 if !codec::supports(&formula.data_type) {
                     return Err(refusal(
                         format_args!("values of the type {}", formula.data_type),
-                        "cast them to another",
+                        "cast them to another type",
                     ));
                 }
                 let _ = write!(self.outline, " {:?}{}", column_of(formula), type_json(&formula.data_type));
@@ -511,7 +513,7 @@ impl Compiler<'_> {
             }
             LogicalPlan::RecursiveQuery(_) => Err(subqueries::recursion()),
             LogicalPlan::TableScan(scan) => {
-                Err(refusal(&scan.table_name, "it follows only topics and other views"))
+                Err(refusal(&scan.table_name, "it can read only topics and other views"))
             }
             other => Err(QueryError::unsupported(format!("{} in a materialized view", other.display()))),
         }
@@ -643,11 +645,14 @@ impl Compiler<'_> {
         if self.emit == Emit::OnWindowClose && !rows.is_append_only {
             return Err(refusal(
                 "EMIT ON WINDOW CLOSE with this query",
-                "no watermark makes its rows final. Declare the source with WATERMARK FOR, group by a window of that column (a session by window_end), and join within an interval or as of a time, before the window. lead() and now() keep rows open",
+                "no watermark makes its rows final. Declare the source with WATERMARK FOR, group by a window of that column (a session by window_end), and join within an interval or as of a time, before the window. Rows that depend on lead() or now() never become final",
             ));
         }
         if definition.is_distributed && !self.timed_sources.is_empty() {
-            return Err(refusal("distributed = true with a watermark", "one node keeps that for all tasks"));
+            return Err(refusal(
+                "distributed = true with a watermark",
+                "the watermark of all tasks is tracked on a single node",
+            ));
         }
         Ok(())
     }
@@ -661,7 +666,10 @@ impl Compiler<'_> {
     ) -> Result<ViewCircuit> {
         self.check_event_time(&rows, definition)?;
         if definition.is_distributed && !definition.models.is_empty() {
-            return Err(refusal("distributed = true with a model", "its calls need the epochs of one node"));
+            return Err(refusal(
+                "distributed = true with a model",
+                "a view that calls a model must run on a single node",
+            ));
         }
         for (index, source) in sources.iter_mut().enumerate() {
             source.watermark.take_if(|_| !self.timed_sources.contains(&index));
@@ -671,10 +679,7 @@ impl Compiler<'_> {
         let rows = self.converted(&rows, &types)?;
         let declared = |name: &String| {
             let missing = || {
-                QueryError::new(
-                    code::NO_COLUMN,
-                    format!("the key names {name}, which is not a column of the view"),
-                )
+                QueryError::new(code::NO_COLUMN, format!("the key column {name} is not a column of the view"))
             };
             names.iter().position(|own| own == name).ok_or_else(missing)
         };

@@ -104,12 +104,16 @@ pub(super) fn guarded<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
     with_bytes_max(2 * WORK_BYTES_MAX, || catch_unwind(AssertUnwindSafe(work))).unwrap_or_else(|panic| {
         let text =
             panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref().copied());
-        Err(QueryError::new(code::INTERNAL, format!("the view has met a bug: {}", text.unwrap_or_default())))
+        Err(QueryError::new(
+            code::INTERNAL,
+            format!("internal error in the view: {}", text.unwrap_or_default()),
+        ))
     })
 }
 
 fn check_size(bytes: usize) -> Result<()> {
-    let message = || format!("expressions make more than {} MiB of a few rows", WORK_BYTES_MAX >> 20);
+    let message =
+        || format!("expressions produce more than {} MiB from a small batch of rows", WORK_BYTES_MAX >> 20);
     (bytes <= WORK_BYTES_MAX).then_some(()).ok_or_else(|| QueryError::new(code::LIMIT, message()))
 }
 

@@ -232,7 +232,7 @@ fn microseconds_without_a_schema_are_null() {
         SimulatedView::new(&definition("select t is null n from a", "(t timestamp)", Emit::Changes), 1, 2, 1)
             .unwrap();
     produce(&mut view, "a", 1, Some(json!({ "t": 1_772_442_000_000_000_i64 })));
-    assert!(view.rows().unwrap_err().contains("are no timestamp and count as null"));
+    assert!(view.rows().unwrap_err().contains("are not valid timestamp and are read as null"));
 }
 
 #[test]

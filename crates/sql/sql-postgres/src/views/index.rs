@@ -32,8 +32,7 @@ pub(super) fn sort_key(values: &[ArrayRef]) -> Result<Vec<u8>> {
 }
 
 fn require_rows(circuit: &ViewCircuit) -> Result<()> {
-    let message =
-        "this view only appends rows without a key, so it does not store them; create it WITH (key = '…')";
+    let message = "this view is append-only and has no key, so it does not store rows to index; create it WITH (key = '…')";
     circuit.keeps_rows().then_some(()).ok_or_else(|| QueryError::new(code::UNSUPPORTED, message))
 }
 
@@ -49,7 +48,7 @@ impl RowIndex {
                 Some(field) if fields.contains(field) => "is specified more than once".to_owned(),
                 Some((_, data_type)) if !is_own_key(data_type) => {
                     format!(
-                        "has the type {}, which an index cannot sort; give the view a column with a text or a number",
+                        "has the type {}, which cannot be indexed; add a text or numeric column to the view, and index that column",
                         postgres_type(data_type)
                     )
                 }

@@ -3,7 +3,7 @@
 use super::statement::{list, name, quoted, skips, usage};
 use crate::error::Result;
 
-const CREATE: &str = "CREATE [UNIQUE] INDEX [CONCURRENTLY] [IF NOT EXISTS] [name] ON view (column [DESC], …), without expressions, WHERE, operator classes, another order of nulls, or a method other than btree or hash";
+const CREATE: &str = "CREATE [UNIQUE] INDEX [CONCURRENTLY] [IF NOT EXISTS] [name] ON view (column [DESC], …), without expressions, WHERE, operator classes, a non-default order of nulls, or a method other than btree or hash";
 const DROP: &str = "DROP INDEX [IF EXISTS] name, … [ON view]";
 
 #[derive(Debug, Clone, PartialEq, Eq)]

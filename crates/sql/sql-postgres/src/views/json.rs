@@ -48,8 +48,12 @@ pub(crate) fn read_type(json: &Value, context: &Context) -> Option<DataType> {
 
 pub(crate) fn fields_of(shape: &Shape, context: &Context) -> Result<Fields> {
     let field = |(name, json): &(String, Value)| {
-        let unknown =
-            || QueryError::new(code::UNSUPPORTED, format!("this release lacks the type {json} of a view"));
+        let unknown = || {
+            QueryError::new(
+                code::UNSUPPORTED,
+                format!("this release does not support the type {json}, which a view uses"),
+            )
+        };
         Ok((name.clone(), read_type(json, context).ok_or_else(unknown)?))
     };
     shape.columns.iter().map(field).collect()

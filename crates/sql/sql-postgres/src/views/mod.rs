@@ -70,8 +70,8 @@ pub fn compile(definition: &Definition) -> Result<Arc<dyn Circuit>, String> {
     });
     match planned {
         Ok(Ok(circuit)) => Ok(Arc::new(circuit.map_err(|error| error.message)?)),
-        Ok(Err(_)) => Err("the planner of views has met a bug".to_owned()),
-        Err(error) => Err(format!("the planner of views gets no thread: {error}")),
+        Ok(Err(_)) => Err("internal error in the view planner".to_owned()),
+        Err(error) => Err(format!("cannot start a thread for the view planner: {error}")),
     }
 }
 
@@ -138,8 +138,8 @@ mod tests {
             "with recursive r(v) as (select v from t union select v + 1 from r) select * from r",
         ];
         expect![[r#"
-            a materialized view cannot have random(): its rows would differ each time; md5() of a key takes a steady sample
-            a materialized view cannot have now() in this place: all its rows would change all the time. It may have conditions such as WHERE t > now() - interval '1 hour', with now() alone on one side
-            a materialized view cannot have WITH RECURSIVE: a change could go round without an end; join the table once for each level"#]].assert_eq(&queries.map(|query| fingerprint(query).unwrap_err()).join("\n"));
+            a materialized view cannot have random(): its result would not be deterministic; use md5() of a key for a repeatable sample
+            a materialized view cannot have now() in this part of the query: all its rows would change continuously. Use now() only in conditions such as WHERE t > now() - interval '1 hour', with now() alone on one side
+            a materialized view cannot have WITH RECURSIVE: a change could propagate forever; join the table once for each level"#]].assert_eq(&queries.map(|query| fingerprint(query).unwrap_err()).join("\n"));
     }
 }

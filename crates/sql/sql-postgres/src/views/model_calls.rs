@@ -47,8 +47,12 @@ impl CallLifter {
             return Ok(plan.map_children(|input| Ok(Transformed::yes(self.lifted(input)?)))?.data);
         }
 
-        let misplaced =
-            || refusal("a model in the condition of this join", "call it in a subquery of one side");
+        let misplaced = || {
+            refusal(
+                "a model in the condition of this join",
+                "call the model in a subquery on one side of the join",
+            )
+        };
         match plan {
             LogicalPlan::Filter(filter) => {
                 let (late, early): (Vec<_>, _) =

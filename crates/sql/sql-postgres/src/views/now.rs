@@ -43,9 +43,9 @@ pub(super) fn is_in(expr: &Expr) -> bool {
 
 pub(super) fn misplaced() -> QueryError {
     refusal(
-        "now() in this place",
-        "all its rows would change all the time. It may have conditions such as WHERE t > now() - interval '1 hour', with now() alone on \
-         one side",
+        "now() in this part of the query",
+        "all its rows would change continuously. Use now() only in conditions such as WHERE t > now() - \
+         interval '1 hour', with now() alone on one side",
     )
 }
 
@@ -124,7 +124,7 @@ impl Compiler<'_> {
             };
             if rules::can_fail(value) && !value.column_refs().iter().all(is_time) {
                 return Err(refusal(
-                    "a value that can fail beside now() in FILTER, CASE or OR",
+                    "an expression that can fail together with now() in FILTER, CASE or OR",
                     "it would be computed for all rows; use try_cast, or a generated column of a source",
                 ));
             }

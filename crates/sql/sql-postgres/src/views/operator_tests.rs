@@ -217,7 +217,7 @@ fn inherited_state_equals_a_build_from_all_records() {
 fn state_that_lacks_rows_is_not_inherited() {
     for (query, cause) in [
         ("select sum(v) from (select v from a union all select v from b) both_tables", "UNION"),
-        ("select sum(v) from a where _time < now()", "whose time has come"),
+        ("select sum(v) from a where _time < now()", "after their time has passed"),
     ] {
         let error = widening_view(query, &json!("double"), 0)
             .inherit(&widening_view(query, &json!("long"), 0), None)

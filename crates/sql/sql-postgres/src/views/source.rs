@@ -121,12 +121,9 @@ pub(crate) fn written(name: &TableName) -> Result<Value> {
         TableName::Source(name, Records::Of(View::Named | View::History)) => Ok(json!(["source", name])),
         TableName::Source(name, Records::Late) => Ok(json!(["late", name])),
         TableName::Source(_, Records::Of(View::LatestAt(_))) | TableName::Topic(_, View::LatestAt(_)) => {
-            Err(refusal(
-                "latest() with a time",
-                "a condition on _time in history() chooses the records of the past",
-            ))
+            Err(refusal("latest() with a timestamp", "use history() with a condition on _time instead"))
         }
-        TableName::Catalog(_, name) => Err(refusal(name, "it follows only topics and other views")),
+        TableName::Catalog(_, name) => Err(refusal(name, "it can read only topics and other views")),
     }
 }
 
@@ -151,7 +148,7 @@ impl SourceTable {
             let unknown = || {
                 QueryError::new(
                     code::UNSUPPORTED,
-                    format!("this release cannot read {} as the view says", source.topic),
+                    format!("this release cannot read {} as the view's definition specifies", source.topic),
                 )
             };
             let layout = StoredLayout::from_json(&source.layout, context.zone(), context.now / 1000)
@@ -254,7 +251,7 @@ impl TableProvider for SourceTable {
 }
 
 pub(super) fn not_constant() -> QueryError {
-    refusal("a limit, a frame or a window that depends on a table or on the time", "write a constant")
+    refusal("a limit, a frame or a window that depends on a table or on the current time", "write a constant")
 }
 
 impl SourcePlan {
@@ -388,7 +385,7 @@ impl SourceReader {
         ];
         columns.extend(own);
         let problem = |record: &ConsumerRecord<'_>| {
-            format!("values of the view {} do not fit its columns", record.topic())
+            format!("values of the view {} do not fit its column types", record.topic())
         };
         let problems = records.first().filter(|_| misfits > 0).map(problem).into_iter().collect();
         Ok(Decoded {

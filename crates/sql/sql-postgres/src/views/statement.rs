@@ -175,7 +175,7 @@ impl ViewStatement {
                 usage("SUBSCRIBE name [WHERE condition] [WITH (snapshot = false, progress = true)], with the name of a materialized view")
             }),
             ["create", "index", ..] if words.windows(2).any(|pair| matches!(pair, ["using", "hnsw" | "ivfflat"])) => {
-                Err(QueryError::new(code::UNSUPPORTED, "vectors need no index; a materialized view with a key searches them in memory"))
+                Err(QueryError::new(code::UNSUPPORTED, "vector indexes are not supported or required; a materialized view with a key searches vectors in memory"))
             }
             _ => IndexStatement::read(words)?.map(Self::Index),
         })
@@ -225,15 +225,17 @@ impl ViewStatement {
     pub(crate) const fn cancelled(&self) -> &'static str {
         match self {
             Self::Create(_) => {
-                "canceling the wait, but the view may still be built and replace an earlier one; SHOW MATERIALIZED VIEWS shows its state, \
-                 and DROP or CREATE OR REPLACE stops the build"
+                "canceling the wait, but the view may still be built and replace the existing view; SHOW \
+                 MATERIALIZED VIEWS shows its state, and DROP or CREATE OR REPLACE stops the build"
             }
             Self::Relation(_) => {
-                "canceling the wait, but the statement may have taken effect, an INSERT also in part"
+                "canceling the wait, but the statement may have taken effect, and an INSERT may have written some of its rows"
             }
-            Self::Index(_) => "canceling the wait, but the server continues; pg_indexes lists the indexes",
+            Self::Index(_) => {
+                "canceling the wait, but the statement continues on the server; pg_indexes lists the indexes"
+            }
             _ => {
-                "canceling the wait, but the server continues; SHOW MATERIALIZED VIEWS has the state of each view"
+                "canceling the wait, but the statement continues on the server; SHOW MATERIALIZED VIEWS shows the state of each view"
             }
         }
     }
@@ -325,7 +327,7 @@ impl CreateView {
         let query =
             words.strip_suffix(&["with", "no", "data"]).or_else(|| words.strip_suffix(&["with", "data"]));
         if words.ends_with(&["emit", "changes"]) {
-            return Err(usage("the query without EMIT CHANGES, which is ksqlDB's"));
+            return Err(usage("the query without EMIT CHANGES, which is ksqlDB syntax"));
         }
         let mut query = query.unwrap_or(words);
         if let Some(rest) = query.strip_suffix(&["emit", "on", "window", "close"]) {

@@ -35,13 +35,14 @@ pub(super) fn flattened(plan: LogicalPlan) -> Result<LogicalPlan> {
 }
 
 pub(super) fn too_large() -> QueryError {
-    let message =
-        format!("a materialized view may have {NODES_MAX} steps; make views of some of its subqueries");
+    let message = format!(
+        "the query exceeds the maximum of {NODES_MAX} steps for a materialized view; move some of its subqueries into separate views"
+    );
     QueryError::new(code::LIMIT, message)
 }
 
 pub(super) fn recursion() -> QueryError {
-    refusal("WITH RECURSIVE", "a change could go round without an end; join the table once for each level")
+    refusal("WITH RECURSIVE", "a change could propagate forever; join the table once for each level")
 }
 
 struct Rewriter {
@@ -196,7 +197,7 @@ impl Rewriter {
                 Some(_) if is_of(&right) => Transformed::yes(self.joined(&mut right, &bases[1], &part)?),
                 Some(_) if is_of(&left) => Transformed::yes(self.joined(&mut left, &bases[0], &part)?),
                 Some(_) => {
-                    let what = "a subquery over both sides in the condition of an outer join";
+                    let what = "a subquery that refers to both sides in the condition of an outer join";
                     return Err(refusal(what, "move it to a subquery in FROM").into());
                 }
             })
@@ -212,8 +213,8 @@ impl Rewriter {
         if !arguments.is_empty() {
             if crate::models::is_called_in(rows) || arguments.iter().any(crate::models::has_call) {
                 return Err(refusal(
-                    "a subquery that depends on the answers of a model",
-                    "the model would be called twice; make a view of its answers first",
+                    "a subquery that depends on the output of a model",
+                    "the model would be called twice; store its output in a separate materialized view, and query that view",
                 ));
             }
 
@@ -343,7 +344,7 @@ impl Rewriter {
                 vec![Expr::GroupingSet(GroupingSet::GroupingSets(sets.collect()))]
             }
             [Expr::GroupingSet(_)] => {
-                let what = "ROLLUP or CUBE in a subquery that uses columns from outside";
+                let what = "ROLLUP or CUBE in a correlated subquery";
                 return Err(refusal(what, "add the totals with UNION ALL"));
             }
             keys => [keys, &own.columns].concat(),

@@ -195,7 +195,7 @@ impl ViewTable {
                 read_objects(values[0].to_array(count)?.as_string::<i32>().iter(), &fields)?;
             if misfits > 0 {
                 notices.add(format!(
-                    "the topic {name} has records that its view has not written; their values count as null"
+                    "the topic {name} has records that its view has not written; their values are read as null"
                 ));
             }
             Ok(Arc::new(StructArray::try_new(schema.fields().clone(), columns, None)?) as ArrayRef)

@@ -33,7 +33,7 @@ pub(crate) struct ViewChange {
 
 pub(crate) fn no_rename(name: &str) -> QueryError {
     let message = format!(
-        "{name} cannot be renamed, since its topic cannot; create the view under the new name, and drop this one"
+        "{name} cannot be renamed, because topics cannot be renamed; create a view with the new name, and drop the old view"
     );
     QueryError::new(code::UNSUPPORTED, message)
 }
@@ -155,7 +155,10 @@ impl PendingViews {
         if self.record_bytes > RECORD_BYTES_MAX {
             return Err(QueryError::new(
                 code::LIMIT,
-                format!("a transaction may insert {} MiB of rows; commit more often", RECORD_BYTES_MAX >> 20),
+                format!(
+                    "the transaction exceeds the maximum of {} MiB of inserted rows; commit more often",
+                    RECORD_BYTES_MAX >> 20
+                ),
             ));
         }
 

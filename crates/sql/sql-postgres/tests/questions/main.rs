@@ -533,18 +533,18 @@ async fn mixed_spellings_go_by_value_or_have_a_warning() {
         expect![[r#"
             n numeric | at timestamptz
             7 | 2026-03-03 23:45:00+00
-            values of shop.stock.at are no timestamptz and count as null; _value ->> 'at' has their text: 1 record, "" in partition 0 at offset 3
+            values of shop.stock.at are not valid timestamptz and are read as null; use _value ->> 'at' to get their text: 1 record, "" in partition 0 at offset 3
 
             price float8 | sizes int8
             100 | 3
 
             s text
             100
-            shop.stock.size has numbers among other values, so it is ordered as text; for its values, write CASE WHEN "size" ~ '^-?[0-9.]+$' THEN "size"::numeric END
+            shop.stock.size has numbers among other values, so it is ordered as text; to order it by value, write CASE WHEN "size" ~ '^-?[0-9.]+$' THEN "size"::numeric END
 
             n int8
             2
-            shop.stock.size has numbers among other values, so it is ordered as text; for its values, write CASE WHEN "size" ~ '^-?[0-9.]+$' THEN "size"::numeric END
+            shop.stock.size has numbers among other values, so it is ordered as text; to order it by value, write CASE WHEN "size" ~ '^-?[0-9.]+$' THEN "size"::numeric END
 
             s int4
             100

@@ -86,7 +86,7 @@ async fn topic(admin: &Admin, name: &str, properties: &Properties) -> Result<Opt
             "PARTITIONS" => i64::from(partitions),
             "REPLICAS" => i64::from(replicas),
             other => {
-                let message = format!("ASSERT TOPIC checks PARTITIONS and REPLICAS, not {other}");
+                let message = format!("ASSERT TOPIC supports only PARTITIONS and REPLICAS, not {other}");
                 return Err(StatementError::new(property.at, message).into());
             }
         };
@@ -108,7 +108,8 @@ async fn schema(
     id: Option<i32>,
 ) -> Result<Option<String>, RequestError> {
     let Some(registry) = schemas.registry() else {
-        let message = "ASSERT SCHEMA needs a schema registry: ksql.schema.registry.url=http://HOST:PORT";
+        let message =
+            "ASSERT SCHEMA requires a schema registry; set ksql.schema.registry.url=http://HOST:PORT";
         return Err(ApiError::new(42801, message).into());
     };
     let found = async {

@@ -23,7 +23,8 @@ fn format_warning(properties: &Properties) -> Option<String> {
 pub(super) fn source_warnings(create: &CreateSource, source: &Source) -> Vec<String> {
     let mut warnings = Vec::from_iter(format_warning(&create.properties));
     if source.window.is_some() && source.key.columns.is_empty() {
-        warnings.push("a window is part of the key, so WINDOW_TYPE should come with a KEY column".to_owned());
+        warnings
+            .push("a window is part of the key, so WINDOW_TYPE should be used with a KEY column".to_owned());
     }
     warnings
 }
@@ -41,7 +42,7 @@ pub(super) fn check_result(create: &CreateAs, result: &Source) -> Result<()> {
     let key_columns = result.key.columns.iter().filter(|column| !is_partitioned_by(&column.name));
     let mut names = key_columns.chain(&result.value.columns).map(|column| &column.name);
     if let Some(name) = names.find(|name| is_pseudo_column(name)) {
-        return error(format!("every source has a column {name}: rename the column of the result with AS"));
+        return error(format!("{name} is a system column of every source: rename the result column with AS"));
     }
     if result.kind == SourceKind::Table && result.value.columns.is_empty() {
         return error(
@@ -64,7 +65,7 @@ pub(super) fn result_warnings(create: &CreateAs, result: &Source) -> Vec<String>
     // In a view, a null is a text, as in PostgreSQL.
     for untyped in selected(&create.query).filter(|item| create.kind.is_some() && has_no_type(item)) {
         warnings.push(format!(
-            "{untyped} does not determine the type of its column, which gets STRING: use a cast, as in CAST(NULL AS INT)"
+            "{untyped} does not determine the type of its column, which defaults to STRING: use a cast, as in CAST(NULL AS INT)"
         ));
     }
     warnings.extend(option_warning(&create.query));

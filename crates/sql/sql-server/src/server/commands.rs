@@ -182,7 +182,7 @@ pub(super) async fn follow(engine: &Engine) {
                         continue;
                     }
                     let Some(command) = Command::from_bytes(value) else {
-                        let message = "the command topic has a statement of ksqlDB itself: choose another ksql.service.id";
+                        let message = "the command topic contains a statement written by ksqlDB; set a different ksql.service.id";
                         return tracing::error!(offset, "{message}");
                     };
                     engine.apply(offset, &command).await;

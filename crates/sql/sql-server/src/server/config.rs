@@ -49,7 +49,7 @@ pub struct ServerConfigError(String);
 
 impl ServerConfigError {
     pub(super) fn new(key: &str, value: &str, expected: &str) -> Self {
-        Self(format!("{key}: '{value}' is wrong; {expected}"))
+        Self(format!("{key}: '{value}' is not valid; {expected}"))
     }
 
     /// For values that may be secret.
@@ -127,7 +127,7 @@ impl ServerConfig {
                     match name {
                         "sql-server-name" => self.is_named_by_machine = true,
                         STREAM_TYPES => _ = self.properties.insert(LEGACY.to_owned(), name.to_owned()),
-                        _ => return Err("an SQL server knows only sql-server-name and stream-types"),
+                        _ => return Err("an SQL server supports only sql-server-name and stream-types"),
                     }
                 }
             }
@@ -216,7 +216,7 @@ fn set_model_key(models: &mut ModelConfig, key: &str, value: &str) -> Result<(),
         }
         "ottla.sql.model.rate" => {
             let rate = value.parse().ok().filter(|rate| *rate > 0);
-            models.rate = rate.ok_or("use a number of requests a second, at least 1")?;
+            models.rate = rate.ok_or("use a number of requests per second, at least 1")?;
         }
         "ottla.sql.model.audit" => models.audit = Audit::parse(value).ok_or("use full or hashes")?,
         _ => warn_ignored(key),

@@ -47,13 +47,13 @@ pub(super) async fn run(
         Some(ConnectAddress::Node(peer, ..)) => ServiceClient::of_peer(peer, caller),
         Some(ConnectAddress::Url(url)) => ServiceClient::new(url),
         Some(ConnectAddress::Closed) => {
-            let message = "ottla.connect.listener is for this machine alone, but other machines reach ottla.sql.listener, so SQL accepts \
-                no statements about connectors; use ottla connector on the node's machine, put both listeners on loopback or neither, or \
-                set authorizer.class.name";
+            let message = "connector statements are disabled, because ottla.connect.listener is on loopback while \
+                other machines can reach ottla.sql.listener; use ottla connector on the node's machine, \
+                put both listeners on loopback or neither, or set authorizer.class.name";
             return Err(ApiError::new(40001, message));
         }
         None => {
-            let message = "this server knows no Kafka Connect: a node needs ottla.connect.listener, and a standalone server ksql.connect.url";
+            let message = "Kafka Connect is not configured; set ottla.connect.listener on a node, or ksql.connect.url on a standalone server";
             return Err(ApiError::new(40001, message));
         }
     });

@@ -80,7 +80,7 @@ pub(super) async fn resolve(
     if questions.len() > TEXTS_MAX {
         return Err(ApiError::new(
             40001,
-            format!("a query may have the embeddings of {TEXTS_MAX} texts, and this has more"),
+            format!("the query exceeds the maximum of {TEXTS_MAX} texts to embed"),
         ));
     }
     let mut vectors = forward::vectors(&request.properties);

@@ -178,7 +178,7 @@ pub(super) fn state(query: &PersistentQuery, health: &Health) -> &'static str {
 
 /// Why a query does not run, as far as the caller may know.
 fn error<'a>(query: &PersistentQuery, health: &'a Health, rights: &Rights) -> Option<&'a str> {
-    const HIDDEN: &str = "only its owner, administrators and readers of its topics see the cause";
+    const HIDDEN: &str = "the cause is visible only to its owner, administrators and readers of its topics";
     health.error().map(|error| if rights.sees_error(query) { error } else { HIDDEN })
 }
 

@@ -110,7 +110,8 @@ pub(super) async fn members(engine: &Engine, group: &str) -> Result<Members, Api
         return Ok(members);
     }
     let described = engine.admin().describe_groups(&[group.into()], false).await;
-    let described = described.into_values().next().ok_or_else(|| misdirected("the query has no group"))?;
+    let described =
+        described.into_values().next().ok_or_else(|| misdirected("the query has no consumer group"))?;
     let members = described.map_err(misdirected)?.members;
     let others = members.iter().filter_map(|member| {
         let process = process_of(member.instance_id.as_deref()?);
@@ -214,7 +215,7 @@ pub(super) async fn post(
     let client = engine.peers.client(context, host).map_err(|error| failed(&error))?;
     let response = tokio::time::timeout(limit, client.post(path, &headers, body.as_bytes())).await;
     let response =
-        response.map_err(|_| failed(&"it has not answered in time"))?.map_err(|error| failed(&error))?;
+        response.map_err(|_| failed(&"it did not respond in time"))?.map_err(|error| failed(&error))?;
     let text = String::from_utf8_lossy(&response.body);
     if response.status != 200 {
         let error: Value = serde_json::from_str(&text).unwrap_or_default();

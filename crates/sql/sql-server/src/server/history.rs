@@ -43,7 +43,7 @@ pub(super) async fn check_topic(admin: &Admin, table: &Source) -> Option<String>
         Ok(ages) => ages,
         Err(error) => {
             return Some(format!(
-                "it is not known whether the topic {topic} keeps the HISTORY of {name}: {error}"
+                "cannot determine whether the topic {topic} retains the HISTORY of {name}: {error}"
             ));
         }
     };
@@ -67,7 +67,7 @@ pub(super) async fn check_versions(admin: &Admin, table: &Source) -> Option<Stri
         let firsts = list_offsets(admin, &partitions, OffsetSpec::Earliest).await?;
         if firsts.values().any(|first| first.0 > 0) {
             return Ok(Some(format!(
-                "the oldest records of {name} have been removed: rows have no match if their version was among them"
+                "the oldest records of {name} have been removed: rows that need one of the removed versions find no match"
             )));
         }
         let Some(lag) = ages(admin, &table.topic).await?.remove(LAG) else { return Ok(None) };
@@ -83,7 +83,7 @@ pub(super) async fn check_versions(admin: &Admin, table: &Source) -> Option<Stri
         }))
     };
     checked.await.unwrap_or_else(|error| {
-        Some(format!("it is not known whether {name} still has all its versions: {error}"))
+        Some(format!("cannot determine whether {name} still has all its versions: {error}"))
     })
 }
 

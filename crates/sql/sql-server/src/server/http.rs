@@ -56,8 +56,10 @@ fn reply(value: &Value) -> Response {
 
 async fn respond(engine: &Arc<Engine>, request: axum::extract::Request) -> Result<Response, ApiError> {
     let (head, body) = request.into_parts();
-    let caller =
-        head.extensions.get::<Caller>().ok_or_else(|| ApiError::new(40100, "the request has no caller"))?;
+    let caller = head
+        .extensions
+        .get::<Caller>()
+        .ok_or_else(|| ApiError::new(40100, "the request is not authenticated"))?;
     let rights = &engine.rights(caller);
     let path = ottla_http::percent::decode(head.uri.path().trim_end_matches('/'));
     match (head.method.as_str(), path.as_str()) {
@@ -140,7 +142,7 @@ async fn respond(engine: &Arc<Engine>, request: axum::extract::Request) -> Resul
 }
 
 fn not_ready() -> ApiError {
-    ApiError::new(50302, "the server has not read the command topic yet; is Kafka reachable?")
+    ApiError::new(50302, "the server has not read the command topic yet; check that Kafka is reachable")
 }
 
 /// Waits until the server has read the command topic.
@@ -156,14 +158,16 @@ async fn read_json(body: Body) -> Result<Value, ApiError> {
         BodyError::Late(_) | BodyError::BrokenOff(_) => ApiError::bad_request(error.to_string()),
     })?;
     serde_json::from_slice(&bytes)
-        .map_err(|error| ApiError::bad_request(format!("the body is not valid JSON: {error}")))
+        .map_err(|error| ApiError::bad_request(format!("the request body is not valid JSON: {error}")))
 }
 
 async fn read_request(body: Body) -> Result<Request, ApiError> {
     let value = read_json(body).await?;
     // `/query-stream` uses different names for these fields.
     let text = value["ksql"].as_str().or_else(|| value["sql"].as_str());
-    let text = text.ok_or_else(|| ApiError::bad_request("the body has no statement: {\"ksql\": \"…\"}"))?;
+    let text = text.ok_or_else(|| {
+        ApiError::bad_request("the request body has no statement; expected {\"ksql\": \"…\"}")
+    })?;
     let properties = value["streamsProperties"].as_object().or_else(|| value["properties"].as_object());
     let property = |(name, value): (&String, &Value)| {
         (name.clone(), value.as_str().map_or_else(|| value.to_string(), str::to_owned))

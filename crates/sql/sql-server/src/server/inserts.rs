@@ -65,7 +65,8 @@ impl Lines {
 }
 
 fn text(line: &[u8]) -> Result<Option<String>, ApiError> {
-    let line = std::str::from_utf8(line).map_err(|_| ApiError::bad_request("a row is not UTF-8"))?.trim();
+    let line =
+        std::str::from_utf8(line).map_err(|_| ApiError::bad_request("a row is not valid UTF-8"))?.trim();
     Ok(Some(line.to_owned()).filter(|line| !line.is_empty()))
 }
 
@@ -80,7 +81,7 @@ pub(super) async fn insert(
     let first = lines.next().await?.unwrap_or_default();
     let first: Value = serde_json::from_str(&first).unwrap_or_default();
     let Some(target) = first["target"].as_str() else {
-        return Err(ApiError::bad_request("the first line must name the stream: {\"target\": \"…\"}"));
+        return Err(ApiError::bad_request("the first line must specify the stream: {\"target\": \"…\"}"));
     };
     let text = match target.strip_prefix('`').and_then(|target| target.strip_suffix('`')) {
         Some(quoted) => quoted.to_owned(),

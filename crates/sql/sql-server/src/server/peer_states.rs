@@ -85,7 +85,8 @@ impl PeerStates {
     /// Takes a server's response to `SHOW QUERIES`.
     pub(super) fn add(&mut self, host: String, answer: Result<String, String>) {
         if let Err(cause) = &answer {
-            self.warnings.push(format!("the errors and skipped records of a server are missing: {cause}"));
+            self.warnings
+                .push(format!("the errors and skipped records of one server are not included: {cause}"));
         }
         let queries = answer.ok().map(|text| {
             let answer: Value = serde_json::from_str(&text).unwrap_or_default();

@@ -48,7 +48,7 @@ pub(super) fn check_replacement(
                 return Ok(());
             }
             format!(
-                "{} filters or groups a table by it, and would keep rows that the old model has chosen. Give the new model another name",
+                "{} uses it to filter or group a table, and would keep rows that the old model selected. Give the new model another name",
                 users.join(", ")
             )
         }
@@ -59,7 +59,7 @@ pub(super) fn check_replacement(
                 return Ok(());
             }
             format!(
-                "{} calls it, and the new file has other features or outputs: {}, not {}. Give the new model another name",
+                "{} calls it, and the new file has different features or outputs: {}, not {}. Give the new model another name",
                 users.join(", "),
                 signature_text(new),
                 signature_text(&old.file())
@@ -67,7 +67,8 @@ pub(super) fn check_replacement(
         }
         (None, Some(_)) if !catalogue.models.contains_key(&name.text) => return Ok(()),
         (None, None) => return Ok(()),
-        _ => "only one of the two is an ONNX model; DROP MODEL first".to_owned(),
+        _ => "an ONNX model and a model of another provider cannot replace each other; run DROP MODEL first"
+            .to_owned(),
     };
     Err(StatementError::new(name.at, format!("{} cannot be replaced: {why}", name.text)))
 }

@@ -120,7 +120,7 @@ fn skipped_warning(engine: &Engine, rights: &Rights, query: &Pull) -> Option<Str
     let is_seen = engine.catalogue.lock().queries.get(id).is_some_and(|maker| rights.sees_query(maker));
     is_seen.then(|| {
         format!(
-            "{id}, which fills {}, has skipped records or values; SHOW QUERIES has the cause",
+            "{id}, which writes to {}, has skipped records or values; SHOW QUERIES shows the cause",
             query.source.name
         )
     })
@@ -138,7 +138,7 @@ fn materialized(engine: &Engine, query: &Pull) -> Result<Option<Materialized>, A
     let Some((id, maker)) = maker else { return Ok(None) };
     if !maker.owner.meets(&maker.needs) {
         let message = format!(
-            "the query that fills {} has stopped, since its owner has lost a permission; SHOW QUERIES shows the owner which one",
+            "the query that fills {} has stopped, since its owner has lost a permission; SHOW QUERIES shows the missing permission to the owner",
             query.source.name
         );
         return Err(ApiError::new(50300, message));
@@ -233,7 +233,7 @@ async fn answer_other_server(
 ) -> Result<Answer, ApiError> {
     let (Pulled { rows, partitions, warnings, .. }, summary) = read_own_stores(engine, &query, table).await?;
     if partitions.is_empty() {
-        let message = "this process has none of the partitions that may have the rows";
+        let message = "this server hosts none of the partitions that may contain the rows";
         return Err(ApiError::new(forward::MISDIRECTED, message));
     }
     let header = query.header.clone();

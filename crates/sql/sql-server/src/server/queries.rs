@@ -74,7 +74,7 @@ pub(super) async fn run(
     let mut statements =
         parse_all(&request.text).map_err(|error| ApiError::statement(&error, &request.text))?;
     let (Some(parsed), true) = (statements.pop(), statements.is_empty()) else {
-        return Err(ApiError::bad_request("the request must have exactly one statement"));
+        return Err(ApiError::bad_request("the request must contain exactly one statement"));
     };
     if let Statement::Query(query) = &parsed.statement {
         for name in query.sources() {
@@ -89,7 +89,7 @@ pub(super) async fn run(
     }
     let Statement::Query(query) = &parsed.statement else {
         return Err(ApiError::bad_request(
-            "this path runs only SELECT and PRINT; send other statements to /ksql",
+            "this endpoint accepts only SELECT and PRINT; send other statements to /ksql",
         )
         .about(&parsed.text));
     };

@@ -47,22 +47,24 @@ pub(super) async fn check_state(engine: &Engine, region: &Region) -> Option<Stri
     if region.is_anywhere() {
         return None;
     }
-    let cause = format!("the query keeps records that must stay in {region} on the disk of each SQL server");
+    let cause = format!("the query stores records that must stay in {region} on the disk of each SQL server");
     if engine.clients.context().cluster.node().is_none() {
         return Some(format!(
-            "{cause}, and cannot determine where a standalone server is; run them only in that region"
+            "{cause}, and the region of a standalone server cannot be determined; run standalone servers only in that region"
         ));
     }
     let nodes = match nodes_with_sql(engine.admin()).await {
         Ok(nodes) => nodes,
-        Err(error) => return Some(format!("{cause}, and cannot determine where they are: {error}")),
+        Err(error) => {
+            return Some(format!("{cause}, and the regions of the servers cannot be determined: {error}"));
+        }
     };
     let outside = nodes.iter().filter(|node| !region.allows(node.rack.as_deref()));
     let outside: Vec<String> =
         outside.map(|node| format!("node {} has {}", node.id, rack_text(node.rack.as_deref()))).collect();
     (!outside.is_empty()).then(|| {
         format!(
-            "a breach of residency: {cause}, and {}; remove ottla.sql.listener there, or end the query",
+            "a breach of residency: {cause}, and {}; remove ottla.sql.listener from those nodes, or terminate the query",
             outside.join(", ")
         )
     })

@@ -65,8 +65,10 @@ pub(super) async fn add_columns(
     }
     let refused = |why: &str| {
         let (kind, name) = (create.kind.name(), &create.name);
-        let message =
-            format!("the statement has no columns, and {why}; CREATE {kind} {} (…) declares them", name.text);
+        let message = format!(
+            "the statement has no columns, and {why}; declare them with CREATE {kind} {} (…)",
+            name.text
+        );
         Err(StatementError::new(name.at, message).into())
     };
     let Guessed { mut key, mut value } = guess.columns(create.kind == SourceKind::Table);
@@ -78,7 +80,7 @@ pub(super) async fn add_columns(
         value.retain(|column| create.columns.iter().all(|declared| declared.name.text != column.name));
     } else if key.is_empty() && create.kind == SourceKind::Table {
         return refused(&format!(
-            "the records of {topic} have no keys, which a table needs but a stream does not"
+            "the records of {topic} have no keys, which a table requires; create a stream instead"
         ));
     }
     let replaced = engine.catalogue.lock().sources.get(&create.name.text).cloned();
@@ -106,7 +108,7 @@ pub(super) async fn add_columns(
     text.extend(guess.doubts().map(|doubts| format!("\n{doubts}")));
     if !left_out.is_empty() {
         text += &format!(
-            "\nLeft out, since a column keeps its type: {}. To get all fields, run DROP {} `{}` and create it again, or create one with another name.",
+            "\nLeft out, because the type of an existing column cannot change: {}. To get all fields, run DROP {} `{}` and create it again, or create one with another name.",
             left_out.join(", "),
             create.kind.name(),
             create.name.text
@@ -133,7 +135,7 @@ pub(super) async fn check_time_unit(engine: &Engine, caller: &Caller, source: &S
     }))
     .await
     .ok()?;
-    is_found.then(|| format!("{column} seems to count seconds, but TIMESTAMP takes milliseconds; use a stream that has {column} * 1000"))
+    is_found.then(|| format!("{column} appears to be in seconds, but TIMESTAMP expects milliseconds; use a stream that has {column} * 1000"))
 }
 
 /// The paths of the fields that only the guessed type has.

@@ -83,7 +83,9 @@ pub(super) fn is_valid_property(name: &str) -> Result<Value, ApiError> {
 /// `/close-query`: stops a push query of the caller.
 pub(super) fn close_query(engine: &Engine, rights: &Rights, body: &Value) -> Result<(), ApiError> {
     let id = body["queryId"].as_str();
-    let id = id.ok_or_else(|| ApiError::bad_request("the body has no query id: {\"queryId\": \"…\"}"))?;
+    let id = id.ok_or_else(|| {
+        ApiError::bad_request("the request body has no query id; expected {\"queryId\": \"…\"}")
+    })?;
     let mut pushes = engine.pushes.lock();
     let push = pushes.get(id).filter(|(user, push)| rights.manages(user) && !push.is_finished());
     push.ok_or_else(|| ApiError::bad_request(format!("there is no running push query {id}")))?.1.abort();

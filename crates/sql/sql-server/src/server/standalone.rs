@@ -28,8 +28,8 @@ const LOGIN_KEYS: [&str; 5] = [
     "websocket.servlet.initializor.classes",
 ];
 
-const NO_LOGIN: &str = "a standalone server has no logins: remove this setting and admit callers by ssl.client.authentication=REQUIRED or \
-    by a proxy, or use the SQL server of a node";
+const NO_LOGIN: &str = "a standalone server does not support logins; remove this setting and authenticate clients with \
+    ssl.client.authentication=REQUIRED or a proxy, or use the SQL server of a node";
 
 const ADDRESS: &str = "use http://HOST:PORT or https://HOST:PORT";
 
@@ -120,8 +120,9 @@ fn open_port(keys: &BTreeMap<&str, &str>, context: &mut ServiceContext) -> Resul
     }
     if client_auth != ClientAuth::Required && Callers::of(listener) == Callers::Network {
         tracing::warn!(
-            "other machines can call {listener} without a login, with all permissions that this server has in Kafka; \
-             listeners=http://127.0.0.1:PORT prevents that, as does https:// with ssl.client.authentication=REQUIRED"
+            "other machines can call {listener} without a login, with all permissions that this server \
+             has in Kafka; to prevent that, set listeners=http://127.0.0.1:PORT, or use https:// with \
+             ssl.client.authentication=REQUIRED"
         );
     }
     Ok(listener.to_owned())
@@ -190,7 +191,10 @@ mod tests {
 
     #[test]
     fn invalid_values() {
-        assert_eq!(refusal(&[("listeners", "a:8088")]), format!("listeners: 'a:8088' is wrong; {ADDRESS}"));
+        assert_eq!(
+            refusal(&[("listeners", "a:8088")]),
+            format!("listeners: 'a:8088' is not valid; {ADDRESS}")
+        );
         assert!(refusal(&[("listeners", "https://0.0.0.0:8088")]).contains("ssl.keystore.location"));
         let source = ("ksql.schema.registry.basic.auth.credentials.source", "SASL_INHERIT");
         assert!(refusal(&[("ksql.schema.registry.url", "http://a:1"), source]).contains("is not supported"));

@@ -302,7 +302,7 @@ impl PlannedQuery {
             return Ok(warnings);
         }
         let failed = |error: ClientError| {
-            ApiError::failed(format!("cannot commit the first offsets of the query: {error}"))
+            ApiError::failed(format!("cannot commit the starting offsets of the query: {error}"))
         };
         let inputs = self.planned.plan.inputs.iter();
         let mut starts = BTreeMap::new();
@@ -338,8 +338,9 @@ fn left_out(
     let count = sum(ends) - sum(firsts);
     (count > 0).then(|| {
         format!(
-            "the query reads only new records, and leaves out those that {stream} already has (up to {count}). To include them, \
-             end the query and create it again after SET 'auto.offset.reset' = 'earliest';"
+            "the query reads only new records, and leaves out those that {stream} already has (up to \
+             {count}). To include them, terminate the query and create it again after SET \
+             'auto.offset.reset' = 'earliest';"
         )
     })
 }
@@ -378,7 +379,8 @@ pub(super) async fn topic_size(admin: &Admin, name: &str) -> std::result::Result
             Ok((topic.partitions.len() as i32, replicas as i16))
         }
         Err(error) if error.code() == ErrorCode::UnknownTopicOrPartition => {
-            let message = format!("the Kafka topic '{name}' does not exist; WITH (PARTITIONS=1) creates it");
+            let message =
+                format!("the Kafka topic '{name}' does not exist; add WITH (PARTITIONS=1) to create it");
             Err(ApiError::new(40001, message))
         }
         Err(error) => Err(ApiError::of_kafka(&format!("describe the topic {name}"), &error)),

@@ -52,7 +52,7 @@ pub(super) async fn run(
     if let Some(command) = request.after_command
         && !engine.until_applied(command + 1, COMMAND_TIMEOUT).await
     {
-        return Err(ApiError::new(50301, format!("command {command} has not run in time")));
+        return Err(ApiError::new(50301, format!("timed out waiting for command {command} to run")));
     }
     match statements.first().map(|parsed| &parsed.statement) {
         Some(Statement::InsertValues(insert)) => engine.refresh_unless_known(&insert.target).await,
@@ -164,7 +164,7 @@ async fn run_command(
     let writer = Writer::open(engine).await?;
     let offset = writer.next;
     if !engine.commands.has_read(&[offset]).await {
-        return Err(ApiError::new(50301, "the statements before this one have not run in time").into());
+        return Err(ApiError::new(50301, "timed out waiting for earlier statements to run").into());
     }
     // Other servers may have changed the catalogue since the first check.
     rights.check(&engine.catalogue.lock(), statement).map_err(ApiError::from)?;

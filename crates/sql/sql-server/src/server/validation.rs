@@ -180,7 +180,7 @@ fn validate_create_model(
         (true, IfTaken::Keep) => Ok(None),
         (true, IfTaken::Refuse) => {
             let message =
-                format!("the model {} already exists; CREATE OR REPLACE MODEL changes it", name.text);
+                format!("the model {} already exists; use CREATE OR REPLACE MODEL to change it", name.text);
             Err(StatementError::new(name.at, message))
         }
         _ => {
@@ -195,8 +195,9 @@ fn validate_create_model(
             }
             if let Some(id) = embeddings::query_with_other_vectors(engine, &definition) {
                 valid.warnings.push(format!(
-                    "{id} continues with the new model, whose vectors cannot be compared with those that it has written: if there are \
-                     any, recreate the query and its tables"
+                    "{id} continues with the new model, whose vectors cannot be compared with those of \
+                     the old model: if the query has already written vectors, recreate the query and its \
+                     tables"
                 ));
             }
             Ok(Some(valid))
@@ -217,7 +218,7 @@ fn validate_drop_model(
     if let Some((view, _)) = views::models::users(engine, &name.text).first() {
         return Err(StatementError::new(
             name.at,
-            format!("{} is in use by the view {view}: drop or replace that first", name.text),
+            format!("{} is in use by the view {view}: drop or replace that view first", name.text),
         ));
     }
 
@@ -283,12 +284,12 @@ fn query_command(catalogue: &Catalogue, id: Option<&String>, action: &str) -> Re
             Err(StatementError::new(0, format!("there is no query {id}; SHOW QUERIES lists them")))
         }
         Some(id) if catalogue.is_of_source_table(&catalogue.queries[id]) => {
-            let message = format!("{id} runs as long as its SOURCE TABLE exists; DROP TABLE ends it");
+            let message = format!("{id} runs as long as its SOURCE TABLE exists; use DROP TABLE to stop it");
             Err(StatementError::new(0, message))
         }
         Some(id) if action == "terminate" && catalogue.queries[id].is_view() => {
             let message = format!(
-                "{id} runs as long as its view exists; DROP MATERIALIZED VIEW at the port for queries ends it"
+                "{id} runs as long as its view exists; to stop it, run DROP MATERIALIZED VIEW on the query port"
             );
             Err(StatementError::new(0, message))
         }

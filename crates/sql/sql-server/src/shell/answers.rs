@@ -137,7 +137,7 @@ fn model(entity: &Value, width: usize) -> String {
     let tokens = entity["tokensToday"].as_u64();
     let tokens = tokens.map_or_else(String::new, |tokens| format!("Tokens today: {tokens}\n"));
     let error = entity["error"].as_str();
-    let error = error.map_or_else(String::new, |error| format!("Does not answer: {error}\n"));
+    let error = error.map_or_else(String::new, |error| format!("Does not respond: {error}\n"));
     format!("{}\n{properties}{tokens}{error}{}", cell(&entity["name"]), warnings(entity))
 }
 

@@ -106,7 +106,7 @@ impl Session {
                     if !is_statement_property(&name) {
                         writeln!(
                             out,
-                            "Warning: it has no effect; SHOW PROPERTIES lists those that have one"
+                            "Warning: this property has no effect; SHOW PROPERTIES lists the supported properties"
                         )?;
                     }
                     self.properties.insert(name, value);

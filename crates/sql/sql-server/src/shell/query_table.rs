@@ -39,7 +39,7 @@ impl Session {
             }
             _ => {
                 return Err(ShellError::Refused(
-                    "a table takes one SELECT, which must be the last statement".to_owned(),
+                    "table output requires exactly one SELECT, which must be the last statement".to_owned(),
                 ));
             }
         };
@@ -59,7 +59,9 @@ impl Session {
         };
         table.columns = texts("columnNames").zip(texts("columnTypes")).collect();
         if table.columns.is_empty() {
-            return Err(ShellError::Refused("the server has not named the columns of the query".to_owned()));
+            return Err(ShellError::Refused(
+                "the server did not return the column names of the query".to_owned(),
+            ));
         }
         Ok(table)
     }

@@ -40,7 +40,7 @@ pub(crate) fn repartition_sizes(plan: &Plan, inputs: &[i32]) -> Result<Vec<i32>,
 /// Two joined sources have different numbers of partitions.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{} has {} partitions and {} has {}: joined sources need the same number",
+    "{} has {} partitions and {} has {}: joined sources must have the same number of partitions",
     sides[0].0, sides[0].1, sides[1].0, sides[1].1
 )]
 pub(crate) struct PartitionMismatch {

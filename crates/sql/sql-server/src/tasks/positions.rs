@@ -23,9 +23,9 @@ use super::tail::{Outcome, Tail, read_records};
 /// How often the stable offsets are renewed. A recovery reads the outputs of two such intervals.
 pub(super) const STABLE_INTERVAL: Duration = Duration::from_secs(30);
 
-const NO_COMMON_MOMENT: &str = "the query's topics were copied or replaced, and hold no common moment of its state and its positions, so \
-    rows may be missing or count twice. For exact results, TERMINATE the query, DROP its result, and create it again after SET \
-    'auto.offset.reset'='earliest'";
+const NO_COMMON_MOMENT: &str = "the query's topics were copied or replaced, and its state is not consistent with any of its \
+    committed offsets, so rows may be missing or counted twice. For exact results, TERMINATE the query, \
+    DROP its result, and create it again after SET 'auto.offset.reset'='earliest'";
 
 /// Where a runner goes on.
 #[derive(Debug, Default)]
@@ -125,7 +125,7 @@ impl Positions {
                 tracing::info!(
                     query = job.query_id,
                     commits = commits.len() - count,
-                    "the query recovers, and goes back"
+                    "the query is recovering from an earlier commit"
                 );
                 commits.truncate(count);
                 starts.recovery = Some(recovery);
@@ -307,8 +307,9 @@ fn is_beside_journal(of_group: &Position, of_journal: Option<&Position>) -> bool
 
 fn keeps_old_rows(partition: &TopicPartition) -> Problem {
     Problem::new(format!(
-        "{partition} of a table was recreated, and the query keeps the old rows until new records replace them. To discard them, \
-         TERMINATE the query, DROP its result, and create it again"
+        "the table partition {partition} was recreated, and the query keeps the old rows until new \
+         records replace them. To discard them, TERMINATE the query, DROP its result, and create it \
+         again"
     ))
 }
 

@@ -25,27 +25,29 @@ pub(super) const ROWS_MAX: usize = 1_000_000;
 /// Why a pull query has failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum PullError {
-    #[error("the table has no store")]
+    #[error("the table has no state store")]
     NotMaterialized,
-    #[error("the result has more than {ROWS_MAX} rows; use WHERE, LIMIT or EMIT CHANGES")]
+    #[error("the result exceeds the maximum of {ROWS_MAX} rows; use WHERE, LIMIT or EMIT CHANGES")]
     TooMany,
-    #[error("the result has more than {} MiB; use WHERE, LIMIT or EMIT CHANGES", RESULT_BYTES_MAX >> 20)]
+    #[error("the result exceeds the maximum of {} MiB; use WHERE, LIMIT or EMIT CHANGES", RESULT_BYTES_MAX >> 20)]
     TooLarge,
     #[error(transparent)]
     Value(#[from] Fault),
     #[error(
-        "pull queries may keep {} MiB of groups and rows in memory, and this one needs more. Use a narrower WHERE, fewer groups, or a LIMIT \
-         after ORDER BY; or keep the result by CREATE TABLE … AS SELECT; or raise ottla.sql.memory, of which this is half",
+        "the query exceeds the {} MiB of memory that pull queries may use for groups and rows. Use a \
+         narrower WHERE, fewer groups, or a LIMIT after ORDER BY; or store the result with CREATE TABLE \
+         … AS SELECT; or raise ottla.sql.memory (the limit is half of it)",
         .0.bytes_max >> 20
     )]
     Memory(Exhausted),
     #[error(
-        "{table} cannot be read as of that time: {cause} has removed records of partition {partition} of its topic. Query the stream that \
-         it is made from. For the current rows that have not changed since a time, use WHERE NOT ROWTIME >= …"
+        "{table} cannot be read as of that time: {cause} has removed records of partition {partition} of \
+         its topic. Query its source stream instead. For the current rows that have not changed since a \
+         time, use WHERE NOT ROWTIME >= …"
     )]
     NoHistory { table: String, cause: &'static str, partition: i32 },
     #[error(
-        "another server has planned the query differently; try again when all have the same statements and release"
+        "another server has planned the query differently; try again when all servers have applied the same statements and run the same release"
     )]
     OtherPlan,
     #[error(transparent)]

@@ -329,7 +329,7 @@ fn view_as_of_a_time_needs_a_history() {
     for (from, remedy) in [
         ("totals FOR SYSTEM_TIME AS OF 5", "HISTORY"),
         ("moves FOR SYSTEM_TIME AS OF 5", "WHERE ROWTIME <="),
-        ("kept FOR SYSTEM_TIME AS OF qty", "one time for all rows"),
+        ("kept FOR SYSTEM_TIME AS OF qty", "requires a constant time"),
     ] {
         assert!(plan(from).unwrap_err().message.contains(remedy), "{from}");
     }
@@ -387,11 +387,11 @@ fn time_ranges() {
 fn refusals_name_their_cause() {
     for (text, cause) in [
         ("SELECT qty FROM moves ORDER BY 2;", "2 is not a position in the SELECT list"),
-        ("SELECT DISTINCT qty FROM moves ORDER BY shop;", "ORDER BY can only have selected columns"),
+        ("SELECT DISTINCT qty FROM moves ORDER BY shop;", "must appear in the SELECT list"),
         ("SELECT shop, COUNT(*) FROM moves;", "SHOP is neither in GROUP BY nor in an aggregate function"),
         ("SELECT COUNT(*) FROM moves WHERE ROWTIME < 'last Tuesday';", "'last Tuesday' is not a time"),
-        ("SELECT LATEST_BY_OFFSET(qty) FROM stock;", "LATEST_BY_OFFSET is for streams"),
-        ("SELECT DATE_TRUNC('fortnight', ROWTIME) FROM stock;", "'fortnight' is none of second, minute"),
+        ("SELECT LATEST_BY_OFFSET(qty) FROM stock;", "LATEST_BY_OFFSET can only be used on streams"),
+        ("SELECT DATE_TRUNC('fortnight', ROWTIME) FROM stock;", "'fortnight' is not one of second, minute"),
         ("SELECT qty + INTERVAL '1 day' FROM stock;", "an INTERVAL needs a TIMESTAMP"),
         ("SELECT UPPER(DISTINCT shop) FROM stock;", "DISTINCT can only be used in an aggregate function"),
     ] {

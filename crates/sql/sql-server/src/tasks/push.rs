@@ -409,7 +409,7 @@ impl Tasks {
                     bytes += std::mem::take(&mut task.output_bytes);
                     if bytes > RESULT_BYTES_MAX {
                         return Err(RunError::Query(format!(
-                            "the rows for one fetch have more than {} MiB; select less, or use CREATE … AS SELECT",
+                            "the rows from one fetch exceed {} MiB; select less data, or use CREATE … AS SELECT",
                             RESULT_BYTES_MAX >> 20
                         )));
                     }

@@ -24,7 +24,7 @@ pub(crate) struct PushPlace {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum PushLimit {
     #[error(
-        "this node runs {0} push queries, which is its limit; end some, use another node, or raise ottla.memory"
+        "this node has reached its limit of {0} push queries; close some, use another node, or raise ottla.memory"
     )]
     Queries(usize),
     #[error(

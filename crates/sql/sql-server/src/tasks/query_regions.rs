@@ -29,7 +29,7 @@ pub(super) async fn narrow_and_log(job: &Job, regions: &Regions, logged: &mut Op
         tracing::warn!(
             query = job.query_id,
             error,
-            "a topic of the query cannot get the region of its sources"
+            "cannot apply the region of the query's sources to one of its topics"
         );
     }
     *logged = failure;

@@ -113,9 +113,9 @@ impl QueryTopics {
             return Ok(());
         }
         Err(RunError::Waiting(format!(
-            "the topic {topic} has {count} partitions, but the query keeps its state for the {expected} that it had. The query continues \
-             once the topic has that number again. Alternatively, TERMINATE it, DROP its result, and create it again after SET \
-             'auto.offset.reset'='earliest'"
+            "the topic {topic} has {count} partitions, but the query has state for {expected} \
+             partitions. The query continues once the topic has that number again. Alternatively, \
+             TERMINATE it, DROP its result, and create it again after SET 'auto.offset.reset'='earliest'"
         )))
     }
 
@@ -237,7 +237,7 @@ async fn missing(job: &Job, topic: &str) -> String {
             format!("{cause}. The query keeps its state, and continues once the topic is restored or created")
         }
         false => format!(
-            "{cause}, and the query's state with it. Restore the topic, or TERMINATE the query and create it again"
+            "{cause}, so the query's state is lost. Restore the topic, or TERMINATE the query and create it again"
         ),
     }
 }

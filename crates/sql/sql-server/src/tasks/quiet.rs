@@ -83,7 +83,7 @@ async fn check(job: Arc<Job>, admin: Admin, stage: usize, times: Times) -> (usiz
         match until_received(&job, &admin, stage).await {
             Ok(()) => return (stage, times),
             Err(error) => {
-                tracing::warn!(query = job.query_id, %error, "rows wait: offsets are unknown")
+                tracing::warn!(query = job.query_id, %error, "rows are delayed, because the source offsets cannot be read")
             }
         }
     }

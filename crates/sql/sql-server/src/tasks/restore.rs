@@ -187,7 +187,7 @@ fn current_end(
         .and_then(|topic| topic.partitions.iter().find(|known| known.partition_index == partition.partition));
 
     if end.leader_epoch.is_some() && known.is_some_and(|known| known.leader_epoch > end.leader_epoch.0) {
-        return Err(RunError::Query(format!("a former leader has answered for {partition}")));
+        return Err(RunError::Query(format!("received a response from a former leader of {partition}")));
     }
     Ok(end.offset.0)
 }

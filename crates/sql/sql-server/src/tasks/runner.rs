@@ -290,7 +290,8 @@ impl Runners {
                 if AssertUnwindSafe(view_host::run(&job, orders)).catch_unwind().await.is_err() {
                     job.status.set_error(
                         0,
-                        "the runner has met a bug; see the server's log, and restart it".to_owned(),
+                        "internal error in the query runner; see the server's log, and restart the server"
+                            .to_owned(),
                     );
                 } else {
                     view.requests.close();

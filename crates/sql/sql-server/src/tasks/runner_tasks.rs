@@ -319,7 +319,7 @@ impl RunnerTasks {
         if !is_whole {
             let topic = &self.job.sink.topic;
             self.log(&Problem::new(format!(
-                "the topic {topic} was recreated, and gets only the rows from now on"
+                "the topic {topic} was recreated, and receives only the rows produced from now on"
             )))
             .await?;
             self.has_changes = true;
@@ -343,8 +343,9 @@ impl RunnerTasks {
         };
         if left > 0 {
             let message = format!(
-                "after a failover or a restore, {left} rows in the query's topics did not come again from its sources. Either these lack \
-                 records, or the query uses the clock, random numbers or a model, and then these rows count twice"
+                "after a failover or a restore, {left} rows in the query's topics were not reproduced \
+                 from its sources. Either the sources have lost records, or the query uses the clock, \
+                 random numbers or a model, in which case these rows are counted twice"
             );
             self.log(&Problem::new(message)).await?;
         }
@@ -380,8 +381,8 @@ impl RunnerTasks {
         if to > from {
             self.views.entry(partition.partition).and_modify(|task| task.progress.has_gap = true);
             let message = format!(
-                "the offsets {from} to {} of {partition} were deleted before the query had read them. Its results lack their rows, and it \
-                 continues at {to}",
+                "the offsets {from} to {} of {partition} were deleted before the query had read them. \
+                 Their rows are missing from its results, and it continues at {to}",
                 to - 1
             );
             self.log(&Problem::new(message)).await?;
@@ -811,7 +812,7 @@ impl RunnerTasks {
         {
             Ok(()) => self.job.log_record(&problem.message),
             Err(error) => self.job.log_record(&format!(
-                "the message is left out, and SHOW QUERIES has the query's last one: {error}"
+                "the message is left out, and SHOW QUERIES shows the query's latest message: {error}"
             )),
         };
         self.producer.send(&ProducerRecord::value(&self.job.processing_log, value.as_bytes())).await?;

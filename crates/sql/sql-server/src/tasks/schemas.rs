@@ -325,7 +325,7 @@ impl SchemaStore {
                 Some(latest) => latest.schema.data_type(name),
                 None => {
                     let message = format!(
-                        "the schema registry has no {subject}: name the columns, or register their schema"
+                        "the schema registry has no subject {subject}: declare the columns, or register their schema"
                     );
                     return Err(FormatError(message).into());
                 }
@@ -345,7 +345,7 @@ fn check_columns(schema: &Schema, layout: &Layout, part: Part, id: i32) -> Resul
             let names: Vec<&str> = fields.iter().map(|(name, _)| name.as_str()).collect();
             let property = if part == Part::Key { "KEY_SCHEMA_ID" } else { "VALUE_SCHEMA_ID" };
             let message = format!(
-                "{property}: the schema {id} has no column {}, it has {}",
+                "{property}: the schema {id} has no column {}; it has {}",
                 column.name,
                 names.join(", ")
             );
@@ -461,7 +461,7 @@ mod tests {
         let missing = store.data_type("u", Part::Key, &layout).await.map_err(|error| error.to_string());
         assert_eq!(
             missing.unwrap_err(),
-            "the schema registry has no u-key: name the columns, or register their schema"
+            "the schema registry has no subject u-key: declare the columns, or register their schema"
         );
     }
 

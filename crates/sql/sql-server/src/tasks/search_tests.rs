@@ -142,8 +142,8 @@ fn rows_without_a_distance_are_left_out() {
 fn wrong_searches_are_refused() {
     let notes = Notes::new(1 << 30);
     for (arguments, cause) in [
-        ("v, ARRAY[0, 0]", "a vector of zeros has no cosine"),
-        ("v, ARRAY[1, NULL]", "a vector has a null"),
+        ("v, ARRAY[0, 0]", "the cosine distance is undefined for a zero vector"),
+        ("v, ARRAY[1, NULL]", "a vector contains a null"),
         ("v, ARRAY[1], 'near'", "use 'cosine', 'l2' or 'dot'"),
         ("kind, ARRAY[1]", "does not accept (INTEGER, ARRAY<DOUBLE>)"),
     ] {

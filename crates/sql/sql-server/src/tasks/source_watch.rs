@@ -30,7 +30,9 @@ struct Watched {
 pub(crate) enum SourceError {
     #[error("the topic {0} was deleted and created again; run the query again")]
     Replaced(KafkaString),
-    #[error("the topic {0} has got more partitions, which this query cannot follow; run the query again")]
+    #[error(
+        "the partition count of the topic {0} has increased, which this query cannot handle; run the query again"
+    )]
     Repartitioned(KafkaString),
     #[error("{0} has lost records that the query had read; run the query again")]
     Truncated(TopicPartition),

@@ -241,15 +241,15 @@ fn number_in_group_by_of_a_table_stays_a_constant() {
 fn refusals_name_their_cause() {
     let catalogue = catalogue(&[PAYMENTS, CARDS, SHOPS]);
     for (rest, cause) in [
-        ("AS SELECT * FROM payments ORDER BY n", "ORDER BY needs a query that ends"),
-        ("AS SELECT DISTINCT card FROM payments", "DISTINCT needs a query that ends"),
+        ("AS SELECT * FROM payments ORDER BY n", "ORDER BY cannot be used in a continuous query"),
+        ("AS SELECT DISTINCT card FROM payments", "DISTINCT cannot be used in a continuous query"),
         ("AS SELECT * FROM payments EMIT ONCE", "EMIT ONCE needs GROUP BY"),
         ("AS SELECT COUNT(*) FROM payments WHERE ROWTIME > NOW() - INTERVAL '1 hour'", "use a WINDOW"),
         (
             "AS SELECT COUNT(DISTINCT n) FROM payments WINDOW SESSION (1 HOUR)",
-            "DISTINCT cannot be used in sessions",
+            "DISTINCT cannot be used in session windows",
         ),
-        ("WITH (VALUE_FORMAT='DEBEZIUM') AS SELECT * FROM payments", "DEBEZIUM can only be read"),
+        ("WITH (VALUE_FORMAT='DEBEZIUM') AS SELECT * FROM payments", "DEBEZIUM is read-only"),
         (
             "AS SELECT * FROM payments p JOIN shops s ON p.n < s.n AND s.n = 1",
             "must compare an expression of each side",

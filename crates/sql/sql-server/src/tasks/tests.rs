@@ -105,7 +105,7 @@ fn tumbling_window() {
             /b\x00\x00\x00\x00\x00\x00\x00\x00 = {"VIEW_COUNT":1} @6
             /a\x00\x00\x00\x00\x00\x00\x00\x00 = {"VIEW_COUNT":2} @5
             ! the record of topic page-views at offset 3 is skipped: invalid JSON: expected value at line 1 column 1
-            ! a row is in no group: PAGE_URL has a null
+            ! a row cannot be grouped: PAGE_URL contains a null
             /a\x00\x00\x00\x00\x006\xee\x80 = {"VIEW_COUNT":1} @3600000
             /a\x00\x00\x00\x00\x05]J\x80 = {"VIEW_COUNT":1} @90000000
             ! a record of time 6 came too late, its window closed before stream time 90000000
@@ -336,7 +336,7 @@ fn timestamp_column_of_result() {
         ],
         expect![[r#"
             null = {"DAY":"1970-01-02 Z","N":1} @86400000
-            ! a row cannot be written to T: column DAY: its value is not a time that a record could have
+            ! a row cannot be written to T: column DAY: its value is not a valid record timestamp
         "#]],
     );
 }

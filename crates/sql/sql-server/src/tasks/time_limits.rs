@@ -88,7 +88,7 @@ impl AcceptedTimes {
         let (direction, key) = if time > *self.0.end() { ("future", AFTER) } else { ("past", BEFORE) };
         let time = timestamp_text(time).map_or_else(|| time.to_string(), |text| format!("{text}Z"));
         format!(
-            "its time {time} is too far in the {direction}; correct the sender's clock, or raise {key} of the topic {topic}"
+            "its timestamp {time} is too far in the {direction}; correct the producer's clock, or raise {key} of the topic {topic}"
         )
     }
 }
@@ -137,8 +137,8 @@ mod tests {
         assert_eq!(
             problems,
             [
-                "the record of topic s at offset 1 is skipped: its time 2096-10-02T07:06:40.000Z is too far in the future; correct the \
-              sender's clock, or raise message.timestamp.after.max.ms of the topic R"
+                "the record of topic s at offset 1 is skipped: its timestamp 2096-10-02T07:06:40.000Z is too far in the future; correct the \
+              producer's clock, or raise message.timestamp.after.max.ms of the topic R"
             ]
         );
     }

@@ -218,7 +218,7 @@ impl TopicReader {
 
     fn change_table(&mut self, record: &QueuedRecord, row: &Row) -> Result<(), PullError> {
         if row.key.values.iter().all(Value::is_null) {
-            self.skip(record, "it has no key, which each row of a table needs");
+            self.skip(record, "it has no key, which a table requires for each row");
             return Ok(());
         }
         if self.query.as_of().is_some_and(|time| row.time > time) {

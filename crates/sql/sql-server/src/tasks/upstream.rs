@@ -127,7 +127,7 @@ impl Upstream {
                         writer.is_paused.load(Ordering::Relaxed) || writer.status.health().error().is_some();
                     // Without the id, which the user may not see.
                     report(is_stuck.then(|| {
-                        format!("rows wait for {}: a query that fills it is paused or has an error, see SHOW QUERIES", table.name)
+                        format!("rows wait for {}: a query that writes to it is paused or has an error; see SHOW QUERIES", table.name)
                     }));
                     false
                 };

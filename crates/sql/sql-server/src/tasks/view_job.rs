@@ -164,7 +164,7 @@ impl ViewJob {
         let plan = || async {
             let circuit = compiled(self.compile, self.definition.clone()).await?;
             let is_same = circuit.definition().fingerprint == self.definition.fingerprint;
-            let other = "this release keeps other state for its query; CREATE OR REPLACE MATERIALIZED VIEW rebuilds it";
+            let other = "this release uses a different state layout for its query; rebuild it with CREATE OR REPLACE MATERIALIZED VIEW";
             is_same.then_some(circuit).ok_or_else(|| other.to_owned())
         };
         self.circuit.get_or_init(plan).await.as_ref().map_err(|cause| format!("{STUCK}{cause}"))

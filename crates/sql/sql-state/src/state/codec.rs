@@ -98,13 +98,14 @@ impl<'a> Reader<'a> {
     }
 
     fn take(&mut self, length: usize) -> Result<&'a [u8], CodecError> {
-        let (taken, rest) = self.bytes.split_at_checked(length).ok_or(CodecError("they end too early"))?;
+        let (taken, rest) =
+            self.bytes.split_at_checked(length).ok_or(CodecError("unexpected end of data"))?;
         self.bytes = rest;
         Ok(taken)
     }
 
     fn number<const N: usize>(&mut self) -> Result<[u8; N], CodecError> {
-        let (taken, rest) = self.bytes.split_first_chunk().ok_or(CodecError("they end too early"))?;
+        let (taken, rest) = self.bytes.split_first_chunk().ok_or(CodecError("unexpected end of data"))?;
         self.bytes = rest;
         Ok(*taken)
     }
@@ -116,7 +117,7 @@ impl<'a> Reader<'a> {
     /// Decodes `count` values. Each has at least one byte.
     pub fn values(&mut self, count: usize) -> Result<Vec<Value>, CodecError> {
         if count > self.bytes.len() {
-            return Err(CodecError("they end too early"));
+            return Err(CodecError("unexpected end of data"));
         }
         let mut values = Vec::with_capacity(count.min(CAPACITY_MAX));
         for _ in 0..count {
@@ -127,7 +128,7 @@ impl<'a> Reader<'a> {
 
     pub fn value(&mut self) -> Result<Value, CodecError> {
         if self.depth == DEPTH_MAX {
-            return Err(CodecError("they are nested too deep"));
+            return Err(CodecError("values are nested too deeply"));
         }
         self.depth += 1;
         let value = self.tagged();
@@ -149,8 +150,8 @@ impl<'a> Reader<'a> {
             }
             6 => {
                 let length = self.length()?;
-                let text =
-                    std::str::from_utf8(self.take(length)?).map_err(|_| CodecError("a text is not UTF-8"))?;
+                let text = std::str::from_utf8(self.take(length)?)
+                    .map_err(|_| CodecError("a string is not valid UTF-8"))?;
                 Value::text(text)
             }
             7 => {
@@ -165,7 +166,7 @@ impl<'a> Reader<'a> {
                 Value::Array(self.values(length)?)
             }
             12 => {
-                let length = self.length()?.checked_mul(2).ok_or(CodecError("they end too early"))?;
+                let length = self.length()?.checked_mul(2).ok_or(CodecError("unexpected end of data"))?;
                 let values = self.values(length)?;
                 Value::Map(values.chunks_exact(2).map(|entry| (entry[0].clone(), entry[1].clone())).collect())
             }
@@ -173,7 +174,7 @@ impl<'a> Reader<'a> {
                 let length = self.length()?;
                 Value::Struct(self.values(length)?)
             }
-            _ => return Err(CodecError("a tag is unknown")),
+            _ => return Err(CodecError("unknown type tag")),
         })
     }
 }
@@ -192,12 +193,16 @@ pub fn record(time: i64, values: &[Value]) -> Vec<u8> {
 pub fn read_record(bytes: &[u8]) -> Result<Stored, CodecError> {
     let mut reader = Reader::new(bytes);
     if reader.number()? != [VERSION] {
-        return Err(CodecError("another version, or ksqlDB's own"));
+        return Err(CodecError("they were written by another version, or by ksqlDB"));
     }
     let time = i64::from_be_bytes(reader.number()?);
     let count = reader.length()?;
     let values = reader.values(count)?;
-    if reader.rest().is_empty() { Ok(Stored { time, values }) } else { Err(CodecError("they are too long")) }
+    if reader.rest().is_empty() {
+        Ok(Stored { time, values })
+    } else {
+        Err(CodecError("unexpected trailing bytes"))
+    }
 }
 
 /// The time in the result of [`record`].
@@ -231,10 +236,10 @@ mod tests {
         let mut bytes = record(0, &[]);
         bytes.truncate(9);
         bytes.extend([0xff; 4]);
-        assert_eq!(read_record(&bytes), Err(CodecError("they end too early")));
+        assert_eq!(read_record(&bytes), Err(CodecError("unexpected end of data")));
         let mut deep = record(0, &[]);
         deep[12] = 1;
         deep.extend([11, 0, 0, 0, 1].repeat(100_000));
-        assert_eq!(read_record(&deep), Err(CodecError("they are nested too deep")));
+        assert_eq!(read_record(&deep), Err(CodecError("values are nested too deeply")));
     }
 }

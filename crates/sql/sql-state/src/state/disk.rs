@@ -270,7 +270,7 @@ impl StateDirectory {
         }
         let shared = Shared::open(&self.path, self.memory).map_err(|error| {
             let path = self.path.display();
-            StoreError(format!("{path}: {error}; ksql.streams.state.dir sets another directory"))
+            StoreError(format!("{path}: {error}; set ksql.streams.state.dir to use another directory"))
         })?;
         Ok(Arc::clone(opened.insert(Arc::new(shared))))
     }

@@ -73,7 +73,7 @@ impl KeyValues for Memory {
             *bytes -= before.map_or(0, |before| key_bytes + before.len());
         }
         if *bytes > self.bytes_max {
-            let message = "it exceeds the memory of a push query; CREATE TABLE … AS has its state on disk";
+            let message = "it exceeds the memory limit of a push query; use CREATE TABLE … AS, which stores its state on disk";
             return Err(StoreError(message.to_owned()));
         }
         Ok(())

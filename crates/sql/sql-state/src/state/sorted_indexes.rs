@@ -198,7 +198,9 @@ impl Committed {
                     .map_or(0, |length| usize::from(u16::from_be_bytes(*length)));
                 continues = match position.get(length..).filter(|_| length < SORT_KEY_BYTES_MAX) {
                     Some(row) => Ok(visit(position, row)),
-                    None => Err(StoreError("a value is too long for its index".to_owned())),
+                    None => Err(StoreError(
+                        "an indexed value is too long; drop the index, or index a shorter column".to_owned(),
+                    )),
                 };
                 continues == Ok(true)
             })?;

@@ -140,7 +140,7 @@ fn exact(operator: Operator, left: Decimal, right: Decimal, quotient_scale: u32)
 }
 
 fn inexact(operator: Operator, left: Decimal, right: Decimal) -> Fault {
-    Fault::new(format!("{left} {} {right} has no exact value", operator.symbol()))
+    Fault::new(format!("{left} {} {right} has no exact DECIMAL result", operator.symbol()))
 }
 
 fn number(value: &Value) -> Result<Decimal, Fault> {

@@ -266,7 +266,7 @@ pub(crate) fn compile(expression: &Expr, scope: &Scope) -> Result<Compiled> {
             let of = compile(of, scope)?;
             match &of.sql_type {
                 Some(from) if !is_castable(from, to) => {
-                    return error(format!("there is no cast from {from} to {to}"));
+                    return error(format!("cannot cast {from} to {to}"));
                 }
                 _ => of.cast_to(to),
             }
@@ -385,7 +385,7 @@ fn like(of: &Expr, pattern: &Expr, escape: Option<char>, negated: bool, scope: &
         match compiled.sql_type {
             None | Some(SqlType::Varchar) => Ok(compiled),
             Some(other) => {
-                let message = format!("LIKE compares texts, {part} is a {other}");
+                let message = format!("LIKE requires strings, but {part} is a {other}");
                 Err(StatementError::new(part.at(), message))
             }
         }
@@ -419,7 +419,7 @@ fn array(items: &[Expr], scope: &Scope, at: usize) -> Result<Compiled> {
 
 fn map(entries: &[(Expr, Expr)], scope: &Scope, at: usize) -> Result<Compiled> {
     if entries.iter().all(|(key, _)| key.kind == ExprKind::Null) {
-        return Err(StatementError::new(at, "a MAP needs a key that is not NULL"));
+        return Err(StatementError::new(at, "a MAP requires a key that is not NULL"));
     }
     let (keys, values): (Vec<Expr>, Vec<Expr>) = entries.iter().cloned().unzip();
     let (keys, values) = (coercion::unified(&keys, scope, at)?, coercion::unified(&values, scope, at)?);
@@ -440,7 +440,7 @@ fn structure(fields: &[(String, Expr)], scope: &Scope, at: usize) -> Result<Comp
     let is_duplicate =
         |(index, (name, _)): (usize, &(String, Expr))| fields[..index].iter().any(|(other, _)| other == name);
     if let Some(duplicate) = fields.iter().enumerate().position(is_duplicate) {
-        let message = format!("the STRUCT has two fields {}", fields[duplicate].0);
+        let message = format!("the STRUCT has two fields named {}", fields[duplicate].0);
         return Err(StatementError::new(at, message));
     }
     let values = fields.iter().map(|(_, value)| compile(value, scope)).collect::<Result<Vec<_>>>()?;
@@ -456,7 +456,7 @@ pub(crate) fn condition(expression: &Expr, scope: &Scope) -> Result<Compiled> {
     match &compiled.sql_type {
         None | Some(SqlType::Boolean) => Ok(compiled),
         Some(other) => {
-            let message = format!("{expression} is a {other}, where a condition (BOOLEAN) is needed");
+            let message = format!("{expression} is a {other}, but a condition (BOOLEAN) is required");
             Err(StatementError::new(expression.at(), message))
         }
     }
@@ -464,7 +464,10 @@ pub(crate) fn condition(expression: &Expr, scope: &Scope) -> Result<Compiled> {
 
 fn field(of: Compiled, name: &str, at: usize) -> Result<Compiled> {
     let Some(SqlType::Struct(fields)) = &of.sql_type else {
-        return Err(StatementError::new(at, format!("->{name} needs a STRUCT, not a {}", of.type_or_text())));
+        return Err(StatementError::new(
+            at,
+            format!("->{name} requires a STRUCT, not a {}", of.type_or_text()),
+        ));
     };
     let Some(index) = fields.iter().position(|(other, _)| other == name) else {
         return Err(StatementError::new(at, format!("the STRUCT has no field {name}")));
@@ -526,7 +529,7 @@ fn case(when: &[(Expr, Expr)], otherwise: Option<&Expr>, scope: &Scope) -> Resul
     let at = results[0].at();
     results.push(otherwise.cloned().unwrap_or_else(|| Expr::new(ExprKind::Null, at)));
     if results.iter().all(|result| result.kind == ExprKind::Null) {
-        return Err(StatementError::new(at, "CASE is NULL in all its branches: one of them needs a value"));
+        return Err(StatementError::new(at, "all branches of CASE are NULL: at least one must have a value"));
     }
     let results = coercion::same_type(&results, scope, at)?;
     Ok(Compiled::new(results[0].type_or_text(), move |cells| {
@@ -636,7 +639,7 @@ pub(crate) fn no_signature(
         .collect();
     let known: Vec<String> = signatures.iter().map(|signature| format!("{name}{signature}")).collect();
     let message =
-        format!("function {name} does not accept ({}); it is {}", given.join(", "), known.join(" or "));
+        format!("function {name} does not accept ({}); expected {}", given.join(", "), known.join(" or "));
     StatementError::new(at, message)
 }
 
@@ -657,7 +660,7 @@ fn binary(operator: Operator, left: &Expr, right: &Expr, scope: &Scope) -> Resul
         return Ok(moved);
     }
     let refused = |why: String| {
-        StatementError::new(at, format!("{left} {} {right} is not possible: {why}", operator.symbol()))
+        StatementError::new(at, format!("cannot compute {left} {} {right}: {why}", operator.symbol()))
     };
     let by_value = [left, right].map(|side| is_by_value(side, scope));
     let (mut left, mut right) = (compile(left, scope)?, compile(right, scope)?);
@@ -668,7 +671,7 @@ fn binary(operator: Operator, left: &Expr, right: &Expr, scope: &Scope) -> Resul
         if let (Some(one), Some(other)) = &types
             && !arithmetic::are_comparable(one, other, operator)
         {
-            return Err(refused(format!("{one} and {other} cannot be compared this way")));
+            return Err(refused(format!("{one} and {other} cannot be compared with this operator")));
         }
         return Ok(Compiled::new(SqlType::Boolean, move |cells| {
             let (left, right) = (left.eval(cells)?, right.eval(cells)?);

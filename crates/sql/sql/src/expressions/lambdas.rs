@@ -23,13 +23,13 @@ const TYPE_BYTES_MAX: usize = 1 << 20;
 pub(super) fn call(name: &str, arguments: &[Expr], scope: &Scope, at: usize) -> Result<Compiled> {
     let error = |message: String| Err(StatementError::new(at, message));
     let Some((first, rest)) = arguments.split_first() else {
-        return error(format!("{name} takes an array or a map, and a lambda"));
+        return error(format!("{name} expects an array or a map, and a lambda"));
     };
     let collection = compile(first, scope)?;
     let mut item_types = match &collection.sql_type {
         Some(SqlType::Array(item)) => vec![(**item).clone()],
         Some(SqlType::Map(key, value)) => vec![(**key).clone(), (**value).clone()],
-        _ => return error(format!("{name} takes an array or a map, not {first}")),
+        _ => return error(format!("{name} expects an array or a map, not {first}")),
     };
     let items = spelling_of(first, scope);
     let is_map = item_types.len() == 2;
@@ -50,7 +50,7 @@ pub(super) fn call(name: &str, arguments: &[Expr], scope: &Scope, at: usize) -> 
             let step = body(lambda, &item_types, &items, scope, compile)?.cast_to(&result);
             Ok(reduce(collection, start, step))
         }
-        _ => error(format!("{name} does not take these arguments")),
+        _ => error(format!("{name} does not accept these arguments")),
     }
 }
 
@@ -77,7 +77,7 @@ fn transform_map(collection: Compiled, key: Compiled, value: Compiled) -> Compil
         for (key, _) in &entries {
             let key = json_text(key, &key_type);
             if let Some(key) = keys.replace(key) {
-                return Err(Fault::new(format!("TRANSFORM gives two entries the key {key}")));
+                return Err(Fault::new(format!("TRANSFORM produces the duplicate map key {key}")));
             }
         }
         Ok(Value::Map(entries))
@@ -141,14 +141,14 @@ fn body(
     compile: fn(&Expr, &Scope) -> Result<Compiled>,
 ) -> Result<Compiled> {
     let ExprKind::Lambda(names, body) = &lambda.kind else {
-        return Err(StatementError::new(lambda.at(), "a lambda such as x => x + 1 is needed here"));
+        return Err(StatementError::new(lambda.at(), "expected a lambda such as x => x + 1"));
     };
     if names.len() != types.len() {
-        let message = format!("the lambda has {} parameters, and {} are needed", names.len(), types.len());
+        let message = format!("the lambda has {} parameters, but {} are required", names.len(), types.len());
         return Err(StatementError::new(lambda.at(), message));
     }
     if types.iter().any(|sql_type| sql_type.to_string().len() > TYPE_BYTES_MAX) {
-        let message = "the type of a lambda's parameter may have 1 MiB; pass only the fields that it needs";
+        let message = "the type of a lambda parameter exceeds the maximum of 1 MiB; pass only the fields that the lambda uses";
         return Err(StatementError::new(lambda.at(), message));
     }
     let mut inner = scope.clone();

@@ -44,7 +44,7 @@ impl ModelTask {
                     .map(Self::Classify)
             }
             ModelFunction::Predict => {
-                Err(StatementError::new(0, "ml_predict needs a model with provider = 'onnx'"))
+                Err(StatementError::new(0, "ml_predict requires a model with provider = 'onnx'"))
             }
         }
     }
@@ -108,7 +108,7 @@ pub(crate) fn model_request(
             (model, text, ModelTask::Classify(labels_of(labels)?))
         }
         (_, ModelTask::Classify(_)) => {
-            let message = format!("{name} takes the name of a model, a text, and labels such as {LABELS}");
+            let message = format!("{name} expects the name of a model, a text, and labels such as {LABELS}");
             return Err(StatementError::new(expression.at(), message));
         }
         ([model, text], task) => (model, text, task),
@@ -116,7 +116,7 @@ pub(crate) fn model_request(
             (model, text, ModelTask::Extract(answer_type(answer)?))
         }
         _ => {
-            let message = format!("{name} takes the name of a model and a text");
+            let message = format!("{name} expects the name of a model and a text");
             return Err(StatementError::new(expression.at(), message));
         }
     };
@@ -134,7 +134,7 @@ fn labels_of(argument: &Expr) -> Result<Vec<String>> {
     let wrong = |at: &Expr| {
         StatementError::new(
             at.at(),
-            format!("the labels must be two or more texts in quotes, such as {LABELS}"),
+            format!("the labels must be two or more string literals, such as {LABELS}"),
         )
     };
     let ExprKind::Array(items) = &argument.kind else { return Err(wrong(argument)) };
@@ -142,7 +142,8 @@ fn labels_of(argument: &Expr) -> Result<Vec<String>> {
     for item in items {
         let ExprKind::Text(label) = &item.kind else { return Err(wrong(item)) };
         if label.trim().is_empty() || !seen.insert(label.trim().to_lowercase()) {
-            let message = format!("the label '{label}' is empty or occurs twice; case does not count");
+            let message =
+                format!("the label '{label}' is empty or occurs twice; labels are case-insensitive");
             return Err(StatementError::new(item.at(), message));
         }
         labels.push(label.clone());
@@ -155,20 +156,20 @@ fn answer_type(argument: &Expr) -> Result<SqlType> {
     let example = "'STRUCT<total DOUBLE, currency VARCHAR>'";
     let wrong = |message: String| StatementError::new(argument.at(), message);
     let ExprKind::Text(text) = &argument.kind else {
-        return Err(wrong(format!("the type of the answer must be a text such as {example}")));
+        return Err(wrong(format!("the result type must be a string literal such as {example}")));
     };
     let columns = parse_columns(&format!("answer {text}"));
-    let columns = columns.map_err(|error| wrong(format!("the type of the answer: {}", error.message)))?;
+    let columns = columns.map_err(|error| wrong(format!("invalid result type: {}", error.message)))?;
     match &columns[..] {
         [ColumnDefinition { sql_type: sql_type @ SqlType::Struct(_), role: ColumnRole::Value, .. }] => {
             match unfit_type(sql_type) {
-                Some(unfit) => Err(wrong(format!(
-                    "a model cannot answer with {unfit}: use another type, such as VARCHAR"
-                ))),
+                Some(unfit) => {
+                    Err(wrong(format!("a model cannot return {unfit}: use another type, such as VARCHAR")))
+                }
                 None => Ok(sql_type.clone()),
             }
         }
-        _ => Err(wrong(format!("the type of the answer must be a STRUCT such as {example}"))),
+        _ => Err(wrong(format!("the result type must be a STRUCT such as {example}"))),
     }
 }
 
@@ -200,9 +201,9 @@ mod tests {
         let labels = |text: &str| labels_of(&parse_expression(text).unwrap());
         assert_eq!(labels("ARRAY['a', 'B']"), Ok(vec!["a".to_owned(), "B".to_owned()]));
         for (wrong, remedy) in [
-            ("tags", "texts in quotes"),
+            ("tags", "string literals"),
             ("ARRAY['a']", "two or more"),
-            ("ARRAY['a', tag]", "texts in quotes"),
+            ("ARRAY['a', tag]", "string literals"),
             ("ARRAY['a', 'A']", "'A' is empty or occurs twice"),
             ("ARRAY['a', ' ']", "is empty"),
         ] {
@@ -217,12 +218,12 @@ mod tests {
         let fields = vec![("TOTAL".to_owned(), SqlType::Double), ("tax".to_owned(), SqlType::Bigint)];
         assert_eq!(answer("'STRUCT<total DOUBLE, `tax` BIGINT>'"), Ok(SqlType::Struct(fields)));
         for (wrong, remedy) in [
-            ("total", "must be a text such as"),
+            ("total", "must be a string literal such as"),
             ("'DOUBLE'", "must be a STRUCT"),
             ("'STRUCT<a INT>, b INT'", "must be a STRUCT"),
             ("'STRUCT<a'", "expected"),
-            ("'STRUCT<a ARRAY<DATE>>'", "cannot answer with DATE"),
-            ("'STRUCT<a invoice>'", "cannot answer with `INVOICE`"),
+            ("'STRUCT<a ARRAY<DATE>>'", "cannot return DATE"),
+            ("'STRUCT<a invoice>'", "cannot return `INVOICE`"),
         ] {
             let error = answer(wrong).unwrap_err().message;
             assert!(error.contains(remedy), "{wrong}: {error}");

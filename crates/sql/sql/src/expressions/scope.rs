@@ -113,7 +113,7 @@ impl Scope {
                 format!("'{source}' is not a source or alias of this query")
             }
             _ if WINDOW_COLUMNS.iter().any(|(window, ..)| *window == name) => format!(
-                "column {name} cannot be resolved: only a windowed source has it, and the result of a WINDOW, but not its WHERE or aggregate functions"
+                "column {name} cannot be resolved: it is available only in a windowed source or in the result of a WINDOW, and not in the WHERE clause or aggregate functions of that WINDOW query"
             ),
             Some(source) => format!("column {source}.{name} cannot be resolved: there is no such column"),
             None => format!("column {name} cannot be resolved: there is no such column"),

@@ -30,7 +30,7 @@ fn transform_fails_if_keys_collide() {
     let transformed =
         |key| outcome(&format!("TRANSFORM(MAP('a' := 1, 'A' := 2), (k, v) => {key}, (k, v) => v)"));
     assert_eq!(transformed("k + '!'"), r#"{"a!":1,"A!":2}"#);
-    assert_eq!(transformed("LCASE(k)"), r#"TRANSFORM gives two entries the key "a""#);
+    assert_eq!(transformed("LCASE(k)"), r#"TRANSFORM produces the duplicate map key "a""#);
 }
 
 #[test]
@@ -114,13 +114,16 @@ fn results_keep_no_room_for_dropped_items() {
 fn lambdas_cannot_double_a_type_without_end() {
     let doubled = |of: String, _| format!("TRANSFORM({of}, x => STRUCT({} := x, b := x))", "a".repeat(60000));
     let outcome = outcome(&(0..6).fold("ARRAY[1]".to_owned(), doubled));
-    assert!(outcome.starts_with("the type of a lambda's parameter may have 1 MiB"), "{outcome:.100}");
+    assert!(
+        outcome.starts_with("the type of a lambda parameter exceeds the maximum of 1 MiB"),
+        "{outcome:.100}"
+    );
 }
 
 #[test]
 fn pattern_of_times_has_a_limit() {
     let outcome = outcome("FORMAT_TIMESTAMP(FROM_UNIXTIME(0), LPAD('', 70000, 'y'))");
-    assert!(outcome.starts_with("a pattern of times may have 32 KiB"), "{outcome:.100}");
+    assert!(outcome.starts_with("the time pattern exceeds the maximum of 32 KiB"), "{outcome:.100}");
 }
 
 #[test]

@@ -10,8 +10,7 @@ use super::members::{self, is_upper_case_of, text_of};
 use super::{Column, Excess, FormatError, json};
 use crate::types::{Decimal, SqlType, Value, from_base64, parse_value};
 
-pub(crate) const IS_READ_ONLY: &str =
-    "the format DEBEZIUM can only be read: change the database, or write JSON to another topic";
+pub(crate) const IS_READ_ONLY: &str = "the format DEBEZIUM is read-only: make the change in the source database, or write JSON to another topic";
 
 /// Debezium writes times in milliseconds, microseconds or nanoseconds, by the precision of the column. Without a schema, the unit
 /// is the first in which the number is below these: the year 5138, and a day.
@@ -61,10 +60,10 @@ fn after(event: &str) -> Result<Option<&str>, FormatError> {
         (Some("c" | "r" | "u"), Some(row)) if row.starts_with('{') => Ok(Some(row)),
         (Some("d"), _) => Ok(None),
         (Some("t"), _) => error(
-            "the table was truncated in the database, but its rows stay here, since the event has no keys",
+            "the table was truncated in the database, but its rows remain in this table, because a truncate event has no keys",
         ),
         _ => error(
-            "it is not a change event with \"op\" and \"after\"; rows that a transform has unwrapped are JSON",
+            "it is not a change event with \"op\" and \"after\"; use the format JSON for rows that a transform has unwrapped",
         ),
     }
 }

@@ -103,7 +103,7 @@ fn split(text: &str, delimiter: char) -> Result<Vec<String>, FormatError> {
             _ => field.push(character),
         }
     }
-    if is_quoted { Err(FormatError("a quote is not closed".to_owned())) } else { Ok(fields) }
+    if is_quoted { Err(FormatError("a quoted field is not closed".to_owned())) } else { Ok(fields) }
 }
 
 pub(super) fn encode(values: &[Value], columns: &[Column], delimiter: char) -> Result<Vec<u8>, FormatError> {
@@ -140,7 +140,7 @@ fn write_field(line: &mut String, value: &Value, column: &Column) -> Result<(), 
         Value::Text(text) => line.write_str(text),
         Value::Bytes(bytes) => line.write_str(&base64(bytes)),
         Value::Array(_) | Value::Map(_) | Value::Struct(_) => {
-            let message = format!("column {}: DELIMITED cannot hold {}", column.name, column.sql_type);
+            let message = format!("column {}: DELIMITED does not support {}", column.name, column.sql_type);
             return Err(FormatError(message));
         }
     };

@@ -63,7 +63,7 @@ pub(super) fn wrong_value(raw: &str, column: &Column) -> FormatError {
     let is_integer = matches!(column.sql_type, SqlType::Integer | SqlType::Bigint);
     let has_fraction = raw.parse::<f64>().is_ok_and(|number| number.fract().abs() > 0.0);
     let remedy = if is_integer && has_fraction {
-        "; declare it as DECIMAL, or with stream-types in ottla.legacy, which truncates the number"
+        "; declare it as DECIMAL, or set stream-types in ottla.legacy to truncate the number"
     } else {
         ""
     };

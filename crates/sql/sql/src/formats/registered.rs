@@ -171,14 +171,15 @@ pub(super) fn encode(values: &[Value], layout: &Layout) -> Result<Option<Vec<u8>
             let all = values.iter().zip(&layout.columns);
             let all =
                 all.map(|(value, column)| member_in_steps(value, &column.name, &column.sql_type, &record));
-            let too_far = || FormatError("a time is too far from 1970 for the unit of its field".to_owned());
+            let too_far =
+                || FormatError("a timestamp is out of range for the time unit of its field".to_owned());
             Some(all.collect::<Option<Vec<_>>>().ok_or_else(too_far)?)
         }
         _ => None,
     };
     let values = stepped.as_deref().unwrap_or(values);
     let Some(text) = json::encode(values, &layout.columns, layout.is_wrapped, None) else { return Ok(None) };
-    let missing = || FormatError(format!("there is no schema to write {} with", layout.format.name()));
+    let missing = || FormatError(format!("no schema is available for writing {}", layout.format.name()));
     let RecordSchema { id, schema } = &**layout.writer.as_ref().ok_or_else(missing)?;
     let payload = match layout.format {
         Format::JsonSr => text,

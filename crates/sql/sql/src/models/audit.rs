@@ -139,7 +139,7 @@ impl AuditTopic {
                     if self.problem.lock().replace(error.clone()).is_none() {
                         tracing::warn!(
                             error,
-                            "the answers of models wait until the topic {TOPIC} can be written"
+                            "model responses are delayed until the topic {TOPIC} can be written"
                         );
                     }
                     tokio::time::sleep(PAUSE).await;
@@ -205,7 +205,7 @@ impl AuditTopic {
             topic
         });
         if !counted.has_read(&[self.position()]).await {
-            return Err("its tokens of today are still being counted".to_owned());
+            return Err("its token usage for today is still being counted".to_owned());
         }
         Ok(self.spending.lock().of(model, now_ms()))
     }

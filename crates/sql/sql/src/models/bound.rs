@@ -62,11 +62,11 @@ impl BoundModel {
                 Target::Onnx(Arc::clone(predictor))
             }
             (_, Some(_)) => {
-                return Err(format!("{} is an ONNX model, which only ml_predict calls", usage.model));
+                return Err(format!("{} is an ONNX model, which only ml_predict can call", usage.model));
             }
             _ => {
                 return Err(format!(
-                    "model \"{}\" does not exist; CREATE MODEL adds one, and SHOW MODELS lists them",
+                    "model \"{}\" does not exist; use CREATE MODEL to add it, or SHOW MODELS to list the models",
                     usage.model
                 ));
             }
@@ -137,7 +137,7 @@ async fn predict(predictor: Arc<Predictor>, inputs: Vec<String>) -> Result<Vec<A
 fn features(input: &str, wanted: &[(String, SqlType)]) -> Result<Vec<Value>, String> {
     let given: Vec<Json> = serde_json::from_str(input).map_err(|error| error.to_string())?;
     if given.len() != wanted.len() {
-        return Err(format!("the model takes {} features, not {}", wanted.len(), given.len()));
+        return Err(format!("the model expects {} features, not {}", wanted.len(), given.len()));
     }
 
     let feature = |(json, (name, sql_type)): (&Json, &(String, SqlType))| {
@@ -220,7 +220,7 @@ mod tests {
         let wanted = [("amount".to_owned(), SqlType::Double), ("hour".to_owned(), SqlType::Bigint)];
 
         assert_eq!(features("[3, null]", &wanted), Ok(vec![Value::Double(3.0), Value::Null]));
-        assert_eq!(features("[3]", &wanted).unwrap_err(), "the model takes 2 features, not 1");
+        assert_eq!(features("[3]", &wanted).unwrap_err(), "the model expects 2 features, not 1");
         assert!(features("[3, 0.5]", &wanted).unwrap_err().contains("hour"));
     }
 }

@@ -138,8 +138,8 @@ impl Models {
             apis::check(new, &call.task).map_err(|why| format!("{query} could not continue: {why}"))?;
             if call.task == ModelTask::Embed && old.vector_space() != new.vector_space() {
                 return Err(format!(
-                    "{query} writes vectors of {}, which cannot be compared with those of other weights: give the new model another name, \
-                     or TERMINATE the query first",
+                    "{query} writes vectors of {}, which cannot be compared with vectors from different \
+                     model weights: give the new model another name, or TERMINATE the query first",
                     new.name
                 ));
             }
@@ -274,7 +274,7 @@ impl Models {
                 outcomes[index] = Some(outcome);
             }
         }
-        let missing = || Outcome::Fault("the request has no answer for this row".to_owned());
+        let missing = || Outcome::Fault("the response has no result for this row".to_owned());
         let outcomes = outcomes.into_iter().map(|outcome| outcome.unwrap_or_else(missing)).collect();
         Ok(fill(rows, &questions, outcomes))
     }
@@ -308,15 +308,15 @@ impl Models {
         let answered = receiver.recv_timeout(limit).map_err(|_| {
             let why = server.obstacle().or_else(|| self.audit.problem());
             let why = why.unwrap_or_else(|| "it is busy or slow; try again".to_owned());
-            format!("the model {model} has not answered within {} s: {why}", limit.as_secs_f32())
+            format!("the model {model} did not respond within {} s: {why}", limit.as_secs_f32())
         })?;
         match answered.map_err(|unanswered| unanswered.to_string())?.pop() {
             Some((_, Outcome::Answer(Value::Array(numbers)))) => Ok(numbers
                 .iter()
                 .filter_map(|number| if let Value::Double(number) = number { Some(*number) } else { None })
                 .collect()),
-            Some((_, Outcome::Fault(why))) => Err(format!("the model {model} gives no answer: {why}")),
-            _ => Err(format!("the model {model} gives no vector")),
+            Some((_, Outcome::Fault(why))) => Err(format!("the model {model} returned no result: {why}")),
+            _ => Err(format!("the model {model} returned no vector")),
         }
     }
 
@@ -457,7 +457,7 @@ impl Models {
 
 fn no_model(name: &str) -> String {
     let example = "PROVIDER='openai', MODEL='…', KEY='${env:OPENAI_API_KEY}'";
-    format!("there is no model {name}: CREATE MODEL {name} WITH ({example}) makes one")
+    format!("there is no model {name}: create it with CREATE MODEL {name} WITH ({example})")
 }
 
 /// Adds a question to a group for the same model that has room for it.

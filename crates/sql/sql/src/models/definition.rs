@@ -180,7 +180,7 @@ impl Definition {
             }
             other => {
                 let known = "PROVIDER, MODEL, URL, KEY, SYSTEM, MAX_TOKENS, TOKENS_PER_DAY and AUDIT";
-                let message = format!("{other} is not a property of a model; there are {known}");
+                let message = format!("{other} is not a property of a model; the properties are {known}");
                 return Err(StatementError::new(name.at, message));
             }
         }
@@ -214,8 +214,9 @@ impl Definition {
             }
             other => {
                 return Err(wrong(&format!(
-                    "{other} is not a property of a local model; there are PROVIDER, MODEL, REVISION, FINGERPRINT, TOKENS_PER_DAY and AUDIT, \
-                     and HF_ENDPOINT and HF_TOKEN in the server's environment name a mirror and a token"
+                    "{other} is not a property of a local model; the properties are PROVIDER, MODEL, \
+                     REVISION, FINGERPRINT, TOKENS_PER_DAY and AUDIT; to use a mirror or a token, set \
+                     HF_ENDPOINT or HF_TOKEN in the server's environment"
                 )));
             }
         }
@@ -276,7 +277,7 @@ fn at(properties: &Properties, wanted: &str) -> usize {
 fn text_of(name: &Name, value: &PropertyValue) -> Result<String> {
     match value {
         PropertyValue::Text(text) => Ok(text.clone()),
-        _ => Err(StatementError::new(name.at, format!("{} must be a text in quotes", name.text))),
+        _ => Err(StatementError::new(name.at, format!("{} must be a string in quotes", name.text))),
     }
 }
 
@@ -399,7 +400,7 @@ pub(super) mod tests {
             ("PROVIDER='local', MODEL='a/b', FINGERPRINT='abc'", "32 digits"),
             ("PROVIDER='local', MODEL='a/b', URL='http://x'", "HF_ENDPOINT"),
             ("PROVIDER='local', MODEL='a/b', TOKENS_PER_DAY=5", "add AUDIT='hashes'"),
-            ("PROVIDER='openai', MODEL=5", "a text in quotes"),
+            ("PROVIDER='openai', MODEL=5", "a string in quotes"),
         ] {
             let error = read(with).unwrap_err().message;
             assert!(error.contains(remedy), "{with}: {error}");

@@ -9,10 +9,11 @@ use ottla_client::{ConfigError, ConfigProviders};
 const HINT: &str = "KEY must be a reference, since statements are stored in Kafka: '${env:NAME}' for a variable of the server's \
                     environment, '${file:/PATH}' for the content of a file, or '${file:/PATH:NAME}' for a property in one";
 
-const NOT_ALLOWED: &str = "other machines can reach this SQL server, so KEY may name only variables and files that config.providers \
-                           allows in its configuration, such as config.providers=env, \
-                           config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider and \
-                           config.providers.env.param.allowlist.pattern=MODEL_KEY_.*";
+const NOT_ALLOWED: &str = "other machines can reach this SQL server, so KEY may refer only to variables \
+                           and files that config.providers allows in its configuration, such as \
+                           config.providers=env, \
+                           config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider \
+                           and config.providers.env.param.allowlist.pattern=MODEL_KEY_.*";
 
 /// `${env:NAME}`, `${file:/PATH}` or `${file:/PATH:NAME}`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -96,15 +97,17 @@ impl Keys {
             None => (text.clone(), false),
         };
         let key = providers.resolve(&text).map_err(|unknown| match file {
-            true => format!("{reference} stands for nothing: {}", unknown.reason),
+            true => format!("cannot resolve {reference}: {}", unknown.reason),
             false => unknown.to_string(),
         })?;
         let key = key.trim();
         if key == text {
-            return Err(format!("{reference} stands for nothing: the server has no provider of this name"));
+            return Err(format!(
+                "cannot resolve {reference}: the server has no provider of this name in config.providers"
+            ));
         }
         if key.is_empty() {
-            return Err(format!("{reference} stands for nothing: it is empty"));
+            return Err(format!("cannot resolve {reference}: it is empty"));
         }
         if !key.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(format!(

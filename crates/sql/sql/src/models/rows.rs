@@ -73,7 +73,7 @@ pub(super) fn fill(
                 }
             }
             Outcome::Fault(why) => {
-                faults[row] = Some(format!("the model {} gives no answer: {why}", question.model));
+                faults[row] = Some(format!("the model {} returned no result: {why}", question.model));
             }
         }
     }
@@ -85,7 +85,7 @@ fn typed(task: &ModelTask, outcome: Outcome) -> Outcome {
     if let (ModelTask::Classify(labels), Outcome::Answer(Value::Text(text))) = (task, &outcome) {
         return match super::apis::label_of(text, labels) {
             Some(label) => Outcome::Answer(Value::text(label)),
-            None => Outcome::Fault("the answer is none of the labels".to_owned()),
+            None => Outcome::Fault("the response is not one of the labels".to_owned()),
         };
     }
     let (ModelTask::Extract(answer), Outcome::Answer(Value::Text(text))) = (task, &outcome) else {
@@ -96,8 +96,8 @@ fn typed(task: &ModelTask, outcome: Outcome) -> Outcome {
         Ok(Some(mut values)) if values.first().is_some_and(|value| !value.is_null()) => {
             Outcome::Answer(values.remove(0))
         }
-        Ok(_) => Outcome::Fault("it has answered with null".to_owned()),
-        Err(error) => Outcome::Fault(format!("the answer does not fit: {error}")),
+        Ok(_) => Outcome::Fault("the response is null".to_owned()),
+        Err(error) => Outcome::Fault(format!("the response does not match the result type: {error}")),
     }
 }
 
@@ -136,7 +136,7 @@ mod tests {
         ];
         let rows = fill(rows, &questions, outcomes);
         assert_eq!(rows[0], (row(7, vec![id.clone(), Value::text("A"), Value::Null]), None));
-        let fault = Some("the model small gives no answer: too long".to_owned());
+        let fault = Some("the model small returned no result: too long".to_owned());
         assert_eq!(rows[1], (row(8, vec![id, Value::text("B"), Value::Null]), fault));
         assert_eq!(rows[2].1, None);
     }

@@ -193,7 +193,9 @@ impl ModelServer {
         give_up: Instant,
     ) -> Result<(Result<Response, InvalidRequest>, Duration), Unanswered> {
         let Some(request) = apis::request(&self.definition, task, texts) else {
-            return Err(self.pause(format!("{} has no embeddings", self.definition.provider.name())));
+            return Err(
+                self.pause(format!("{} does not support embeddings", self.definition.provider.name()))
+            );
         };
         let hash = hash_of(&request);
         loop {
@@ -383,10 +385,12 @@ impl ModelServer {
     fn refuse_statement(&self, task: &ModelTask, why: &str) -> Unanswered {
         let remedy = match task {
             ModelTask::Extract(_) => {
-                "a typed answer needs a model that accepts its JSON Schema: choose another model or a simpler type"
+                "a typed result requires a model that accepts its JSON Schema: choose another model or a simpler type"
             }
-            ModelTask::Classify(_) => "labels need a chat model that accepts a JSON Schema, or a local model",
-            _ => "it refuses any text: check the properties of the model",
+            ModelTask::Classify(_) => {
+                "labels require a chat model that accepts a JSON Schema, or a local model"
+            }
+            _ => "it rejects every input: check the properties of the model",
         };
         let unanswered = self.unanswered(&format!("{why}; {remedy}"), Instant::now() + STATEMENT_PAUSE);
         Unanswered { is_of_statement: true, ..unanswered }

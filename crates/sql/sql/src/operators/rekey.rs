@@ -42,7 +42,7 @@ impl Rekey {
         }
         let key = Key { values: key, window: row.key.window.filter(|_| self.keeps_window) };
         if self.skips_nulls && key.has_null() {
-            context.problem(format!("a row is in no group: {} has a null", self.text));
+            context.problem(format!("a row cannot be grouped: {} contains a null", self.text));
             return None;
         }
         Some((key, columns))

@@ -16,7 +16,7 @@ pub(crate) struct TableSource {
 impl Operator for TableSource {
     fn on_row(&self, context: &mut Context<'_>, _: usize, mut row: Row) -> Result<(), Failure> {
         if row.key.values.iter().all(Value::is_null) {
-            context.problem("a record has no key, which each row of a table needs");
+            context.problem("a record has no key, which a table requires for each row");
             return Ok(());
         }
         let key = row.key.bytes();

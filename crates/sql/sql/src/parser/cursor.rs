@@ -212,7 +212,7 @@ impl<'a> Cursor<'a> {
     /// `1 HOUR`
     pub(super) fn duration(&mut self) -> Result<Duration> {
         let at = self.at();
-        let number = self.whole_number("a length of time such as 1 HOUR")?;
+        let number = self.whole_number("a duration such as 1 HOUR")?;
         let units = [
             ("MILLISECOND", 1),
             ("SECOND", 1000),
@@ -226,7 +226,7 @@ impl<'a> Cursor<'a> {
         };
         self.advance();
         let length = number.checked_mul(*milliseconds).filter(|length| i64::try_from(*length).is_ok());
-        length.map(Duration::from_millis).ok_or_else(|| StatementError::new(at, "the time is too long"))
+        length.map(Duration::from_millis).ok_or_else(|| StatementError::new(at, "the duration is too long"))
     }
 
     /// Runs `work` one nesting level deeper.

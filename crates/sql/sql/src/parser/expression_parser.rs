@@ -135,7 +135,7 @@ impl Cursor<'_> {
         let mut characters = text.chars();
         match (characters.next(), characters.next()) {
             (Some(character), None) => Ok(character),
-            _ => Err(StatementError::new(at, "ESCAPE takes one character")),
+            _ => Err(StatementError::new(at, "ESCAPE must be one character")),
         }
     }
 
@@ -300,7 +300,7 @@ impl Cursor<'_> {
         if !has_none && self.is_symbol("*") {
             return Err(StatementError::new(
                 self.at(),
-                format!("* cannot be an argument of {name}: name the columns"),
+                format!("* cannot be an argument of {name}: specify the columns"),
             ));
         }
         let mut arguments = if has_none { Vec::new() } else { self.list(Self::expression)? };
@@ -361,6 +361,6 @@ impl Cursor<'_> {
 fn parameter(expression: &Expr) -> Result<String> {
     match &expression.kind {
         ExprKind::Column { source: None, name } => Ok(name.clone()),
-        _ => Err(StatementError::new(expression.at(), "a parameter of a lambda is a name")),
+        _ => Err(StatementError::new(expression.at(), "a lambda parameter must be an identifier")),
     }
 }

@@ -41,7 +41,7 @@ pub(crate) fn tokens(text: &str) -> Result<Vec<Token>> {
     if text.len() > BYTES_MAX {
         return Err(StatementError::new(
             0,
-            format!("the text has {} bytes, {BYTES_MAX} are allowed", text.len()),
+            format!("the text has {} bytes, which exceeds the maximum of {BYTES_MAX}", text.len()),
         ));
     }
     let mut lexer = Lexer { text, at: 0 };

@@ -46,7 +46,7 @@ impl Cursor<'_> {
         if self.takes(&["PARTITION", "BY"]) {
             let keys = self.keys()?;
             if keys.is_empty() {
-                return Err(StatementError::new(at, "PARTITION BY needs at least one expression"));
+                return Err(StatementError::new(at, "PARTITION BY requires at least one expression"));
             }
             let is_null = keys.iter().any(|key| key.kind == ExprKind::Null);
             if is_null && keys.len() > 1 {
@@ -114,11 +114,11 @@ impl Cursor<'_> {
         let is_select = |ahead| self.is_word_ahead(ahead, "SELECT") || self.is_symbol_ahead(ahead, "(");
         let is_set = ["UNION", "INTERSECT", "EXCEPT", "MINUS"].iter().any(|word| self.is_word(word));
         if self.is_word("ORDER") && self.is_word_ahead(1, "BY") {
-            return Some("ORDER BY comes before LIMIT, and only in a query without EMIT");
+            return Some("ORDER BY must come before LIMIT, and is allowed only in a query without EMIT");
         }
         if self.is_word("OFFSET") && self.is_number_ahead(1) {
             return Some(
-                "OFFSET is not supported: WHERE ROWOFFSET >= 10 skips the first records of each partition",
+                "OFFSET is not supported: use WHERE ROWOFFSET >= 10 to skip the first records of each partition",
             );
         }
         if is_set
@@ -126,8 +126,8 @@ impl Cursor<'_> {
                 || ["ALL", "DISTINCT"].iter().any(|word| self.is_word_ahead(1, word)) && is_select(2))
         {
             return Some(
-                "UNION is not supported: INSERT INTO stream SELECT … adds the rows of another query to a stream; INTERSECT and EXCEPT \
-                 are joins",
+                "UNION is not supported: use INSERT INTO stream SELECT … to add the rows of another \
+                 query to a stream; for INTERSECT and EXCEPT, use joins",
             );
         }
         None
@@ -194,7 +194,7 @@ impl Cursor<'_> {
     fn relation(&mut self) -> Result<(Relation, Option<Expr>)> {
         if self.is_symbol("(") && self.is_word_ahead(1, "SELECT") {
             let message =
-                "a query in FROM is not supported: CREATE STREAM name AS SELECT … makes a source of it";
+                "a query in FROM is not supported: use CREATE STREAM name AS SELECT … and query that stream";
             return Err(StatementError::new(self.at(), message));
         }
         let name = self.name("the name of a stream or table")?;

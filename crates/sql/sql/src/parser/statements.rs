@@ -85,7 +85,7 @@ impl Cursor<'_> {
 
     fn alter(&mut self) -> Result<Statement> {
         if self.is_word("SYSTEM") {
-            return self.refused("the server's properties are set in its file; ALTER SYSTEM");
+            return self.refused("set the server's properties in its configuration file; ALTER SYSTEM");
         }
         let kind = self.source_kind()?;
         let name = self.name("the name of a stream or table")?;
@@ -106,7 +106,7 @@ impl Cursor<'_> {
             let at = self.at();
             let id = if self.takes(&["ID"]) { Some(self.whole_number("the id of a schema")?) } else { None };
             let id = id.map(i32::try_from).transpose();
-            let id = id.map_err(|_| StatementError::new(at, "the id of a schema is at most 2147483647"))?;
+            let id = id.map_err(|_| StatementError::new(at, "a schema ID must not exceed 2147483647"))?;
             if subject.is_none() && id.is_none() {
                 return self.expected("SUBJECT or ID");
             }

@@ -72,7 +72,7 @@ impl Cursor<'_> {
             if !self.takes(&["STRING"]) {
                 return Err(StatementError::new(
                     self.at(),
-                    format!("{name} holds texts of any length: leave the parentheses out"),
+                    format!("{name} does not accept a length: remove the parentheses"),
                 ));
             }
             self.symbol(")")?;
@@ -90,7 +90,7 @@ impl Cursor<'_> {
         self.symbol(")")?;
         if !(1..=u64::from(PRECISION_MAX)).contains(&precision) || scale > precision {
             let message = format!(
-                "DECIMAL({precision}, {scale}) is invalid: DECIMAL precision must be 1 to {PRECISION_MAX}, and scale at most that"
+                "DECIMAL({precision}, {scale}) is invalid: DECIMAL precision must be 1 to {PRECISION_MAX}, and scale must not exceed the precision"
             );
             return Err(StatementError::new(at, message));
         }

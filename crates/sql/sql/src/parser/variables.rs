@@ -66,12 +66,12 @@ fn expand_statement(
             };
             let name = text[end + 1..end + length].trim();
             let Some(value) = variables.get(&name.to_ascii_uppercase()) else {
-                let message = format!("the variable {name} has no value; DEFINE {name} = '…' gives it one");
+                let message = format!("the variable {name} has no value; set it with DEFINE {name} = '…'");
                 return Err(StatementError::new(start, message));
             };
             if !is_one_word(value) {
                 let message =
-                    format!("the value of {name} is not one name, number or text in quotes: {value}");
+                    format!("the value of {name} is not a single name, number or quoted string: {value}");
                 return Err(StatementError::new(start, message));
             }
             out.push_str(&text[copied..start]);
@@ -157,11 +157,11 @@ mod tests {
     fn values_cannot_add_statements() {
         assert_eq!(
             expanded("DEFINE a = 'b; DROP STREAM c'; PRINT ${a};"),
-            "line 1:38: the value of a is not one name, number or text in quotes: b; DROP STREAM c"
+            "line 1:38: the value of a is not a single name, number or quoted string: b; DROP STREAM c"
         );
         assert_eq!(
             expanded("DEFINE a = 'b'; UNDEFINE a; PRINT ${a};"),
-            "line 1:35: the variable a has no value; DEFINE a = '…' gives it one"
+            "line 1:35: the variable a has no value; set it with DEFINE a = '…'"
         );
     }
 }

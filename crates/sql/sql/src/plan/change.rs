@@ -22,15 +22,16 @@ pub fn alter(catalogue: &Catalogue, alter: &Alter) -> Result<Source> {
         );
     }
     if catalogue.maker(name).is_some() {
-        let message =
-            format!("{name} has the columns of its query: use CREATE OR REPLACE {kind} {name} AS SELECT …");
+        let message = format!(
+            "the columns of {name} are defined by its query: use CREATE OR REPLACE {kind} {name} AS SELECT …"
+        );
         return error(alter.name.at, message);
     }
     let all = source.key.columns.iter().chain(&source.value.columns);
     let mut taken: BTreeSet<String> = all.map(|column| column.name.clone()).collect();
     for (column, sql_type) in &alter.columns {
         if !taken.insert(column.text.clone()) {
-            return error(column.at, format!("{name} has a column {} already", column.text));
+            return error(column.at, format!("{name} already has a column {}", column.text));
         }
         source.value.columns.push(Column::new(&column.text, catalogue.resolved(sql_type, column.at)?));
     }

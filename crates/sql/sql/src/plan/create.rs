@@ -40,8 +40,8 @@ pub fn create_source(
     };
     let DeclaredColumns { key, value, headers } = declared_columns(catalogue, create)?;
     if create.columns.is_empty() {
-        let message = "the statement has no columns; those of JSON and DEBEZIUM are inferred, and AVRO, PROTOBUF and JSON_SR have them in \
-            the schema registry";
+        let message = "the statement declares no columns; they can be omitted only for JSON and DEBEZIUM, which \
+            infer them, and for AVRO, PROTOBUF and JSON_SR, which read them from the schema registry";
         return error(message.to_owned());
     }
     if create.kind == SourceKind::Table && key.is_empty() {
@@ -82,10 +82,10 @@ fn declared_columns(catalogue: &Catalogue, create: &CreateSource) -> Result<Decl
     for ColumnDefinition { name, sql_type, role } in &create.columns {
         let error = |message: String| Err(StatementError::new(name.at, message));
         if !names.insert(&name.text) {
-            return error(format!("there are two columns {}", name.text));
+            return error(format!("there are two columns named {}", name.text));
         }
         if is_pseudo_column(&name.text) {
-            return error(format!("{} is a column of every source, choose another name", name.text));
+            return error(format!("{} is a system column of every source; choose another name", name.text));
         }
         let column = Column::new(&name.text, catalogue.resolved(sql_type, name.at)?);
         match (role, create.kind) {
@@ -105,7 +105,10 @@ fn declared_columns(catalogue: &Catalogue, create: &CreateSource) -> Result<Decl
                     None => ("HEADERS", headers_type()),
                 };
                 if column.sql_type != expected {
-                    return error(format!("{}: the type of a {keyword} column is {expected}", name.text));
+                    return error(format!(
+                        "{}: the type of a {keyword} column must be {expected}",
+                        name.text
+                    ));
                 }
                 columns.headers.push((column, header.clone()));
             }
@@ -254,10 +257,7 @@ fn refuse_debezium(written: [Option<Format>; 2], at: usize) -> Result<()> {
 /// Plans a query that runs until it is terminated.
 fn persistent(catalogue: &Catalogue, query: &Query, purpose: Purpose<'_>) -> Result<Planned> {
     if query.limit.is_some() {
-        return Err(StatementError::new(
-            query.at,
-            "LIMIT cannot be used in a query that runs until it is terminated",
-        ));
+        return Err(StatementError::new(query.at, "LIMIT cannot be used in a persistent query"));
     }
     let planned = plan(catalogue, query, purpose)?;
     let inputs = &planned.plan.inputs;

@@ -55,7 +55,7 @@ impl<'a> Grouping<'a> {
         let keys: Vec<Expr> = keys.iter().map(|key| qualified(key, scope)).collect();
         for (index, key) in keys.iter().enumerate() {
             if keys[..index].contains(key) {
-                return Err(StatementError::new(key.at(), format!("GROUP BY has {key} twice")));
+                return Err(StatementError::new(key.at(), format!("GROUP BY contains {key} twice")));
             }
         }
         let types = keys.iter().map(|key| Ok(compile(key, scope)?.type_or_text()));

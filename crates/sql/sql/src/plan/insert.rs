@@ -38,7 +38,7 @@ pub fn insert_values(
     }) {
         let (name, header) = (&source.name, &header.name);
         let message = format!(
-            "{header} holds headers, which cannot be inserted: name the other columns, as in INSERT INTO {name} (…)"
+            "{header} holds headers, which cannot be inserted: specify the other columns, as in INSERT INTO {name} (…)"
         );
         return Err(StatementError::new(at, message));
     }
@@ -150,7 +150,7 @@ fn inserted(source: &Source, mut row: Vec<Option<Value>>, time: Option<i64>) -> 
     let has_key = row.iter().any(Option::is_some);
     let key = Key { values: if has_key { plain(row) } else { Vec::new() }, window: None };
     if source.kind == SourceKind::Table && key.has_null() {
-        return Err(format!("the key is missing: each row of table {} needs one", source.name));
+        return Err(format!("the key is missing: each row of table {} requires a key", source.name));
     }
     Ok(Inserted { key, value: has_value.then(|| plain(value)), time })
 }

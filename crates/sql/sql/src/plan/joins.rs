@@ -74,7 +74,7 @@ fn as_of(join: &Join, left: &Rows, table: &Source) -> Result<Option<AsOf>> {
     let time =
         Compiled::time(written, &Scope { columns: side_by_side(left.scope.columns.clone(), Vec::new()) });
     let time = time.map_err(|error| StatementError {
-        message: format!("AS OF takes a time of the stream: {}", error.message),
+        message: format!("AS OF requires a timestamp from the stream: {}", error.message),
         ..error
     })?;
     match time.type_or_text() {
@@ -84,9 +84,9 @@ fn as_of(join: &Join, left: &Rows, table: &Source) -> Result<Option<AsOf>> {
             history,
             has_time_column: table.row_time.is_some(),
         })),
-        other => {
-            error(format!("AS OF takes a TIMESTAMP, or milliseconds as a BIGINT, and {written} is a {other}"))
-        }
+        other => error(format!(
+            "AS OF requires a TIMESTAMP, or milliseconds as a BIGINT, but {written} is a {other}"
+        )),
     }
 }
 
@@ -530,23 +530,23 @@ fn check_keys(join: &Join, left: &Rows, right: &Rows, pairs: &[(Expr, Expr)]) ->
     match (left.kind, right.kind) {
         (SourceKind::Table, SourceKind::Stream) => {
             return error(format!(
-                "a table JOIN a stream is not possible: put the stream of {right_on} first"
+                "a table cannot be joined to a stream in this order: put the stream of {right_on} first"
             ));
         }
         (SourceKind::Stream, SourceKind::Table) if !matches!(join.kind, JoinKind::Inner | JoinKind::Left) => {
-            return error("a stream and a table are joined by INNER or LEFT JOIN".to_owned());
+            return error("a stream-table join must be an INNER or LEFT JOIN".to_owned());
         }
         (SourceKind::Stream, SourceKind::Stream) => return Ok(false),
         _ => {}
     }
     if join.within.is_some() {
-        return error("WITHIN is for joins of two streams".to_owned());
+        return error("WITHIN can only be used in joins of two streams".to_owned());
     }
     if pairs.len() > 1 {
         let is_whole_key = left.keys.len() == pairs.len()
             && left.keys.iter().all(|key| pairs.iter().any(|(one, _)| one == key));
         if left.kind == SourceKind::Table && !is_whole_key {
-            return error("a foreign key has one column: join by several only if they are the primary key of both tables".to_owned());
+            return error("a foreign key must be a single column: a join on several columns requires them to be the primary key of both tables".to_owned());
         }
         return Ok(false);
     }
@@ -560,7 +560,7 @@ fn check_keys(join: &Join, left: &Rows, right: &Rows, pairs: &[(Expr, Expr)]) ->
     }
     if left.inputs > 1 {
         return error(format!(
-            "a join by a foreign key must be the first of several, and {left_on} is a foreign key"
+            "a foreign-key join must be the first join in the query, and {left_on} is a foreign key"
         ));
     }
     if !matches!(join.kind, JoinKind::Inner | JoinKind::Left) {
@@ -587,7 +587,7 @@ fn check_windows(join: &Join, left: &Rows, right: &Rows, left_on: &Expr, right_o
             "{left_on} and {right_on} have different windows: a JOIN needs the same type and size"
         )),
         _ if !left.is_key(left_on) || !right.is_key(right_on) => {
-            error("sources with windows can only be joined by their keys".to_owned())
+            error("windowed sources can only be joined on their keys".to_owned())
         }
         _ => Ok(()),
     }

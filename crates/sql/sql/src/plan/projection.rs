@@ -149,7 +149,7 @@ impl Projection<'_> {
     fn fields(&self, of: &Expr, items: &mut Vec<Item>) -> Result<()> {
         let of = qualified(of, self.scope);
         let Some(SqlType::Struct(fields)) = compile(&of, self.scope)?.sql_type else {
-            return Err(StatementError::new(of.at(), format!("->* needs a STRUCT, which {of} is not")));
+            return Err(StatementError::new(of.at(), format!("->* requires a STRUCT, which {of} is not")));
         };
         for (name, _) in fields {
             let expression = Expr::new(ExprKind::Field(Box::new(of.clone()), name.clone()), of.at());
@@ -164,8 +164,10 @@ pub(super) fn item_at<'a>(expression: &Expr, items: &'a [Item]) -> Result<Option
     let ExprKind::Integer(position) = expression.kind else { return Ok(None) };
     let item = usize::try_from(position).ok().and_then(|position| items.get(position.checked_sub(1)?));
     item.map(Some).ok_or_else(|| {
-        let message =
-            format!("{position} is not a position in the SELECT list, which has 1 to {}", items.len());
+        let message = format!(
+            "{position} is not a position in the SELECT list, which has positions 1 to {}",
+            items.len()
+        );
         StatementError::new(expression.at(), message)
     })
 }

@@ -23,7 +23,7 @@ use crate::types::{SqlType, Value};
 /// The aggregate functions whose result is the same for all orders of the rows.
 const UNORDERED: [&str; 7] = ["COUNT", "COUNT_DISTINCT", "SUM", "SUM_LIST", "AVG", "MIN", "MAX"];
 
-pub(super) const AS_OF_NEEDS_TABLE: &str = "FOR SYSTEM_TIME AS OF is for a table, in a SELECT without EMIT or after JOIN; WHERE ROWTIME <= … reads a stream up to a time";
+pub(super) const AS_OF_NEEDS_TABLE: &str = "FOR SYSTEM_TIME AS OF can only be used on a table, in a SELECT without EMIT or after JOIN; use WHERE ROWTIME <= … to read a stream up to a time";
 
 /// A pull query over the rows of a stream or table.
 #[derive(Debug)]
@@ -108,7 +108,7 @@ impl Pull {
                 format!("these are the rows of {table} as of the bound for ROWTIME, not its current rows")
             }
             false => format!(
-                "the bound for ROWTIME only filters the current rows, so all that have changed since are missing. {}",
+                "the bound for ROWTIME only filters the current rows, so rows that have changed since then are missing. {}",
                 without_versions(&self.source)
             ),
         })
@@ -173,7 +173,7 @@ pub fn plan_pull(catalogue: &Catalogue, query: &Query) -> Result<Pull> {
     };
     for ((index, _), key) in order.iter().zip(&query.order_by) {
         if matches!(header[*index].0.sql_type, SqlType::Map(..)) {
-            return Err(StatementError::new(key.expression.at(), "maps have no order"));
+            return Err(StatementError::new(key.expression.at(), "maps cannot be ordered"));
         }
     }
     header.truncate(selected);
@@ -229,7 +229,7 @@ fn system_time(time: &Expr, source: &Source) -> Result<i64> {
     if !has_versions(source) {
         return Err(StatementError::new(time.at(), without_versions(source)));
     }
-    let message = "AS OF needs one time for all rows, such as '2026-12-22' or NOW() - INTERVAL '7 days'";
+    let message = "AS OF requires a constant time, such as '2026-12-22' or NOW() - INTERVAL '7 days'";
     constant_time(time)?.ok_or_else(|| StatementError::new(time.at(), message))
 }
 
@@ -238,7 +238,7 @@ fn check_clauses(query: &Query, source: &Source) -> Result<()> {
     if let Some(join) = query.joins.first() {
         return refused(
             join.at,
-            "a query without EMIT CHANGES reads one stream or table: query the result of CREATE … AS SELECT … JOIN",
+            "a query without EMIT CHANGES can read only one stream or table: query the result of CREATE … AS SELECT … JOIN",
         );
     }
     if query.partition_by.is_some() {
@@ -246,11 +246,12 @@ fn check_clauses(query: &Query, source: &Source) -> Result<()> {
     }
     match query.window {
         Some(window) if source.kind == SourceKind::Table => {
-            refused(window.at, "WINDOW is for streams, and the source is a table")
+            refused(window.at, "WINDOW can only be used on streams, but the source is a table")
         }
-        Some(window) if Windows::new(&window).advance.is_none() => {
-            refused(window.at, "sessions need EMIT CHANGES: query the result of CREATE TABLE … AS SELECT")
-        }
+        Some(window) if Windows::new(&window).advance.is_none() => refused(
+            window.at,
+            "session windows require EMIT CHANGES: query the result of CREATE TABLE … AS SELECT",
+        ),
         _ => Ok(()),
     }
 }
@@ -271,7 +272,7 @@ fn add_sort_keys(query: &Query, scope: &Scope, items: &mut Vec<Item>) -> Result<
         if index == items.len() {
             if query.is_distinct {
                 let message = format!(
-                    "with DISTINCT, ORDER BY can only have selected columns, which {} is not",
+                    "with DISTINCT, ORDER BY expression {} must appear in the SELECT list",
                     key.expression
                 );
                 return Err(StatementError::new(key.expression.at(), message));
@@ -325,7 +326,7 @@ fn plan_groups(
     let by_offset = grouping.aggregates.iter().find(|column| column.function.name.ends_with("_BY_OFFSET"));
     if let (Some(column), SourceKind::Table) = (by_offset, source.kind) {
         let message = format!(
-            "{} is for streams: the rows of a table have no order, and each is the latest of its key",
+            "{} can only be used on streams: a table has only the latest row of each key, in no order",
             column.function.name
         );
         return Err(StatementError::new(query.at, message));

@@ -22,7 +22,9 @@ impl RowTime {
         let error = |message: String| Err(StatementError::new(with.at, message));
         let Some(name) = with.timestamp.as_deref().map(|name| name.trim_matches('`')) else {
             return match with.timestamp_format {
-                Some(_) => error("TIMESTAMP_FORMAT needs TIMESTAMP, the name of the column".to_owned()),
+                Some(_) => error(
+                    "TIMESTAMP_FORMAT requires the property TIMESTAMP, which specifies the column".to_owned(),
+                ),
                 None => Ok(None),
             };
         };
@@ -69,9 +71,8 @@ impl RowTime {
             },
             _ => None,
         };
-        let wrong = || {
-            FormatError(format!("column {}: its value is not a time that a record could have", self.column))
-        };
+        let wrong =
+            || FormatError(format!("column {}: its value is not a valid record timestamp", self.column));
         time.filter(|time| *time >= 0).ok_or_else(wrong)
     }
 }

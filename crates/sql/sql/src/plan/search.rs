@@ -50,8 +50,9 @@ impl Search {
         });
         let metric = arguments.get(2).map(|name| constant(name, &SqlType::Varchar));
         let (Some((column, vector, at)), None | Some(Some(_))) = (found, &metric) else { return Ok(None) };
-        let refused =
-            |why: String| StatementError::new(at, format!("no row has a distance from this vector: {why}"));
+        let refused = |why: String| {
+            StatementError::new(at, format!("cannot compute distances from this vector: {why}"))
+        };
         let metric = metric_of(metric.flatten().as_ref()).map_err(|fault| refused(fault.0))?;
         let vector = numbers_of(&vector).map_err(|fault| refused(fault.0))?;
         metric.distance(&vector, &vector).map_err(|unfit| refused(unfit.to_string()))?;

@@ -148,7 +148,7 @@ pub(super) fn plan(catalogue: &Catalogue, query: &Query, purpose: Purpose<'_>) -
     let passes_whole_rows = passes_whole_rows(&rows.plan);
     if let Some(filter) = &query.filter {
         if (rows.kind == SourceKind::Table || is_grouped(query)) && filter.calls(|name| name == "NOW") {
-            let message = "rows would not leave this result when NOW() moves on: use a WINDOW, or a SELECT without EMIT";
+            let message = "rows would not be removed from this result as NOW() advances: use a WINDOW, or a SELECT without EMIT";
             return Err(StatementError::new(filter.at(), message));
         }
         add_filter(&mut rows, filter)?;
@@ -172,7 +172,7 @@ pub(super) fn plan(catalogue: &Catalogue, query: &Query, purpose: Purpose<'_>) -
     if !query.group_by.is_empty() {
         if let Some(item) = items.iter().find(|item| has_table_function(&item.expression)) {
             let message =
-                "table functions cannot be used with GROUP BY: use them in a stream, and group that";
+                "table functions cannot be used with GROUP BY: use them in a stream, and group that stream";
             return Err(StatementError::new(item.expression.at(), message));
         }
         items = group(&mut rows, query, items, key_format, purpose)?;
@@ -193,11 +193,11 @@ fn check_clauses(query: &Query) -> Result<()> {
         return Err(StatementError::new(time.at(), super::pull::AS_OF_NEEDS_TABLE));
     }
     if let Some(key) = query.order_by.first() {
-        let message = "ORDER BY needs a query that ends: a SELECT without EMIT, which may also read the result of this one";
+        let message = "ORDER BY cannot be used in a continuous query: use a SELECT without EMIT, which can also read the result of this query";
         return error(key.expression.at(), message);
     }
     if query.is_distinct {
-        let message = "DISTINCT needs a query that ends, without EMIT. GROUP BY with EMIT ONCE sends each value when it first occurs";
+        let message = "DISTINCT cannot be used in a continuous query: use a SELECT without EMIT, or GROUP BY with EMIT ONCE to emit each value when it first occurs";
         return error(query.at, message);
     }
     match query.emit {
@@ -281,7 +281,10 @@ fn add_filter(rows: &mut Rows, filter: &Expr) -> Result<()> {
 
 pub(super) fn where_condition(filter: &Expr, scope: &Scope) -> Result<Compiled> {
     if has_aggregate(filter) {
-        return Err(StatementError::new(filter.at(), "WHERE cannot have aggregate functions; HAVING can"));
+        return Err(StatementError::new(
+            filter.at(),
+            "aggregate functions are not allowed in WHERE; use HAVING",
+        ));
     }
     condition(filter, scope)
         .map_err(|error| StatementError { message: format!("in WHERE, {}", error.message), ..error })
@@ -379,10 +382,13 @@ fn group(
     let settings = purpose.settings();
     let over_table = rows.kind == SourceKind::Table;
     if let (Some(window), true) = (&query.window, over_table) {
-        return Err(StatementError::new(window.at, "WINDOW is for streams, and the source is a table"));
+        return Err(StatementError::new(
+            window.at,
+            "WINDOW can only be used on streams, but the source is a table",
+        ));
     }
     if let (true, Some(_)) = (over_table, rows.window) {
-        let message = "GROUP BY over a windowed table is not possible";
+        let message = "GROUP BY over a windowed table is not supported";
         return Err(StatementError::new(query.group_by[0].at(), message));
     }
     let scope = std::mem::take(&mut rows.scope);
@@ -399,7 +405,7 @@ fn group(
     if let Some(Window { at, kind: WindowKind::Session { .. }, .. }) = query.window
         && grouping.aggregates.iter().any(|column| column.is_distinct)
     {
-        let message = "DISTINCT cannot be used in sessions; COUNT_DISTINCT(…) and COLLECT_SET(…) can";
+        let message = "DISTINCT cannot be used in session windows; use COUNT_DISTINCT(…) or COLLECT_SET(…)";
         return Err(StatementError::new(at, message));
     }
     let layout = move_to_groups(rows, query, &scope, &mut grouping, key_format)?;
@@ -492,7 +498,10 @@ fn aggregate(rows: &mut Rows, query: &Query, grouping: Grouping<'_>, layout: Lay
 /// `PARTITION BY`: sets another key. The topic of the result is partitioned by it.
 fn repartition(rows: &mut Rows, query: &Query, keys: &[Expr]) -> Result<()> {
     if rows.kind == SourceKind::Table {
-        return Err(StatementError::new(query.at, "PARTITION BY is for streams, and the source is a table"));
+        return Err(StatementError::new(
+            query.at,
+            "PARTITION BY can only be used on streams, but the source is a table",
+        ));
     }
     rows.keys = keys.to_vec();
     rows.same_keys = Vec::new();
@@ -653,7 +662,7 @@ fn missing_key(result: &str, query: &Query, key: &Expr, index: usize) -> Stateme
         None => query.at,
     };
     let name = written.to_string();
-    let what = if query.joins.is_empty() { "" } else { ", which is that of the JOIN," };
+    let what = if query.joins.is_empty() { "" } else { ", which is the JOIN key," };
     // In a join, the name of the source is needed if both sides have the column.
     let is_short = query.joins.is_empty() && matches!(written.kind, ExprKind::Column { .. });
     let name = name.rsplit('.').next().filter(|_| is_short).unwrap_or(&name);

@@ -23,7 +23,7 @@ pub(super) fn explode(rows: &mut Rows, items: Vec<Item>) -> Result<Vec<Item>> {
         return Ok(items);
     };
     if rows.kind == SourceKind::Table {
-        let message = "table functions can only be used on streams, and the source is a table";
+        let message = "table functions can only be used on streams, but the source is a table";
         return Err(StatementError::new(first.expression.at(), message));
     }
     let is_value = |column: &&ScopeColumn| matches!(column.slot, Slot::Value(_));

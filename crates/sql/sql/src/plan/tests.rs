@@ -99,7 +99,7 @@ fn errors_have_position_and_reason() {
         ),
         (
             "SELECT * FROM page_views WHERE timestamp EMIT CHANGES;",
-            expect!["line 1:32: in WHERE, TIMESTAMP is a BIGINT, where a condition (BOOLEAN) is needed"],
+            expect!["line 1:32: in WHERE, TIMESTAMP is a BIGINT, but a condition (BOOLEAN) is required"],
         ),
         (
             "CREATE STREAM a AS SELECT MAP(timestamp := user_id) AS m FROM page_views;",
@@ -136,7 +136,7 @@ fn impossible_joins_are_refused() {
         ),
         (
             "a JOIN b ON a.id = b.id JOIN a x ON b.c = x.id",
-            "a join by a foreign key must be the first of several, and B.C is a foreign key",
+            "a foreign-key join must be the first join in the query, and B.C is a foreign key",
         ),
         (
             "w JOIN s WITHIN 1 HOUR ON w.id = s.id",
@@ -183,7 +183,7 @@ fn alter_adds_columns_at_the_end() {
     );
     assert_eq!(
         altered("ALTER STREAM page_views ADD user_id INT;"),
-        "PAGE_VIEWS has a column USER_ID already"
+        "PAGE_VIEWS already has a column USER_ID"
     );
     assert_eq!(altered("ALTER TABLE page_views ADD a INT;"), "PAGE_VIEWS is a STREAM: use ALTER STREAM");
 }
@@ -231,7 +231,7 @@ fn refusals_name_what_is_wrong() {
         ),
         (
             "SELECT CAST(1 AS VARCHAR(20)) FROM page_views EMIT CHANGES;".to_owned(),
-            "VARCHAR holds texts of any length",
+            "VARCHAR does not accept a length",
         ),
         (
             "SELECT * FROM page_views WHERE (timestamp > 0) IN ('y', 'maybe') EMIT CHANGES;".to_owned(),
@@ -239,7 +239,7 @@ fn refusals_name_what_is_wrong() {
         ),
         (
             "SELECT * FROM page_views WHERE WINDOWEND > 0 EMIT CHANGES;".to_owned(),
-            "only a windowed source has it",
+            "available only in a windowed source",
         ),
         (
             "CREATE TABLE t AS SELECT timestamp > 0, COUNT(*) FROM page_views GROUP BY timestamp > 0;"
@@ -269,14 +269,17 @@ fn wrong_histories_and_joins_as_of_a_time() {
     for (text, cause) in [
         (join("plain FOR SYSTEM_TIME AS OF v.ROWTIME"), "create it WITH (HISTORY='30 DAYS')"),
         (join("kept FOR SYSTEM_TIME AS OF v.page_url"), "V.PAGE_URL is a STRING"),
-        (join("kept FOR SYSTEM_TIME AS OF t.ROWTIME"), "AS OF takes a time of the stream"),
+        (join("kept FOR SYSTEM_TIME AS OF t.ROWTIME"), "AS OF requires a timestamp from the stream"),
         (
             "TABLE s AS SELECT * FROM plain p JOIN kept FOR SYSTEM_TIME AS OF p.ROWTIME k ON p.id = k.id"
                 .to_owned(),
             "needs a stream",
         ),
         ("TABLE s AS SELECT * FROM kept FOR SYSTEM_TIME AS OF 5".to_owned(), "WHERE ROWTIME <="),
-        ("STREAM s WITH (HISTORY='1 DAY') AS SELECT * FROM page_views".to_owned(), "HISTORY is for tables"),
+        (
+            "STREAM s WITH (HISTORY='1 DAY') AS SELECT * FROM page_views".to_owned(),
+            "HISTORY can only be used on tables",
+        ),
         ("TABLE s WITH (HISTORY='long') AS SELECT * FROM plain".to_owned(), "such as '30 DAYS'"),
     ] {
         let planned = parse(&format!("CREATE {text};")).and_then(|mut statements| {

@@ -149,9 +149,10 @@ impl With {
         match (format, delimiter) {
             (Format::Delimited(_), Some(delimiter)) => Ok(Format::Delimited(delimiter)),
             (_, None) => Ok(format),
-            (_, Some(_)) => {
-                Err(StatementError::new(self.at, format!("the format {} has no delimiter", format.name())))
-            }
+            (_, Some(_)) => Err(StatementError::new(
+                self.at,
+                format!("the format {} does not support a delimiter", format.name()),
+            )),
         }
     }
 
@@ -164,10 +165,10 @@ impl With {
     pub(crate) fn history_of(&self, kind: SourceKind, window: Option<KeyWindow>) -> Result<Option<i64>> {
         let message = match (self.history, kind, window) {
             (Some(_), SourceKind::Stream, _) => {
-                "HISTORY is for tables: a stream keeps its rows for RETENTION_MS"
+                "HISTORY can only be used on tables: a stream keeps its rows for RETENTION_MS"
             }
             (Some(_), _, Some(_)) => {
-                "a table with windows cannot have a HISTORY: make a stream of its windows, and group that by its key"
+                "a windowed table cannot have a HISTORY: create a stream of its windows, and group that stream by its key"
             }
             _ => return Ok(self.history),
         };
@@ -264,7 +265,7 @@ pub(crate) fn check(format: Format, columns: &[Column], side: &str, at: usize) -
     let error = |message| Err(StatementError::new(at, message));
     if let Some(column) = columns.iter().find(|column| side == "key" && has_map(&column.sql_type)) {
         return error(format!(
-            "a key cannot hold maps, since equal maps may have different bytes: {} {}",
+            "a key cannot contain maps, since equal maps may have different bytes: {} {}",
             column.name, column.sql_type
         ));
     }
@@ -272,22 +273,22 @@ pub(crate) fn check(format: Format, columns: &[Column], side: &str, at: usize) -
         |sql_type: &SqlType| matches!(sql_type, SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_));
     match format {
         Format::Kafka if columns.len() > 1 => error(format!(
-            "the KAFKA format holds one {side} column, not {}: {}",
+            "the KAFKA format supports only one {side} column, not {}: {}",
             columns.len(),
             names(columns)
         )),
         Format::None if !columns.is_empty() => {
-            error(format!("the NONE format holds no {side} columns: {}", names(columns)))
+            error(format!("the NONE format does not support {side} columns: {}", names(columns)))
         }
         Format::Kafka => match columns.iter().find(|column| !column.fits_kafka()) {
             Some(column) => {
-                error(format!("the KAFKA format cannot hold {} {}", column.name, column.sql_type))
+                error(format!("the KAFKA format does not support {} {}", column.name, column.sql_type))
             }
             None => Ok(()),
         },
         Format::Delimited(_) => match columns.iter().find(|column| is_nested(&column.sql_type)) {
             Some(column) => {
-                error(format!("the DELIMITED format cannot hold {} {}", column.name, column.sql_type))
+                error(format!("the DELIMITED format does not support {} {}", column.name, column.sql_type))
             }
             None => Ok(()),
         },
@@ -343,7 +344,7 @@ fn window(kind: Option<&str>, size: Option<(String, usize)>, at: usize) -> Resul
         (None, None) => Ok(None),
         (None, Some(_)) => error("WINDOW_SIZE needs a WINDOW_TYPE"),
         (Some("SESSION"), None) => Ok(Some(KeyWindow::Session)),
-        (Some("SESSION"), Some(_)) => error("windows of WINDOW_TYPE SESSION have no WINDOW_SIZE"),
+        (Some("SESSION"), Some(_)) => error("WINDOW_SIZE cannot be used with WINDOW_TYPE SESSION"),
         (Some("TUMBLING" | "HOPPING"), None) => error("this WINDOW_TYPE needs a WINDOW_SIZE"),
         (Some("TUMBLING" | "HOPPING"), Some((text, at))) => {
             let Ok(size) = parse_duration(&text) else {

@@ -51,10 +51,14 @@ pub(crate) fn compile_call(arguments: &[Expr], scope: &Scope, at: usize) -> Resu
         Some((Expr { kind: ExprKind::Model(predictor), .. }, features)) => (Arc::clone(predictor), features),
         Some((Expr { kind: ExprKind::Text(name), .. }, _)) => {
             return refused(format!(
-                "a query needs an ONNX model {name}: CREATE MODEL {name} WITH (PROVIDER='onnx', MODEL='/models/{name}.onnx') makes one"
+                "the query requires an ONNX model {name}: create it with CREATE MODEL {name} WITH (PROVIDER='onnx', MODEL='/models/{name}.onnx')"
             ));
         }
-        _ => return refused(format!("{PREDICT} takes the name of a model in quotes, and then its features")),
+        _ => {
+            return refused(format!(
+                "{PREDICT} expects the name of a model in quotes, followed by its features"
+            ));
+        }
     };
     let file = predictor.file();
     let (name, signature, count) = (&predictor.name, &file.signature, file.signature.inputs.len());
@@ -66,7 +70,7 @@ pub(crate) fn compile_call(arguments: &[Expr], scope: &Scope, at: usize) -> Resu
         return Ok(Compiled::new(signature.output.clone(), move |cells| match vector.eval(cells)? {
             Value::Array(numbers) if numbers.len() == count => predictor.predict(numbers).map_err(Fault),
             Value::Array(numbers) => Err(Fault(format!(
-                "the model {} takes {count} numbers, not {}",
+                "the model {} expects {count} numbers, not {}",
                 predictor.name,
                 numbers.len()
             ))),
@@ -75,7 +79,7 @@ pub(crate) fn compile_call(arguments: &[Expr], scope: &Scope, at: usize) -> Resu
     }
     if compiled.len() != count {
         return refused(format!(
-            "the model {name} takes {count} features, not {}: {}",
+            "the model {name} expects {count} features, not {}: {}",
             compiled.len(),
             signature.input_names()
         ));
@@ -88,7 +92,7 @@ pub(crate) fn compile_call(arguments: &[Expr], scope: &Scope, at: usize) -> Resu
             && signature.inputs.iter().any(|(other, _)| column.eq_ignore_ascii_case(other))
         {
             let message = format!(
-                "{written} is in the place of {input}: the model {name} takes {}",
+                "{written} is in the place of {input}: the model {name} expects {}",
                 signature.input_names()
             );
             return Err(StatementError::new(written.at(), message));
@@ -96,7 +100,7 @@ pub(crate) fn compile_call(arguments: &[Expr], scope: &Scope, at: usize) -> Resu
         row.push(fitted(feature, wanted).map_err(|given| {
             StatementError::new(
                 written.at(),
-                format!("the model {name} takes a {wanted} as {input}, and {written} is a {given}"),
+                format!("the model {name} expects a {wanted} as {input}, but {written} is a {given}"),
             )
         })?);
     }

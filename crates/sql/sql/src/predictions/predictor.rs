@@ -35,7 +35,7 @@ fn read(path: &str) -> std::result::Result<(String, Model), String> {
     if metadata.len() > MAX_FILE_BYTES as u64 {
         let (size, limit) = (metadata.len().div_ceil(1 << 20), MAX_FILE_BYTES >> 20);
         return Err(format!(
-            "{path} has {size} MiB, and a model may have {limit} MiB: train one with fewer or shallower trees, or smaller layers"
+            "{path} has {size} MiB, which exceeds the maximum model size of {limit} MiB: train a model with fewer or shallower trees, or smaller layers"
         ));
     }
     let mut bytes = Vec::new();
@@ -60,13 +60,13 @@ impl ModelFile {
         {
             return Err(StatementError::new(
                 other.at,
-                format!("{} is not a property of an ONNX model; it has only MODEL", other.text),
+                format!("{} is not a property of an ONNX model; only MODEL is supported", other.text),
             ));
         }
         if !text("MODEL").starts_with('/') {
             return Err(StatementError::new(
                 create.name.at,
-                "an ONNX model needs the whole path of its file: MODEL='/models/fraud.onnx'",
+                "an ONNX model requires the absolute path of its file: MODEL='/models/fraud.onnx'",
             ));
         }
         Ok(Some(text("MODEL").to_owned()))
@@ -79,7 +79,7 @@ impl ModelFile {
         match Self::from_text(&file.to_text()) {
             Some(stored) if stored == file => Ok(file),
             _ => Err(format!(
-                "{}: SQL has no type for the outputs {}; give each another name",
+                "{}: the outputs {} cannot be represented as an SQL type; rename the outputs",
                 file.path, file.signature.output
             )),
         }
@@ -169,7 +169,7 @@ impl Predictor {
             read(&file.path).map_err(|why| format!("the model {name} cannot be loaded: {why}"))?;
         if sha256 != file.sha256 {
             return Err(format!(
-                "{} is not the file that the model {name} was created with: put that one back, or use this one with CREATE OR REPLACE MODEL",
+                "{} is not the file that the model {name} was created with: restore the original file, or register the new file with CREATE OR REPLACE MODEL",
                 file.path
             ));
         }

@@ -120,7 +120,7 @@ impl Loaded {
         let predictions = self.model.predict(&row).map_err(|error| error.to_string())?;
         // A classifier would still name a class, its first.
         if predictions.iter().any(has_nan) {
-            return Err("the model gives NaN for this row, as for a null feature: use COALESCE, or train it with an imputer".to_owned());
+            return Err("the model returned NaN for this row, which a null feature can cause: use COALESCE, or train it with an imputer".to_owned());
         }
         let mut values: Vec<Value> = predictions.into_iter().map(value).collect();
         let Some(classes) = &self.classes else {
@@ -131,7 +131,7 @@ impl Loaded {
             Some(Value::Array(numbers)) if numbers.len() == classes.len() => {
                 classes.iter().map(Value::text).zip(numbers).collect()
             }
-            _ => return Err("the model has not given a probability for each class".to_owned()),
+            _ => return Err("the model did not return a probability for each class".to_owned()),
         };
         if let [_, second] = &classes[..] {
             let score = probabilities.iter().find(|(label, _)| label.as_text() == Some(second));

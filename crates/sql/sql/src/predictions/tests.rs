@@ -52,8 +52,8 @@ fn wrong_calls_name_the_features() {
     let file = "one_hot-two_texts-columns";
     let second = &fixture(file).signature.inputs[1].0;
     for (expression, cause) in [
-        ("ML_PREDICT('m', 1)".to_owned(), "takes 6 features, not 1"),
-        ("ML_PREDICT('m', 1, 1, 1, 'a', 'b', 1.5)".to_owned(), "takes a BIGINT as"),
+        ("ML_PREDICT('m', 1)".to_owned(), "expects 6 features, not 1"),
+        ("ML_PREDICT('m', 1, 1, 1, 'a', 'b', 1.5)".to_owned(), "expects a BIGINT as"),
         (format!("ML_PREDICT('m', {second}, 1, 1, 'a', 'b', 1)"), "is in the place of"),
         ("ML_PREDICT('other', 1)".to_owned(), "CREATE MODEL other WITH (PROVIDER='onnx'"),
     ] {
@@ -65,7 +65,7 @@ fn wrong_calls_name_the_features() {
     );
     assert_eq!(
         predicted("linear-number-float", "ML_PREDICT('m', ARRAY[1])").unwrap_err(),
-        "the model M takes 4 numbers, not 1"
+        "the model M expects 4 numbers, not 1"
     );
 }
 

@@ -54,7 +54,7 @@ impl Pattern {
     pub(crate) fn parse(text: &str) -> Result<Self, PatternError> {
         if text.len() > PATTERN_BYTES_MAX {
             return Err(PatternError(
-                "a pattern of times may have 32 KiB; add long texts with CONCAT".to_owned(),
+                "the time pattern exceeds the maximum of 32 KiB; add long strings with CONCAT".to_owned(),
             ));
         }
         let with_remedy = |PatternError(mut message)| {

@@ -93,7 +93,9 @@ fn is_within_number(before: &str, joints: &[u8]) -> bool {
 pub fn redacted(text: &str, kinds: Option<Vec<&str>>) -> Result<String, String> {
     let known = |name: &&str| {
         let kind = KINDS.into_iter().find(|kind| kind.eq_ignore_ascii_case(name));
-        kind.ok_or_else(|| format!("AI_REDACT does not know the kind {name}; there are {}", KINDS.join(", ")))
+        kind.ok_or_else(|| {
+            format!("AI_REDACT does not support the kind {name}; the kinds are {}", KINDS.join(", "))
+        })
     };
     let kinds = kinds.as_deref().unwrap_or(&KINDS).iter().map(known).collect::<Result<Vec<_>, _>>()?;
     Ok(redact(text, &kinds))

@@ -293,7 +293,7 @@ impl Call {
             1..=WORK_BYTES_MAX => recomputed(function, types, result, &values.iter().collect::<Vec<_>>()),
             _ => {
                 let message = format!(
-                    "{} takes {} MiB of values in a view",
+                    "{} accepts at most {} MiB of values in a view",
                     function.fun().name(),
                     WORK_BYTES_MAX >> 20
                 );

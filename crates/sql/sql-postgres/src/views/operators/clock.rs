@@ -51,7 +51,7 @@ impl Clock {
         let row: RecordBatch = batch(&schema_of([now.data_type()]), vec![now], 1)?;
         let mut bytes = Vec::new();
         if Columns::new(&[self.bound.values(&row)?])?.write_key(&mut bytes, 0) {
-            return Err(QueryError::new(code::DATA, "a bound with now() is null"));
+            return Err(QueryError::new(code::DATA, "a value that is compared with now() is null"));
         }
         Ok(bytes)
     }

@@ -75,7 +75,7 @@ pub(super) fn obstacle(cause: &str) -> QueryError {
 }
 
 fn other_plan() -> QueryError {
-    obstacle("its query needs other steps with the new columns")
+    obstacle("the new columns require a different query plan")
 }
 
 fn widens(from: &DataType, to: &DataType) -> bool {
@@ -105,7 +105,7 @@ impl Widening {
         let is_wider = from.iter().zip(&to).all(|(from, to)| widens(from, to));
         is_wider
             .then_some(Self { from, to })
-            .ok_or_else(|| obstacle("a new type cannot hold all values of the old one"))
+            .ok_or_else(|| obstacle("a new column type cannot hold all values of the old type"))
     }
 
     fn of(formulas: [&[Formula]; 2]) -> Result<Self> {
@@ -132,7 +132,7 @@ impl Widening {
         let new = self.row(key)?;
         let is_exact =
             self.from == self.to || Self { from: self.to.clone(), to: self.from.clone() }.row(&new)? == key;
-        is_exact.then_some(new).ok_or_else(|| obstacle("the new type of a key would round it"))
+        is_exact.then_some(new).ok_or_else(|| obstacle("the new type of a key column would round its values"))
     }
 }
 
@@ -188,7 +188,7 @@ impl<'a> Entrance<'a> {
 
     fn conversion(&self, new: &Self) -> Result<Conversion<'a>> {
         if self.is_mixed {
-            return Err(obstacle("a UNION mixes records with other rows"));
+            return Err(obstacle("a UNION combines topic records with other rows"));
         }
         if self.operator::<Alert>().is_some() {
             return Ok(Conversion::Episodes);
@@ -226,12 +226,12 @@ impl<'a> Entrance<'a> {
         }
 
         if self.operator::<Clock>().is_some_and(|clock| !clock.ends_rows) {
-            return Err(obstacle("a condition with now() does not store the rows whose time has come"));
+            return Err(obstacle("a condition with now() does not store rows after their time has passed"));
         }
         if self.operator::<Join>().is_some_and(|join| {
             join.shows_matched(self.side) == Some(false) && !join.keeps_null_keys[self.side]
         }) {
-            return Err(obstacle("an earlier release has not stored all rows of its outer join"));
+            return Err(obstacle("an earlier release did not store all rows of its outer join"));
         }
         let places = self.places_for(new).ok_or_else(other_plan)?;
         let widening = Widening::new([
@@ -526,7 +526,9 @@ impl ViewCircuit {
         if old.has_watermark() || self.has_watermark() {
             topics.extend(self.definition.topics().into_iter().map(str::to_owned));
             let is_same = old.definition.fingerprint == self.definition.fingerprint && !after_clock_step;
-            return is_same.then_some(()).ok_or_else(|| obstacle("its watermark has freed a part of that"));
+            return is_same
+                .then_some(())
+                .ok_or_else(|| obstacle("part of the state was discarded as the watermark advanced"));
         }
         if self.rows.keys == Keys::Numbers || old.rows.keys == Keys::Numbers {
             let follows_clock = self

@@ -215,5 +215,5 @@ impl Arrangement {
 }
 
 fn too_long() -> String {
-    format!("a row within a view may have {} MiB", ROW_BYTES_MAX >> 20)
+    format!("a row within the view exceeds the maximum of {} MiB", ROW_BYTES_MAX >> 20)
 }

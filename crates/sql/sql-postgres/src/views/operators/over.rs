@@ -199,7 +199,7 @@ impl Loader<'_> {
 fn check_size(bytes: usize) -> Result<()> {
     let message = || {
         format!(
-            "one change reaches more than {} MiB of rows in a window; add PARTITION BY or a frame with bounds, or leave out old rows by now()",
+            "a single change affects more than {} MiB of rows in a window; add PARTITION BY or a bounded frame, or filter out old rows with now()",
             WORK_BYTES_MAX >> 20
         )
     };

@@ -188,7 +188,7 @@ impl ViewRows {
         let new = tree.first_below(context.store, &root, Direction::Forward)?;
         let added = changes.iter().fold(0_i64, |sum, change| sum.wrapping_add(change.weight));
         let hidden = added - i64::from(new.is_some()) + i64::from(old.is_some());
-        context.failures.add(hidden, &"two rows have the same key, so the view has one of them");
+        context.failures.add(hidden, &"two rows have the same key, so the view contains only one of them");
         if new != old && context.progress.is_published {
             context.records.push((key.to_vec(), new));
         }
@@ -266,7 +266,7 @@ impl Operator for ViewRows {
             keys.iter().for_each(|keys| keys.write(&mut key, &mut route, index));
             if row.len() + key.len() > RECORD_BYTES_MAX || key.len() > KEY_BYTES_MAX {
                 let limits = format_args!(
-                    "a row of a view may have {RECORD_BYTES_MAX} bytes as JSON, and its key {KEY_BYTES_MAX}"
+                    "a row of the view exceeds the maximum of {RECORD_BYTES_MAX} bytes as JSON, or its key exceeds {KEY_BYTES_MAX} bytes"
                 );
                 router.failures.add(weight, &limits);
                 continue;

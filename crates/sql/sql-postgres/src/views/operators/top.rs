@@ -123,9 +123,8 @@ impl Top {
 }
 
 fn check_size(rows: &Changes) -> Result<()> {
-    let message = || {
-        format!("the first rows of a partition have more than {} MiB; ask for fewer", WORK_BYTES_MAX >> 20)
-    };
+    let message =
+        || format!("the top rows of a partition exceed {} MiB; select fewer rows", WORK_BYTES_MAX >> 20);
     (rows.bytes() <= WORK_BYTES_MAX).then_some(()).ok_or_else(|| QueryError::new(code::LIMIT, message()))
 }
 

@@ -78,8 +78,10 @@ impl Erasure {
 
     /// `None` while it runs.
     pub(super) fn outcome(&self, now: i64) -> Option<Report> {
-        let lost =
-            || Report { error: Some("its SQL server has stopped meanwhile".to_owned()), ..Report::default() };
+        let lost = || Report {
+            error: Some("its SQL server stopped during the erasure".to_owned()),
+            ..Report::default()
+        };
         self.report.clone().or_else(|| (!self.is_held(now)).then(lost))
     }
 
@@ -165,7 +167,7 @@ impl Holds {
         let holds = |erasure: &&Erasure| erasure.is_held(now) && erasure.queries.iter().any(|id| id == query);
         let order = self.erasures.lock().iter().rfind(holds)?.id;
         Some(format!(
-            "an erasure has stopped the query that fills the table; try again after ottla forget status {order} --wait"
+            "an erasure has stopped the query that writes to the table; try again after ottla forget status {order} --wait"
         ))
     }
 
@@ -265,7 +267,7 @@ impl Holds {
         .await;
         let jobs: Vec<_> = queries.iter().filter_map(job_of).collect();
         if let Err(error) = erased {
-            let error = format!("the query waits until its state is deleted for ottla forget: {error}");
+            let error = format!("the query is waiting for ottla forget to delete its state: {error}");
             tracing::warn!(error);
             jobs.iter().for_each(|job| job.status.set_error(0, error.clone()));
             return false;

@@ -58,9 +58,9 @@ impl Lineage {
                 lacking.or_else(|| query.needs.writes.iter().find(|topic| !rights.may_erase(topic)));
             let is_seen = catalogue.queries.get(id).is_some_and(|query| rights.sees_query(query));
             let refusal = lacking.map(|topic| match is_seen {
-                true => format!("the query {id} and those after it (needs READ on its sources, and READ and DELETE on its result; you \
-                    lack a permission on {topic})"),
-                false => "a query that you may not see, and those after it (an administrator must run the command)".to_owned(),
+                true => format!("the query {id} and its downstream queries (requires READ on its sources, and READ \
+                    and DELETE on its result; you lack a permission on {topic})"),
+                false => "a query that you may not see, and its downstream queries (an administrator must run the command)".to_owned(),
             });
             queries.push(Query {
                 id: id.clone(),
@@ -104,8 +104,10 @@ impl Lineage {
                     .cloned(),
             );
             if named.contains(view.name()) && reached.iter().all(|other| other.name() != view.name()) {
-                self.notes
-                    .push(format!("the state of the view {} (name the topics that it reads)", view.name()));
+                self.notes.push(format!(
+                    "the state of the view {} (specify the topics that it reads)",
+                    view.name()
+                ));
             }
         }
         for view in reached {
@@ -113,7 +115,7 @@ impl Lineage {
             if !rights.may_erase(name) || !view.topics().all(|topic| rights.may_read(topic)) {
                 let name = if rights.may_describe(name) { name } else { "that you may not see" };
                 self.notes.push(format!(
-                    "the view {name} (needs READ on its sources, and READ and DELETE on its topic)"
+                    "the view {name} (requires READ on its sources, and READ and DELETE on its topic)"
                 ));
                 continue;
             }
@@ -121,7 +123,7 @@ impl Lineage {
                 !id.starts_with(QUERY_PREFIX) && query.needs.reads.iter().any(|topic| topic == name)
             };
             if !named.contains(name) && running.iter().any(reads_it) {
-                self.notes.push(format!("the queries that read the view {name} (name it in --topics)"));
+                self.notes.push(format!("the queries that read the view {name} (add it to --topics)"));
             }
             self.views.push(view);
         }
@@ -150,7 +152,7 @@ impl Lineage {
         while let Some((topic, _)) = ended.iter().find(|(topic, inputs)| {
             !reached.contains(topic) && inputs.iter().any(|input| reached.contains(input))
         }) {
-            self.notes.push(format!("the topic {topic} (its query was terminated; name it in --topics)"));
+            self.notes.push(format!("the topic {topic} (its query was terminated; add it to --topics)"));
             reached.insert(topic);
         }
     }
@@ -189,14 +191,14 @@ impl Lineage {
             Some(refusal) if result.is_reached || !own_topics.is_empty() => self.notes.push(refusal.clone()),
             None if result.is_reached => {
                 if !result.has_mark() && result.is_shared {
-                    self.notes.push(format!("the groups of {id} (they lack the searched value, and keep the person's share; if one has another name of the person, search that with --text)"));
+                    self.notes.push(format!("the groups of {id} (they do not contain the searched value, but their aggregates still include the person's data; if a group has another identifier of the person, search for it with --text)"));
                 } else if !result.has_mark() {
-                    self.notes.push(format!("the rows of {id} (none of its columns has the searched value, so they cannot be told apart)"));
+                    self.notes.push(format!("the rows of {id} (none of its columns has the searched value, so the person's rows cannot be identified)"));
                 }
                 self.queries.push(query);
             }
             None if !own_topics.is_empty() => {
-                self.notes.push(format!("the state of {id} (name the topics that it reads)"))
+                self.notes.push(format!("the state of {id} (specify the topics that it reads)"))
             }
             Some(_) | None => {}
         }
@@ -274,7 +276,7 @@ fn with_searched(known: &Trace, source: &Source, request: &Request, notes: &mut 
     if matches!(request.search, Search::Field(..)) && !request.found.keys().any(|(found, _)| found == topic) {
         let has_mark = |key| Trace { key, ..Trace::default() }.has_mark();
         if has_mark(std::mem::take(&mut searched.key)) && !has_mark(known.key.clone()) {
-            notes.push(format!("the keys of {topic} and what queries derive from them (--where tests only values; if the key is the person, use --key)"));
+            notes.push(format!("the keys of {topic} and the data that queries derive from them (--where matches only values; if the key identifies the person, use --key)"));
         }
     }
     known.or(&searched)

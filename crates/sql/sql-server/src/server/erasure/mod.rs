@@ -72,7 +72,7 @@ struct Request {
 
 impl Request {
     fn read(body: &Value) -> Result<Self, ApiError> {
-        let wrong = || ApiError::bad_request("the body is not that of ottla forget");
+        let wrong = || ApiError::bad_request("the request body is not a valid ottla forget request");
         let found_in = |found: &Value| {
             let run = |run: &Value| {
                 let (first, last) = (Offset(run[0].as_i64()?), Offset(run[1].as_i64()?));
@@ -129,13 +129,17 @@ pub(super) async fn preview(engine: &Engine, rights: &Rights, body: &Value) -> R
 pub(super) async fn erase(engine: &Arc<Engine>, rights: &Rights, body: &Value) -> Result<Value, ApiError> {
     let request = Request::read(body)?;
     let id = body["order"].as_str().and_then(|id| id.parse::<Uuid>().ok()).filter(|id| !id.is_zero());
-    let id = id.ok_or_else(|| ApiError::bad_request("the body has no id of an order"))?;
+    let id =
+        id.ok_or_else(|| ApiError::bad_request("the request body does not contain an erasure order ID"))?;
     engine.refresh().await;
     if !request.topics.iter().any(|topic| rights.may_erase(topic)) {
-        return Err(ApiError::new(FORBIDDEN, "an erasure needs READ and DELETE on its topics"));
+        return Err(ApiError::new(
+            FORBIDDEN,
+            "an erasure requires READ and DELETE permissions on its topics",
+        ));
     }
     if engine.holds.erasure(id).is_some() {
-        return Err(ApiError::bad_request(format!("the order {id} has had its erasure")));
+        return Err(ApiError::bad_request(format!("the erasure for order {id} has already been run")));
     }
     let deadline = Instant::now() + ORDER_TIMEOUT;
     while Survey::take(engine.admin(), Some(id)).await?.overviews().is_empty() {
@@ -196,7 +200,7 @@ async fn run(
         let Some(missing) = servers.difference(&back).next() else { return Ok(()) };
         if Instant::now() >= deadline {
             let server = shown_address(missing);
-            report.notes.push(format!("the state of the SQL server {server} (it has not started the queries again; see SHOW QUERIES there)"));
+            report.notes.push(format!("the state of the SQL server {server} (it has not restarted the queries; see SHOW QUERIES on that server)"));
             return Erasure { report: Some(report), ..erasure }.write(engine).await;
         }
         sleep(POLL).await;
@@ -215,7 +219,11 @@ async fn renew(engine: &Engine, mut erasure: Erasure, until: &mut i64) -> ApiErr
 }
 
 fn check_held(until: i64) -> Result<(), ApiError> {
-    if now_ms() < until { Ok(()) } else { Err(ApiError::failed("the queries have started again too early")) }
+    if now_ms() < until {
+        Ok(())
+    } else {
+        Err(ApiError::failed("the queries restarted before the erasure finished"))
+    }
 }
 
 async fn erase_held(
@@ -285,7 +293,7 @@ async fn until_stopped(engine: &Engine, groups: &[KafkaString]) -> Result<(), Ap
         if Instant::now() >= deadline {
             let server = shown_address(server);
             return Err(ApiError::failed(format!(
-                "the SQL server {server} does not stop the queries; all must run this release"
+                "the SQL server {server} does not stop the queries; all SQL servers must run this release"
             )));
         }
         sleep(POLL).await;
@@ -305,7 +313,7 @@ async fn until_erased(engine: &Engine, id: Uuid) -> Result<(), ApiError> {
                 .any(|(.., state)| matches!(state, State::Failed(cause) if obstacle.ends_with(cause)))
         });
         if has_failed || Instant::now() >= deadline {
-            return Err(ApiError::failed(format!("the order {id} is not done on {obstacle}")));
+            return Err(ApiError::failed(format!("the erasure order {id} is not complete on {obstacle}")));
         }
         sleep(POLL).await;
     }

@@ -172,7 +172,7 @@ impl Findings {
         let producer = engine.cluster().own().producer(&[("client.id", "ottla-sql-erasure")])?;
         for Found { topic, ends, copies, .. } in self.topics.iter().filter(|found| !found.copies.is_empty()) {
             let failed = |cause: String| {
-                ApiError::failed(format!("cannot keep the rows of other people in {}: {cause}", topic.name))
+                ApiError::failed(format!("cannot preserve other people's rows in {}: {cause}", topic.name))
             };
             if Reader::open(engine.admin(), topic).await?.ends() != ends {
                 return Err(failed("it was written to during the search".to_owned()));
@@ -368,7 +368,7 @@ impl Content<'_> {
                 let is_processed = committed.get(&partition).is_some_and(|next| record.place.last < *next);
                 match trace.fate(search, &key, &values) {
                     Fate::Quoted(_) if !is_processed => Verdict::Doubt(
-                        "they have sums that the query has yet to read; run the command again when it has caught up",
+                        "they contain aggregates that the query has not read yet; run the command again when the query has caught up",
                     ),
                     Fate::Own | Fate::Quoted(_) => Verdict::Erase,
                     // A record has the headers of the one that caused it.
@@ -394,7 +394,7 @@ impl Content<'_> {
                 };
                 match trace.fate(search, &row.key.values, &row.new.unwrap_or_default()) {
                     Fate::Quoted(values) if self.is_table() => Verdict::Replace(sink.value.encode(&values).map_err(|_| {
-                        ApiError::failed(format!("the schema of {} has no null for the searched value in a row of other people", sink.topic))
+                        ApiError::failed(format!("the schema of {} does not allow null in place of the searched value in another person's row", sink.topic))
                     })?),
                     Fate::Own | Fate::Quoted(_) => Verdict::Erase,
                     Fate::Other if is_text && is_named(search, record.header_parts()) => match trace.is_shared {
@@ -440,7 +440,7 @@ impl Content<'_> {
             && !is_text
             && is_named(search, [key, value].into_iter().chain(record.header_parts()));
         Ok(if is_elsewhere {
-            Verdict::Doubt("they have the address in another place; --text erases them")
+            Verdict::Doubt("they contain the address in another field; use --text to erase them")
         } else {
             verdict
         })
@@ -466,7 +466,7 @@ fn judge_call(search: &Search, lineage: &Lineage, sources: &SourceOffsets, call:
     match (is_caused, is_mentioned) {
         (false, false) => Verdict::Other,
         (false, true) if !search.is_distinctive() => {
-            Verdict::Doubt("their texts have the id, which may mean something else there")
+            Verdict::Doubt("their texts contain the ID, which may have another meaning there")
         }
         _ => Verdict::Erase,
     }

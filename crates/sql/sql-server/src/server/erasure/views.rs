@@ -111,19 +111,19 @@ async fn remains(
             ),
         };
         return Some(format!(
-            "{what} (retention prevents a rebuild; search by a field that it keeps, or replace it WITH (discard_history = true))"
+            "{what} (retention prevents a rebuild; search by a field that the view stores, or replace the view WITH (discard_history = true))"
         ));
     }
 
     // The tool erases all records with the person's keys from a compacted topic.
     let lacks_keys =
         !matches!(subject.search, Search::Key(_)) && views::inherits_compacted(engine, definition).await;
-    lacks_keys.then(|| format!("rows of the view {name} from versions of the person's keys with another value in that field (search these values, too)"))
+    lacks_keys.then(|| format!("rows of the view {name} derived from versions of the person's keys that had another value in that field (search for those values too)"))
 }
 
 pub(super) fn not_emptied(server: &str) -> ApiError {
     ApiError::failed(format!(
-        "the SQL server {server} has not deleted the state of its views; see SHOW QUERIES there"
+        "the SQL server {server} has not deleted the state of its views; see SHOW QUERIES on that server"
     ))
 }
 
@@ -219,7 +219,7 @@ pub(super) async fn erase(
         let OldRecords { partitions, count, tombstones } =
             old_records(engine, &topic, &ends, is_found).await?;
         if has_older_events.into_inner() {
-            report.notes.push(format!("the events of the alert {name} from before its view got other columns (search that topic by their fields)"));
+            report.notes.push(format!("the events of the alert {name} from before the columns of its view changed (search that topic by their fields)"));
         }
         if partitions.is_empty() {
             continue;
@@ -228,7 +228,7 @@ pub(super) async fn erase(
             .await
             .map_err(|error| ApiError::of_kafka("list the offsets of groups", &error))?;
         report.notes.extend(lagging.iter().map(|group| {
-            format!("what the group {group} has copied from the view {name} (it had not read the deletions; empty its copy, and reset its offsets)")
+            format!("the data that the group {group} has copied from the view {name} (it had not read the deletions; clear its target, and reset its offsets)")
         }));
         // The first byte stays, so that the text of the id begins with no dash.
         let id = Uuid((u128::from_be_bytes(id.0) ^ number).to_be_bytes());

@@ -347,8 +347,8 @@ impl Build {
             caller: Some(self.origin.owner.clone()),
             rules: Rules::LATEST,
         };
-        let query =
-            PlannedQuery::of_view(engine.config(), &self.id, &self.job).ok_or("the view reads no topic")?;
+        let query = PlannedQuery::of_view(engine.config(), &self.id, &self.job)
+            .ok_or("the view does not read any topic")?;
         start::run(engine, &command, query).await.map(drop)
     }
 }

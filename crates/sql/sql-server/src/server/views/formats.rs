@@ -29,13 +29,13 @@ pub(super) async fn register(
     let subject = format!("{name}-value");
     let store = engine.clients.new_schemas(owner)?;
     let registry = store.registry().ok_or_else(|| {
-        invalid(format!("{format:?} needs a schema registry; set ksql.schema.registry.url"))
+        invalid(format!("{format:?} requires a schema registry; set ksql.schema.registry.url"))
     })?;
     schema.id = registry.id(&subject, &text, true, false).await.map_err(|error| {
         let message = format!("cannot register the schema of {subject}: {error}");
         match error {
             RegistryError::Refused { code: 409 | 40900..41000, .. } => {
-                ApiError::new(super::INCOMPATIBLE, format!("the registry refuses the new types as incompatible; if the consumers can read them, set the compatibility of {subject} to NONE"))
+                ApiError::new(super::INCOMPATIBLE, format!("the schema registry rejects the new types as incompatible; if the consumers can read them, set the compatibility of {subject} to NONE"))
             }
             _ if error.is_temporary() => ApiError::failed(message),
             _ => invalid(message),

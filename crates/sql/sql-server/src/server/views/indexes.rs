@@ -42,14 +42,16 @@ impl Index {
     fn check(&self, shape: &Shape, is_unique: bool) -> Result<(), ApiError> {
         if !(1..=COLUMNS_MAX).contains(&self.columns.len()) || self.name.len() > NAME_BYTES_MAX {
             return Err(invalid(format!(
-                "an index may have 1 to {COLUMNS_MAX} columns, and a name of {NAME_BYTES_MAX} bytes"
+                "an index must have 1 to {COLUMNS_MAX} columns, and a name of at most {NAME_BYTES_MAX} bytes"
             )));
         }
         if is_unique
             && !shape.key.as_ref().is_some_and(|key| key.iter().all(|column| self.columns.contains(column)))
         {
             let remedy = "omit UNIQUE, or create the view WITH (key = '…')";
-            return Err(invalid(format!("a unique index must have all columns of the view's key; {remedy}")));
+            return Err(invalid(format!(
+                "a unique index must include all columns of the view's key; {remedy}"
+            )));
         }
         Ok(())
     }
@@ -123,13 +125,12 @@ pub(super) async fn create(
 
     let is_due = || match seen(engine, rights, view.name())? {
         now if now.indexes.contains(&index) => Ok(false),
-        now if now.latest().id != view.latest().id || is_taken(&index.name) => Err(ApiError::new(
-            EXISTS,
-            format!("another statement has changed {} at the same time", view.name()),
-        )),
-        now if now.indexes.len() >= INDEXES_MAX => {
-            Err(invalid(format!("a view may have {INDEXES_MAX} indexes; DROP INDEX removes one")))
+        now if now.latest().id != view.latest().id || is_taken(&index.name) => {
+            Err(ApiError::new(EXISTS, format!("{} was changed by a concurrent statement", view.name())))
         }
+        now if now.indexes.len() >= INDEXES_MAX => Err(invalid(format!(
+            "the view has reached the maximum of {INDEXES_MAX} indexes; remove one with DROP INDEX"
+        ))),
         _ => Ok(true),
     };
     let command = ViewCommand::CreateIndex { view: view.name().to_owned(), index: index.clone() };
@@ -139,7 +140,7 @@ pub(super) async fn create(
 
     let is_late = body["concurrently"] != true && !until_built(engine, rights, view.name(), &index).await;
     let warning = is_late.then_some(
-        "the index exists, but is not built yet; queries use it as soon as all tasks of the view have it",
+        "the index exists, but is not built yet; queries use it once all tasks of the view have built it",
     );
     Ok(json!({ "warnings": warning.as_slice() }))
 }

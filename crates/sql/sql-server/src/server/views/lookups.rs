@@ -155,8 +155,8 @@ pub(super) async fn scan(
     build: &Build,
     body: &Value,
 ) -> Result<Value, ApiError> {
-    let scan =
-        Scan::from_json(&body["scan"]).ok_or_else(|| ApiError::bad_request("the body has no valid scan"))?;
+    let scan = Scan::from_json(&body["scan"])
+        .ok_or_else(|| ApiError::bad_request("the request body is not a valid scan request"))?;
     // `CREATE INDEX` only asks whether the index is built, and an owner need not be allowed to read.
     let reads_rows = !scan.ranges.is_empty() || scan.search.is_some();
     if reads_rows {
@@ -218,7 +218,10 @@ fn scan_stores(
             rows.len() < scan.count && bytes <= SCAN_BYTES_MAX
         });
         if bytes > SCAN_BYTES_MAX {
-            return Err(ApiError::new(TOO_LARGE, format!("a scan may return {SCAN_BYTES_MAX} bytes")));
+            return Err(ApiError::new(
+                TOO_LARGE,
+                format!("the scan result exceeds the maximum of {SCAN_BYTES_MAX} bytes"),
+            ));
         }
         found.insert(*task, is_built.map_err(|failure| ApiError::failed(failure.0))?.then_some(rows).into());
     }

@@ -49,7 +49,7 @@ const DEPENDENTS: u32 = 40901;
 const TOO_DIFFERENT: u32 = 40902;
 const INCOMPATIBLE: u32 = 40003;
 
-const ABANDONED: &str = "its replacement was abandoned, since retention has removed records while it was built; run CREATE OR REPLACE again";
+const ABANDONED: &str = "its replacement was abandoned, because retention removed records during the build; run CREATE OR REPLACE again";
 
 pub(super) async fn respond(
     engine: &Arc<Engine>,
@@ -75,7 +75,7 @@ pub(super) async fn respond(
             let body = body.clone();
             let action = action.to_owned();
             let task = tokio::spawn(async move { change(&engine, &rights, &action, &body).await });
-            task.await.map_err(|_| ApiError::failed("the statement has met a bug"))?
+            task.await.map_err(|_| ApiError::failed("internal error in the statement"))?
         }
         "checkReplacement" => Box::pin(statements::try_replacement(engine, rights, body)).await,
         "callModel" => Box::pin(models::call(engine, rights, body)).await,
@@ -218,9 +218,9 @@ fn inherited_warnings(rights: &Rights, view: &View, source: &View, problems: &[S
     let start = format!("the view {} depends on", view.name());
     match rights.may_describe(source.name()) {
         true => problems.iter().map(|problem| format!("{start} {}, and {problem}", source.name())).collect(),
-        false => Vec::from_iter(
-            problems.first().map(|_| format!("{start} a view that has a problem; its owner sees which")),
-        ),
+        false => Vec::from_iter(problems.first().map(|_| {
+            format!("{start} a view that has a problem; the details are visible to that view's owner")
+        })),
     }
 }
 

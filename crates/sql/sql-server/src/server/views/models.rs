@@ -31,14 +31,14 @@ fn bound(engine: &Engine, rights: &Rights, usage: &ModelUse) -> Result<BoundMode
 
 /// Returns the signature of a use, or with `inputs` their answers.
 pub(super) async fn call(engine: &Engine, rights: &Rights, body: &Value) -> Result<Value, ApiError> {
-    let usage =
-        ModelUse::from_json(&body["use"]).ok_or_else(|| ApiError::bad_request("the body names no model"))?;
+    let usage = ModelUse::from_json(&body["use"])
+        .ok_or_else(|| ApiError::bad_request("the request body does not specify a model"))?;
     let model = bound(engine, rights, &usage)?;
     let Ok(inputs) = serde_json::from_value::<Vec<String>>(body["inputs"].clone()) else {
         return Ok(model.signature.to_json());
     };
     if inputs.len() > usage.function.batch_size() {
-        return Err(ApiError::bad_request("the body has too many inputs"));
+        return Err(ApiError::bad_request("the request body has too many inputs"));
     }
 
     let query = format!("QUERY {}", rights.caller().principal);
@@ -54,7 +54,7 @@ pub(super) async fn call(engine: &Engine, rights: &Rights, body: &Value) -> Resu
             .await;
     let late = |_| {
         invalid(format!(
-            "the model {} has not answered within {ANSWER_TIMEOUT:?}; SHOW MODELS has its state",
+            "the model {} did not respond within {ANSWER_TIMEOUT:?}; SHOW MODELS shows its state",
             usage.model
         ))
     };
@@ -77,7 +77,7 @@ pub(super) async fn change(engine: &Engine, rights: &Rights, body: &Value) -> Re
     let answers = statements::run(engine, rights, Request { text, ..Request::default() }).await?;
     let mut warnings = Vec::from_iter(answers.iter().flat_map(warnings_of));
     warnings.extend(names_audit.then_some(
-        "audit = 'full' applies to ksqlDB's dialect; the calls of this one are logged without their texts",
+        "audit = 'full' applies only to ksqlDB's dialect; calls from the PostgreSQL dialect are logged without their texts",
     ));
     Ok(json!({ "warnings": warnings }))
 }
@@ -117,7 +117,7 @@ fn check_signature(catalogue: &Catalogue, known: &ModelSignature) -> Result<(), 
     let now = BoundModel::new(catalogue, &known.usage)?.signature;
     let is_same = (&now.name, &now.result, &now.space) == (&known.name, &known.result, &known.space);
     is_same.then_some(()).ok_or_else(|| {
-        format!("the results of {} would differ in their type or their vector space", known.usage.model)
+        format!("the results of {} would have a different type or vector space", known.usage.model)
     })
 }
 

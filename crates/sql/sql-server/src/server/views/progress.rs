@@ -208,10 +208,13 @@ impl State {
         let is_seen =
             engine.catalogue.lock().queries.get(&build.id).is_some_and(|query| rights.sees_error(query));
         let error = self.health.error().map(|error| {
-            if is_seen { error } else { "its owner sees why" }.trim_start_matches(STUCK).to_owned()
+            if is_seen { error } else { "the cause is visible to its owner" }
+                .trim_start_matches(STUCK)
+                .to_owned()
         });
         error.or_else(|| {
-            self.is_paused.then(|| format!("it is paused; RESUME `{}` in ottla sql resumes it", build.id))
+            self.is_paused
+                .then(|| format!("it is paused; to resume it, run RESUME `{}` in ottla sql", build.id))
         })
     }
 
@@ -228,13 +231,13 @@ impl State {
         warnings.extend(self.error(engine, rights, build).map(|error| format!("is stalled: {error}")));
         if self.is_catching_up() {
             warnings.push(format!(
-                "is catching up, with {} records to read; REFRESH MATERIALIZED VIEW waits for that",
+                "is catching up, with {} records to read; REFRESH MATERIALIZED VIEW waits until it has caught up",
                 self.behind
             ));
         }
         if self.is_split {
             warnings.push(
-                "mixes old and new rows until it has published a change that exceeds one transaction"
+                "shows both old and new rows until it has finished publishing a change that is too large for one transaction"
                     .to_owned(),
             );
         }
@@ -248,46 +251,50 @@ impl State {
             ));
         }
         if self.overtaken > 0 {
-            warnings.push(format!("has taken {} records for late that were appended long after their timestamps, and late() does not list them; set message.timestamp.type=LogAppendTime on the topic, or raise the source's idle_timeout", self.overtaken));
+            warnings.push(format!("has treated {} records as late because they were appended long after their timestamps, and late() does not list them; set message.timestamp.type=LogAppendTime on the topic, or raise the source's idle_timeout", self.overtaken));
         }
         if self.has_late_versions {
-            warnings.push("has got late versions of a source with a primary key, which its joins lack; lengthen that source's watermark interval, or omit EMIT ON WINDOW CLOSE".to_owned());
+            warnings.push("has received late versions from a source with a primary key, which its joins did not use; increase that source's watermark interval, or omit EMIT ON WINDOW CLOSE".to_owned());
         }
         if self.ahead > 0 {
-            warnings.push(format!("does not advance its watermark by its last {} records, whose times are ahead of the clock; if these \
-                times are correct, raise the source's max_clock_skew", self.ahead));
+            warnings.push(format!(
+                "does not advance its watermark for its last {} records, whose timestamps are ahead of \
+                the clock; if these timestamps are correct, raise the source's max_clock_skew",
+                self.ahead
+            ));
         }
         warnings.extend(super::relations::outdated(engine, rights, view));
         if self.has_gap {
-            warnings.push("lacks the rows of records that were deleted before it had read them; raise the retention of its sources".to_owned());
+            warnings.push("is missing rows, because records were deleted before it had read them; raise the retention of its sources".to_owned());
         }
         if self.lacks_displaced {
-            warnings.push("has lost a minimum, a maximum or one of its first rows in an erasure, and had not stored the next one; replacing it WITH (discard_history = true) rebuilds it".to_owned());
+            warnings.push("has lost a minimum, a maximum or a top-N row in an erasure, and had not stored the next value; to rebuild it, replace it WITH (discard_history = true)".to_owned());
         }
         if self.has_overlap {
-            warnings.push("may count rows twice, since a connector has written a snapshot after earlier records; a view of latest() has each key once".to_owned());
+            warnings.push("may count rows twice, because a connector wrote a snapshot after earlier records; a view of latest() counts each key once".to_owned());
         }
         for (index, source) in build.definition().sources.iter().enumerate() {
             let topic = if rights.may_describe(&source.topic) { &source.topic } else { "a source" };
             if self.awaited_snapshots & Progress::bit_of(index) != 0 {
                 warnings.push(format!("has missing or outdated rows of {topic} until its connector has written a new snapshot; see ottla connector status"));
             } else if self.open_snapshots & Progress::bit_of(index) != 0 {
-                warnings
-                    .push(format!("has missing or outdated rows while a snapshot replaces those of {topic}"));
+                warnings.push(format!(
+                    "has missing or outdated rows while a snapshot replaces the rows of {topic}"
+                ));
             }
             if build.diverged_sources.lock().contains(&source.topic) {
-                warnings.push(format!("reads {topic}, whose table was dropped, or changed without events; ottla connector status shows the cause"));
+                warnings.push(format!("reads {topic}, whose source table was dropped, or changed without change events; ottla connector status shows the cause"));
             }
             for (column, name) in source.renamed_columns().filter(|_| sees_problems) {
-                warnings.push(format!("reads the column {name} of {topic} in place of {column}, which was renamed; replace it with a query that has the new name"));
+                warnings.push(format!("reads the column {name} of {topic} in place of {column}, which was renamed; replace the view with a query that uses the new name"));
             }
         }
 
         let cause = match self.staleness {
             Staleness::None => None,
             Staleness::Narrow if self.is_ahead_of_clock => Some("has dropped rows while the clock was ahead"),
-            Staleness::Narrow => Some("has met values that need wider types, or other columns"),
-            Staleness::Diverged => Some("has rows of records that its topics have lost"),
+            Staleness::Narrow => Some("has read values that require wider types or different columns"),
+            Staleness::Diverged => Some("contains rows from records that its source topics have lost"),
         };
         let remedy = match (&view.next, &*build.obstacle.lock()) {
             (Some(_), _) => "it is being rebuilt".to_owned(),
@@ -392,11 +399,12 @@ async fn until_stuck(engine: &Engine, rights: &Rights, build: &Build) -> ApiErro
                 40001,
                 match &build.definition().name {
                     name if !rights.may_describe(name) => {
-                        "a view that it reads is stalled; its owner sees why".to_owned()
+                        "a view that it reads is stalled; the cause is visible to that view's owner"
+                            .to_owned()
                     }
                     name if *build.job.turn.lock() == Turn::Later => format!(
-                        "the view {name} continues unchanged, and its replacement is stalled: {error}; a further CREATE OR REPLACE takes \
-                         its place"
+                        "the view {name} continues unchanged, and its replacement is stalled: {error}; \
+                         run CREATE OR REPLACE again to supersede the replacement"
                     ),
                     name => format!("the view {name} exists, but is stalled: {error}"),
                 },
@@ -439,7 +447,7 @@ async fn until_settled(engine: &Engine, rights: &Rights, name: &str) -> Result<V
         let view = engine
             .views
             .get(name)
-            .ok_or_else(|| ApiError::new(NO_VIEW, "the view was dropped, or one that it reads"))?;
+            .ok_or_else(|| ApiError::new(NO_VIEW, "the view, or a view that it reads, was dropped"))?;
         let build: &Arc<Build> = view.latest();
         let settled = async {
             // A server swaps the next build in.

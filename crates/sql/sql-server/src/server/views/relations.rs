@@ -110,7 +110,7 @@ async fn replace(
     let is_due = || match (has(old), has(new)) {
         (_, true) => Ok(false),
         (true, _) => Ok(true),
-        _ => Err(ApiError::new(EXISTS, "another statement has changed this relation at the same time")),
+        _ => Err(ApiError::new(EXISTS, "the relation was changed by a concurrent statement")),
     };
 
     let removed = old.iter().map(|declared| declared.relation.name.clone()).collect();
@@ -159,7 +159,7 @@ fn is_read_by(name: &str, view: &View) -> bool {
 
 pub(super) async fn declare(engine: &Engine, rights: &Rights, body: &Value) -> Result<Value, ApiError> {
     let relation = Relation::from_json(&body["relation"])
-        .ok_or_else(|| ApiError::bad_request("the body has no relation"))?;
+        .ok_or_else(|| ApiError::bad_request("the request body does not specify a relation"))?;
     let name = relation.name.clone();
     let old = match find(engine, &name).filter(|old| body["replace"] == true && old.is_visible(rights)) {
         Some(_) => Some(owned(engine, rights, relation.kind, &name)?),
@@ -171,7 +171,7 @@ pub(super) async fn declare(engine: &Engine, rights: &Rights, body: &Value) -> R
         },
     };
     if old.as_ref().is_some_and(|old| old.relation.topic() != relation.topic()) {
-        return Err(invalid(format!("{name} cannot change its topic; drop it, and create it again")));
+        return Err(invalid(format!("cannot change the topic of {name}; drop it, and create it again")));
     }
 
     let mut owns_topic = old.as_ref().is_some_and(|old| old.owns_topic);
@@ -199,7 +199,7 @@ pub(super) async fn declare(engine: &Engine, rights: &Rights, body: &Value) -> R
     let columns = old.iter().filter(|_| has_readers).flat_map(|old| &old.relation.shape.columns);
     let lost = columns.filter(|(column, _)| new.relation.shape.columns.iter().all(|(own, _)| own != column));
     let lost = lost.map(|(column, _)| {
-        format!("{name} loses the column {column}, so a plain view that reads it now fails")
+        format!("{name} no longer has the column {column}, so a plain view that reads this column now fails")
     });
     Ok(json!({ "warnings": Vec::from_iter(warnings.chain(lost)) }))
 }
@@ -296,7 +296,7 @@ pub(super) async fn remove(engine: &Engine, rights: &Rights, body: &Value) -> Re
     let kind = body["kind"]
         .as_str()
         .and_then(RelationKind::named)
-        .ok_or_else(|| ApiError::bad_request("the body has no kind"))?;
+        .ok_or_else(|| ApiError::bad_request("the request body does not specify a kind"))?;
     let cascades = body["cascade"] == true;
     let mut named = Vec::new();
     let mut warnings = Vec::new();
@@ -316,7 +316,9 @@ pub(super) async fn remove(engine: &Engine, rights: &Rights, body: &Value) -> Re
             rights.require_view_removal(&declared.origin(), topic)?;
             topics.push(topic);
         } else if kind == RelationKind::Table {
-            warnings.push(format!("the topic {topic} is older than the table, and keeps its records"));
+            warnings.push(format!(
+                "the topic {topic} existed before the table, so the topic and its records are kept"
+            ));
         }
     }
 
@@ -361,7 +363,7 @@ pub(super) async fn rename(engine: &Engine, rights: &Rights, body: &Value) -> Re
             return Err(ApiError::new(
                 DEPENDENTS,
                 format!(
-                    "other views read {from} by that name; ALTER VIEW … SWAP WITH gives them another view"
+                    "other views refer to {from} by name; use ALTER VIEW … SWAP WITH to point them to another view"
                 ),
             ));
         }
@@ -383,7 +385,7 @@ pub(super) async fn change_owner(
     let missing = || {
         ApiError::new(
             NO_VIEW,
-            format!("relation \"{name}\" does not exist; SHOW OBJECTS lists those that have an owner"),
+            format!("relation \"{name}\" does not exist; SHOW OBJECTS lists the objects that have an owner"),
         )
     };
     let old = find(engine, name).filter(|declared| declared.is_visible(rights)).ok_or_else(missing)?;

@@ -56,7 +56,7 @@ pub(super) async fn write(
     loop {
         let written = match Writer::open(engine).await {
             Ok(writer) if !engine.commands.has_read(&[writer.next]).await => {
-                Err(ApiError::failed("earlier statements have not run in time"))
+                Err(ApiError::failed("timed out waiting for earlier statements to run"))
             }
             Ok(_) if !is_due()? => return Ok(()),
             Ok(writer) => {
@@ -68,7 +68,11 @@ pub(super) async fn write(
         attempts += 1;
         match written {
             Ok(next) if engine.commands.has_read(&[next]).await => return Ok(()),
-            Ok(_) => return Err(ApiError::failed("the statement is stored, but has not run in time")),
+            Ok(_) => {
+                return Err(ApiError::failed(
+                    "the statement is stored, but the wait for it to run timed out",
+                ));
+            }
             Err(error) if attempts == WRITE_ATTEMPTS => return Err(error),
             // Two servers that fence each other must not try again at the same moment.
             Err(_) => {
@@ -141,7 +145,7 @@ pub(super) async fn change_owner(engine: &Engine, rights: &Rights, body: &Value)
             )?;
             Ok(true)
         }
-        _ => Err(ApiError::new(EXISTS, format!("another statement has changed {name} at the same time"))),
+        _ => Err(ApiError::new(EXISTS, format!("{name} was changed by a concurrent statement"))),
     };
     let command = ViewCommand::Owner { name: name.to_owned(), owner: owner.clone() };
     let event =
@@ -156,7 +160,7 @@ pub(super) async fn try_replacement(
     body: &Value,
 ) -> Result<Value, ApiError> {
     let definition = Definition::from_json(&body["definition"])
-        .ok_or_else(|| ApiError::bad_request("the body has no definition"))?;
+        .ok_or_else(|| ApiError::bad_request("the request body does not contain a definition"))?;
     rights.check_view(&definition.topics())?;
     rights.require_needs(&needs_of(&definition))?;
     let old = seen(engine, rights, &definition.name)?;
@@ -171,7 +175,7 @@ pub(super) async fn try_replacement(
 
 pub(super) async fn create(engine: &Engine, rights: &Rights, body: &Value) -> Result<Value, ApiError> {
     let definition = Definition::from_json(&body["definition"])
-        .ok_or_else(|| ApiError::bad_request("the body has no definition"))?;
+        .ok_or_else(|| ApiError::bad_request("the request body does not contain a definition"))?;
     let name = definition.name.clone();
     check_name(&name)?;
     rights.check_view(&definition.topics())?;
@@ -185,7 +189,7 @@ pub(super) async fn create(engine: &Engine, rights: &Rights, body: &Value) -> Re
         let exists = format!("materialized view \"{name}\" already exists");
         return match body["ifNotExists"] == true {
             true => Ok(json!({ "created": false, "warnings": [format!("{exists}, skipping")] })),
-            false => Err(ApiError::new(EXISTS, format!("{exists}; CREATE OR REPLACE changes it"))),
+            false => Err(ApiError::new(EXISTS, format!("{exists}; use CREATE OR REPLACE to change it"))),
         };
     }
     let circuit = compiled(engine.views.compile, for_new_build(definition)).await.map_err(invalid)?;
@@ -193,7 +197,7 @@ pub(super) async fn create(engine: &Engine, rights: &Rights, body: &Value) -> Re
     let retention = body["retentionMs"].as_i64();
     if retention.is_some() && circuit.keeps_rows() {
         return Err(invalid(format!(
-            "{name} can change its rows, so its topic must keep them; a condition with now() removes old rows"
+            "{name} can update its rows, so its topic must keep them and cannot have a retention; use a condition with now() to remove old rows"
         )));
     }
 
@@ -209,11 +213,16 @@ pub(super) async fn create(engine: &Engine, rights: &Rights, body: &Value) -> Re
             {
                 return Err(ApiError::new(
                     FORBIDDEN,
-                    format!("a new retention needs AlterConfigs, or Read and Delete, on the topic {name}"),
+                    format!(
+                        "changing the retention requires the permission AlterConfigs, or Read and Delete, on the topic {name}"
+                    ),
                 ));
             }
             if current.definition().emit.is_alert() != definition.emit.is_alert() {
-                return Err(too_different(&name, "only one of the two is an alert"));
+                return Err(too_different(
+                    &name,
+                    "an alert and a materialized view cannot replace each other",
+                ));
             }
             if asked.is_some_and(|asked| asked != current.job.tasks) {
                 return Err(too_different(&name, &format!("it has {} partitions", current.job.tasks)));
@@ -273,7 +282,7 @@ pub(super) async fn create(engine: &Engine, rights: &Rights, body: &Value) -> Re
     }
     if old.is_none() && owner.principal != rights.caller().principal {
         warnings.push(format!(
-            "{name} belongs to the team {}, since it outlives the groups of your token",
+            "{name} belongs to the team {}, because it will outlive the group memberships in your token",
             owner.principal.name()
         ));
     }
@@ -282,8 +291,9 @@ pub(super) async fn create(engine: &Engine, rights: &Rights, body: &Value) -> Re
             "the mask of {topic} does not apply to {name}; if the view has hidden fields, add them to ottla.console.masks"
         ));
     }
-    warnings
-        .extend(has_new_key.then(|| format!("{name} gets another key, so a sink of it needs a new table")));
+    warnings.extend(has_new_key.then(|| {
+        format!("the key of {name} changes, so a sink connector that reads it requires a new table")
+    }));
     warnings.extend(
         adopts.then(|| format!("the view takes over the empty topic {name}, and DROP will delete it")),
     );
@@ -307,7 +317,9 @@ fn consumer_warnings(old: &Definition, new: &Definition) -> Vec<String> {
     let lost =
         old.shape.columns.iter().filter(|(column, _)| new.shape.columns.iter().all(|(own, _)| own != column));
     let mut warnings = Vec::from_iter(lost.map(|(column, _)| {
-        format!("{name} loses the column {column}; the table of a sink keeps its old values")
+        format!(
+            "{name} no longer has the column {column}; a sink connector's target table keeps the old values"
+        )
     }));
     if old.emit == Emit::OnWindowClose {
         warnings.push(format!("{name} writes the rows of its closed windows again if they have changed"));
@@ -373,7 +385,7 @@ async fn keeps(
             Some(Vec::new())
         }
         Some(obstacle) if obstacle.status() < 500 => {
-            Some(vec![format!("the view {} stays as it is, since {obstacle}", view.name())])
+            Some(vec![format!("the view {} is unchanged, because {obstacle}", view.name())])
         }
         _ => None,
     })
@@ -402,7 +414,9 @@ async fn set_retention(
                 .get("cleanup.policy")
                 .is_some_and(|policy| policy.contains("delete"));
             return Ok(expires.then(|| {
-                format!("the rows of {topic} still expire; cleanup.policy=compact on its topic keeps them")
+                format!(
+                    "the rows of {topic} still expire; set cleanup.policy=compact on its topic to keep them"
+                )
             }));
         }
     };
@@ -426,8 +440,8 @@ pub(super) fn check_name(name: &str) -> Result<(), ApiError> {
         return Ok(());
     }
     Err(invalid(format!(
-        "a name follows the rules for topics: it may have {NAME_LENGTH_MAX} of the characters a-z, A-Z, 0-9, '.', '_' and '-', and must \
-         not begin with '_', '.' or 'pg_'"
+        "the name must be a valid topic name: at most {NAME_LENGTH_MAX} of the characters a-z, A-Z, 0-9, \
+         '.', '_' and '-', and it must not begin with '_', '.' or 'pg_'"
     )))
 }
 
@@ -443,13 +457,13 @@ async fn check_new(
         largest = topic_size(admin, topic).await?.0.max(largest);
     }
     if asked.is_some_and(|asked| asked > TASKS_MAX) {
-        return Err(invalid(format!("a view may have {TASKS_MAX} partitions")));
+        return Err(invalid(format!("a view can have at most {TASKS_MAX} partitions")));
     }
     let tasks = asked.unwrap_or_else(|| largest.min(engine.config().view_partitions));
     let taken = |what: &str| {
         Err(ApiError::new(
             EXISTS,
-            format!("relation \"{name}\" already exists, as {what}; remove that, or choose another name"),
+            format!("relation \"{name}\" already exists, as {what}; remove it, or choose another name"),
         ))
     };
     if engine
@@ -500,7 +514,7 @@ pub(super) async fn topic_settings(admin: &Admin, topic: &str) -> BTreeMap<Strin
 fn too_different(name: &str, why: &str) -> ApiError {
     ApiError::new(
         TOO_DIFFERENT,
-        format!("{name} cannot be replaced in its topic, since {why}; drop it, and create it again"),
+        format!("{name} cannot be replaced in place, because {why}; drop it, and create it again"),
     )
 }
 
@@ -539,7 +553,7 @@ async fn check_replacement(engine: &Engine, old: &Build, new: &Definition) -> Re
     };
     let key_types = |shape: &Shape| Vec::from_iter(shape.key_columns().into_iter().flatten().map(encoding));
     if old.job.tasks > 1 && before.key == new.shape.key && key_types(before) != key_types(&new.shape) {
-        return Err(too_different(name, "a column of its key has another type"));
+        return Err(too_different(name, "the type of a key column would change"));
     }
     let readers = engine.views.readers(&|topic| topic == name);
     if !readers.is_empty() && !new.inherits() && history::expired_rows(engine, old).await? > 0 {
@@ -553,7 +567,7 @@ async fn check_replacement(engine: &Engine, old: &Build, new: &Definition) -> Re
             && planned(engine, Definition { sources, ..reader.clone() }).await.is_err()
         {
             let message = format!(
-                "another view needs the columns that {name} has now; replace that one first, or use DROP … CASCADE"
+                "another view depends on the current columns of {name}; replace that view first, or use DROP … CASCADE"
             );
             return Err(ApiError::new(DEPENDENTS, message));
         }
@@ -593,7 +607,7 @@ pub(super) async fn submit(
     let (is_only_attempt, id) = (id.is_none(), id.map_or_else(|| new_id(&name), str::to_owned));
     let build = Build::new(engine, &id, (definition.clone(), tasks), owner, starts.clone());
     let query = PlannedQuery::of_view(engine.config(), &id, &build.job)
-        .ok_or_else(|| invalid("the view reads no topic".to_owned()))?;
+        .ok_or_else(|| invalid("the view does not read any topic".to_owned()))?;
     let is_refused = std::sync::atomic::AtomicBool::new(false);
     let is_due = || {
         let now = engine.views.get(&name);
@@ -611,7 +625,7 @@ pub(super) async fn submit(
             None if now.as_ref().map(|now| &now.latest().id) == old.map(|old| &old.latest().id) => {
                 return Ok(true);
             }
-            None => ApiError::new(EXISTS, format!("another statement has changed {name} at the same time")),
+            None => ApiError::new(EXISTS, format!("{name} was changed by a concurrent statement")),
         };
         is_refused.store(true, std::sync::atomic::Ordering::Relaxed);
         Err(error)
@@ -638,7 +652,7 @@ pub(super) async fn submit(
 pub(super) fn depends(rights: &Rights, reader: &str) -> ApiError {
     let message = match reader {
         name if rights.may_describe(name) => {
-            format!("the view {name} depends on it; DROP … CASCADE drops that one, too")
+            format!("the view {name} depends on it; use DROP … CASCADE to drop that view too")
         }
         _ => "a view of another user depends on it; an administrator can see and drop that view".to_owned(),
     };

@@ -144,7 +144,7 @@ async fn carry_out(engine: Arc<Engine>, view: View, duty: Duty) {
             }
         }
         Duty::Rebuild => match Box::pin(rebuild(&engine, &view)).await {
-            Ok(()) => tracing::info!(view = name, "a materialized view is rebuilt"),
+            Ok(()) => tracing::info!(view = name, "rebuilding a materialized view"),
             // The build stays halted, so that it has lost no value when the registry accepts the schema.
             Err(error)
                 if error.code == super::INCOMPATIBLE
@@ -291,7 +291,7 @@ async fn planned_again(
     let definition = for_new_build(Definition { sources, ..build.definition().clone() });
     compiled(engine.views.compile, definition)
         .await
-        .map_err(|cause| invalid(format!("its query no longer fits its sources: {cause}")))
+        .map_err(|cause| invalid(format!("its query is no longer valid for its sources: {cause}")))
 }
 
 /// The definition of the build that replaces a stale one.
@@ -411,7 +411,7 @@ pub(in crate::server) async fn rebuild_without(
                 .conversion_error
                 .lock()
                 .clone()
-                .unwrap_or_else(|| "it was moved or replaced meanwhile".to_owned()),
+                .unwrap_or_else(|| "it was moved or replaced concurrently".to_owned()),
         )
     };
     let heir = heir_for_erasure(engine, view, Some(&*person)).await?.ok_or_else(changed)?;

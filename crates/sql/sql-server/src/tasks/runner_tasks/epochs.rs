@@ -115,7 +115,7 @@ impl<'a> Epochs<'a> {
         if phase == EpochPhase::Split && self.phase() != phase {
             tracing::warn!(
                 view = self.view.definition.name,
-                "a change of the view exceeds one transaction, and is published in parts"
+                "a change of the view is too large for one transaction, and is published in parts"
             );
         }
         for task in self.runner.views.values_mut().filter(|task| task.progress.phase != phase) {

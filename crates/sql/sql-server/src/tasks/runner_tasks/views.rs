@@ -46,7 +46,7 @@ pub(super) fn with_fewer_records(view: &ViewJob, records: usize, error: RunError
                 && let Some(cause) = cause.strip_prefix(STUCK) =>
         {
             view.records_at_once.store(records.div_ceil(16), Ordering::Relaxed);
-            RunError::Query(format!("{cause}; it tries again with fewer records at once"))
+            RunError::Query(format!("{cause}; retrying with a smaller batch of records"))
         }
         error => error,
     }
@@ -139,7 +139,8 @@ impl RunnerTasks {
                 || !view.models.is_empty())
         {
             return Err(stuck(Failure(
-                "watermarks, alerts and models do not work with ottla.legacy=distributed-views".to_owned(),
+                "watermarks, alerts and models are not supported with ottla.legacy=distributed-views"
+                    .to_owned(),
             )));
         }
 

@@ -43,7 +43,10 @@ pub(super) fn member(of: &Expr, key: &Expr, as_text: bool, scope: &Scope) -> Res
 fn of_json(text: Compiled, key: &Expr, as_text: bool, scope: &Scope) -> Result<Compiled> {
     let compiled = compile(key, scope)?.whole_if_numeric();
     if !matches!(compiled.type_or_text(), SqlType::Varchar | SqlType::Integer | SqlType::Bigint) {
-        return Err(StatementError::new(key.at(), format!("{key} is neither a name nor a position")));
+        return Err(StatementError::new(
+            key.at(),
+            format!("{key} is neither a field name nor an array index"),
+        ));
     }
     Ok(Compiled::new(SqlType::Varchar, move |cells| {
         let (text, key) = (text.eval(cells)?, compiled.eval(cells)?);

@@ -153,7 +153,10 @@ mod tests {
         let nested = SqlType::Array(Box::new(SqlType::Array(Box::new(SqlType::Integer))));
         let layout = Layout::key(Format::Protobuf, vec![Column::new("A", nested)]);
         let error = text_of(&layout, "").unwrap_err().to_string();
-        assert_eq!(error, "column A: PROTOBUF cannot hold lists or maps directly within lists or maps");
+        assert_eq!(
+            error,
+            "column A: PROTOBUF does not support lists or maps nested directly in lists or maps"
+        );
         let layout = Layout::key(
             Format::Avro,
             vec![Column::new("a-b", SqlType::Date), Column::new("B", SqlType::Date)],

@@ -64,7 +64,7 @@ impl Writer {
         let is_list = |sql_type: &SqlType| matches!(sql_type, SqlType::Array(_) | SqlType::Map(..));
         match sql_type {
             SqlType::Array(item) | SqlType::Map(_, item) if is_list(item) => Err(FormatError(
-                "PROTOBUF cannot hold lists or maps directly within lists or maps".to_owned(),
+                "PROTOBUF does not support lists or maps nested directly in lists or maps".to_owned(),
             )),
             SqlType::Array(item) => Ok(format!("repeated {}", self.value(item, depth, inner)?)),
             SqlType::Map(key, value) => {

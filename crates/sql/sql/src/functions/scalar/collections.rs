@@ -215,15 +215,17 @@ pub(super) const ALL: &[Function] = &[
             let [start, end] = [0, 1].map(|index| values[index].as_whole().unwrap_or_default());
             let step = values.get(2).and_then(Value::as_whole).unwrap_or(if start <= end { 1 } else { -1 });
             if step == 0 {
-                return Err(Fault::new("the step is 0"));
+                return Err(Fault::new("the step must not be 0"));
             }
             let distance = end.checked_sub(start).ok_or_else(|| Fault::new("the series is too long"))?;
             if distance.signum() == -step.signum() {
-                return Err(Fault::new(format!("steps of {step} do not lead from {start} to {end}")));
+                return Err(Fault::new(format!("a step of {step} cannot reach from {start} to {end}")));
             }
             let length = distance / step + 1;
             if length > LENGTH_MAX {
-                return Err(Fault::new(format!("the series has {length} numbers, {LENGTH_MAX} are allowed")));
+                return Err(Fault::new(format!(
+                    "the series has {length} numbers, which exceeds the maximum of {LENGTH_MAX}"
+                )));
             }
             let number = |index| match values[0] {
                 Value::Integer(_) => Value::Integer((start + index * step) as i32),

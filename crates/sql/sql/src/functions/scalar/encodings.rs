@@ -50,7 +50,7 @@ fn number<const N: usize>(values: &[Value]) -> Result<[u8; N], Fault> {
     let length = bytes(&values[0]).len();
     let mut found: [u8; N] = bytes(&values[0])
         .try_into()
-        .map_err(|_| Fault::new(format!("{N} bytes are needed, not {length}")))?;
+        .map_err(|_| Fault::new(format!("expected {N} bytes, but got {length}")))?;
     match values.get(1).map_or("BIG_ENDIAN", text).to_ascii_uppercase().as_str() {
         "BIG_ENDIAN" => {}
         "LITTLE_ENDIAN" => found.reverse(),

@@ -23,16 +23,16 @@ pub(super) const ALL: &[Function] = &[Function {
         let degrees: Option<Vec<f64>> = values[..4].iter().map(Value::as_double).collect();
         let Some(degrees) = degrees else { return Ok(Value::Null) };
         if let Some(latitude) = [degrees[0], degrees[2]].iter().find(|latitude| latitude.abs() > 90.0) {
-            return Err(Fault::new(format!("{latitude} is not a latitude: -90 to 90")));
+            return Err(Fault::new(format!("{latitude} is not a latitude: expected -90 to 90")));
         }
         if let Some(longitude) = [degrees[1], degrees[3]].iter().find(|longitude| longitude.abs() > 180.0) {
-            return Err(Fault::new(format!("{longitude} is not a longitude: -180 to 180")));
+            return Err(Fault::new(format!("{longitude} is not a longitude: expected -180 to 180")));
         }
         let unit = values.get(4).and_then(Value::as_text).unwrap_or_default().trim().to_ascii_uppercase();
         let radius = match unit.as_str() {
             "" | "KM" | "KILOMETER" | "KILOMETERS" | "KILOMETRE" | "KILOMETRES" => KILOMETRES,
             "MI" | "MILE" | "MILES" => MILES,
-            unit => return Err(Fault::new(format!("{unit} is not a unit of distance: KM or MILES"))),
+            unit => return Err(Fault::new(format!("{unit} is not a unit of distance: use KM or MILES"))),
         };
         let [latitude, longitude, other_latitude, other_longitude] =
             std::array::from_fn(|index| degrees[index]);

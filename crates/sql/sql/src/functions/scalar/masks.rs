@@ -13,7 +13,9 @@ fn masks(values: &[Value], first: usize) -> Result<[Option<char>; 4], Fault> {
         let mut characters = value.as_text().map(str::chars);
         *mask = characters.as_mut().and_then(Iterator::next);
         if characters.is_some_and(|mut rest| mask.is_none() || rest.next().is_some()) {
-            return Err(Fault::new("a mask is one character, or null to leave such characters as they are"));
+            return Err(Fault::new(
+                "a mask must be one character, or null to leave those characters unchanged",
+            ));
         }
     }
     Ok(masks)

@@ -194,7 +194,7 @@ fn to_places(number: Decimal, places: i64, rounding: Rounding) -> Result<Decimal
 /// Rounds by the digits of the number as text: 1.005 becomes 1.01, although the double is slightly smaller.
 fn double_to_places(number: f64, places: i64, rounding: Rounding) -> Result<f64, Fault> {
     if !number.is_finite() {
-        return Err(Fault::new(format!("{number} has no decimal places")));
+        return Err(Fault::new(format!("cannot round {number}, which is not finite")));
     }
     match Decimal::parse(&format!("{number:?}")) {
         Some(decimal) => to_places(decimal, places, rounding).map(Decimal::to_f64),

@@ -58,7 +58,7 @@ impl TimeField {
         let found = fields().find(|(other, _)| other.eq_ignore_ascii_case(singular));
         found.map(|(_, field)| *field).ok_or_else(|| {
             let names: Vec<&str> = fields().map(|(name, _)| *name).collect();
-            Fault::new(format!("'{name}' is none of {}", names.join(", ")))
+            Fault::new(format!("'{name}' is not one of {}", names.join(", ")))
         })
     }
 

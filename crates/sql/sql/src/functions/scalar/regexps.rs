@@ -13,7 +13,7 @@ const PATTERN_BYTES_MAX: usize = 1 << 20;
 fn regex(value: &Value) -> Result<JavaRegex, Fault> {
     let pattern = text(value);
     if pattern.len() > PATTERN_BYTES_MAX {
-        return Err(Fault::new(format!("a pattern may have {PATTERN_BYTES_MAX} bytes")));
+        return Err(Fault::new(format!("the pattern exceeds the maximum of {PATTERN_BYTES_MAX} bytes")));
     }
     JavaRegex::new(pattern)
         .map_err(|error| Fault::new(format!("'{pattern}' is not a valid pattern: {error}")))
@@ -26,7 +26,8 @@ fn failed(error: JavaRegexError) -> Fault {
 /// The number of the group in the third argument; `None` if the pattern has fewer groups.
 fn group(values: &[Value], regex: &JavaRegex) -> Result<Option<usize>, Fault> {
     let number = values.get(2).and_then(Value::as_whole).unwrap_or(0);
-    let group = usize::try_from(number).map_err(|_| Fault::new(format!("there is no group {number}")))?;
+    let group = usize::try_from(number)
+        .map_err(|_| Fault::new(format!("the pattern has no capture group {number}")))?;
     Ok(Some(group).filter(|group| *group <= regex.groups()))
 }
 

@@ -318,7 +318,9 @@ fn padding(values: &[Value]) -> Result<Option<Padding>, Fault> {
         return Ok(None);
     }
     if length > PADDED_MAX {
-        return Err(Fault::new(format!("a text of {length} characters is longer than {PADDED_MAX}")));
+        return Err(Fault::new(format!(
+            "a string of {length} characters exceeds the maximum length of {PADDED_MAX}"
+        )));
     }
     let mut kept = units(text(&values[0]));
     kept.truncate(length);

@@ -33,7 +33,7 @@ pub fn numbers_of(vector: &Value) -> Result<Vec<f64>, Fault> {
     let Value::Array(items) = vector else { return Err(Fault::new("the vector is null")) };
     let mut numbers = Vec::with_capacity(items.len());
     for item in items {
-        numbers.push(item.as_double().ok_or_else(|| Fault::new("a vector has a null"))?);
+        numbers.push(item.as_double().ok_or_else(|| Fault::new("a vector contains a null"))?);
     }
     Ok(numbers)
 }
@@ -43,5 +43,5 @@ pub(crate) fn metric_of(name: Option<&Value>) -> Result<Metric, Fault> {
     let Some(name) = name else { return Ok(Metric::default()) };
     let name = name.as_text().unwrap_or("null");
     Metric::named(name)
-        .ok_or_else(|| Fault::new(format!("'{name}' is not a distance: use 'cosine', 'l2' or 'dot'")))
+        .ok_or_else(|| Fault::new(format!("'{name}' is not a distance metric: use 'cosine', 'l2' or 'dot'")))
 }

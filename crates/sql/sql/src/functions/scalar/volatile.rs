@@ -23,7 +23,7 @@ fn random<const N: usize>() -> Result<[u8; N], Fault> {
     let filled = getrandom(&mut bytes, GetRandomFlags::empty());
     match filled {
         Ok(length) if length == N => Ok(bytes),
-        _ => Err(Fault::new("the system returns no random numbers")),
+        _ => Err(Fault::new("cannot get random numbers from the operating system")),
     }
 }
 

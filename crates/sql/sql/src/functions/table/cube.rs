@@ -19,7 +19,10 @@ pub(super) const CUBE_EXPLODE: TableFunction = TableFunction {
     rows: |arguments| {
         let Value::Array(items) = &arguments[0] else { return Ok(Vec::new()) };
         if items.len() > ITEMS_MAX {
-            return Err(Fault::new(format!("the array has {} items, {ITEMS_MAX} are allowed", items.len())));
+            return Err(Fault::new(format!(
+                "the array has {} items, which exceeds the maximum of {ITEMS_MAX}",
+                items.len()
+            )));
         }
         // Each item is in half of the rows.
         let rows = 1 << items.iter().filter(|item| !item.is_null()).count();

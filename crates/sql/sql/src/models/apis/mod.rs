@@ -79,18 +79,19 @@ pub(crate) fn request(definition: &Definition, task: &ModelTask, texts: &[&str])
 pub(crate) fn check(definition: &Definition, task: &ModelTask) -> Result<(), String> {
     let name = &definition.name;
     match (definition.provider, task) {
-        (Provider::Anthropic, ModelTask::Embed) => {
-            Err(format!("{name} has no embeddings, since anthropic has none: use another model"))
-        }
+        (Provider::Anthropic, ModelTask::Embed) => Err(format!(
+            "{name} cannot compute embeddings, because the provider anthropic does not support them: use another model"
+        )),
         (Provider::Local, ModelTask::Complete | ModelTask::Extract(_)) => Err(format!(
-            "{name} is a local model, which computes embeddings and writes no text: use AI_EMBEDDING or AI_CLASSIFY, or for AI_COMPLETE a \
-             chat model, such as one of Ollama with PROVIDER='openai' and its URL"
+            "{name} is a local model, which computes embeddings and writes no text: use AI_EMBEDDING or \
+             AI_CLASSIFY, or call AI_COMPLETE with a chat model, such as an Ollama model with \
+             PROVIDER='openai' and its URL"
         )),
         (Provider::Anthropic, ModelTask::Extract(answer))
             if schema::fields(answer) > anthropic::UNIONS_MAX =>
         {
             Err(format!(
-                "{name} takes types with up to {} fields, nested ones included, and this one has {}: divide it among several calls of AI_COMPLETE",
+                "{name} accepts result types with up to {} fields, including nested fields, but this one has {}: split it among several calls of AI_COMPLETE",
                 anthropic::UNIONS_MAX,
                 schema::fields(answer)
             ))
@@ -124,7 +125,7 @@ pub(crate) fn read(
 ) -> Result<Reply, Refusal> {
     let Ok(json) = serde_json::from_slice::<Json>(body) else {
         return Err(match status {
-            200 => Refusal::Paused { why: "the URL leads to a server that answers no JSON".to_owned() },
+            200 => Refusal::Paused { why: "the response from the URL is not JSON".to_owned() },
             _ => refusal::read(status, &Json::String(refusal::start_of(body))),
         });
     };
@@ -152,7 +153,7 @@ fn complete(text: String, tokens: u64) -> Reply {
 
 /// An answer that ended at a limit. Half an answer may say the opposite of the whole one.
 fn cut(tokens: u64, reason: &str) -> Refusal {
-    let why = format!("the answer was cut off ({reason}); a larger MAX_TOKENS or a shorter text may help");
+    let why = format!("the response was cut off ({reason}); a larger MAX_TOKENS or a shorter text may help");
     Refusal::Row { why, tokens }
 }
 

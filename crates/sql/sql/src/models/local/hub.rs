@@ -36,8 +36,9 @@ const MARKER: &str = ".ottla-fetch";
 /// The folder for a model that is to replace another.
 const NEXT: &str = ".next";
 
-const OFFLINE: &str = "without a network, run `ottla model fetch NAME DIR` elsewhere, copy the folder, and write MODEL='/DIR'; \
-                       HF_ENDPOINT names a mirror, and HTTPS_PROXY a proxy";
+const OFFLINE: &str = "without a network, run `ottla model fetch NAME DIR` elsewhere, copy the folder, \
+                       and write MODEL='/DIR'; set HF_ENDPOINT to use a mirror, or HTTPS_PROXY to use a \
+                       proxy";
 
 /// A model in a folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -131,10 +132,10 @@ impl Hub {
     pub(super) fn list(&self, name: &str, revision: Option<&str>) -> Result<Listing, String> {
         let wanted = revision.unwrap_or("main");
         if self.endpoint.contains('@') {
-            return Err("HF_ENDPOINT must not have a user or a password; HF_TOKEN gives a token".to_owned());
+            return Err("HF_ENDPOINT must not contain a user or a password; set HF_TOKEN instead".to_owned());
         }
         if !is_model_name(name) {
-            return Err(format!("'{name}' is not a model name, which is OWNER/NAME; {WORKING_MODELS}"));
+            return Err(format!("'{name}' is not a model name of the form OWNER/NAME; {WORKING_MODELS}"));
         }
         if !is_revision(wanted) {
             return Err(format!("'{wanted}' is not a branch, tag or commit"));
@@ -146,8 +147,9 @@ impl Hub {
                 200 => serde_json::from_slice::<Json>(&response.body).map_err(|_| self.is_no_hub()),
                 // The hub does not tell strangers whether a private model exists.
                 status @ (401 | 403 | 404) => Err(format!(
-                    "{} has no model {name} with the revision {wanted}, or does not give it out (status {status}); check the name, and for \
-                     a private or gated model set HF_TOKEN; {WORKING_MODELS}",
+                    "{} has no model {name} with the revision {wanted}, or denies access to it (status \
+                     {status}); check the name, and for a private or gated model set HF_TOKEN; \
+                     {WORKING_MODELS}",
                     self.endpoint
                 )),
                 status => Err(format!("{} answers with status {status}; try again later", self.endpoint)),
@@ -180,7 +182,7 @@ impl Hub {
         report: &mut dyn FnMut(&str, u64),
     ) -> Result<(), String> {
         let name = &listing.name;
-        let lacks = |file| format!("{name} has no {file}, which Ottla needs; {WORKING_MODELS}");
+        let lacks = |file| format!("{name} does not have {file}, which Ottla requires; {WORKING_MODELS}");
         if !listing.files.contains_key(WEIGHTS) {
             return Err(lacks(WEIGHTS));
         }
@@ -237,7 +239,7 @@ impl Hub {
     }
 
     fn is_no_hub(&self) -> String {
-        format!("{} does not answer as huggingface.co does; {OFFLINE}", self.endpoint)
+        format!("the response from {} does not match the API of huggingface.co; {OFFLINE}", self.endpoint)
     }
 }
 
@@ -313,10 +315,14 @@ impl<'a> Session<'a> {
                 }
                 status @ (401 | 403) => {
                     return Err(format!(
-                        "{file} of {name} is refused (status {status}); for a private or gated model set HF_TOKEN"
+                        "access to {file} of {name} was denied (status {status}); for a private or gated model set HF_TOKEN"
                     ));
                 }
-                status => return Err(format!("{file} of {name} gets status {status}; try again later")),
+                status => {
+                    return Err(format!(
+                        "the download of {file} of {name} failed with status {status}; try again later"
+                    ));
+                }
             }
             output.write_all(&response.body).map_err(failed)?;
         }
@@ -406,7 +412,7 @@ fn lock(folder: &Path) -> Result<File, String> {
     fs::create_dir_all(folder).map_err(failed)?;
     let has_files = fs::read_dir(folder).map_err(failed)?.next().is_some();
     if has_files && !folder.join(MARKER).exists() {
-        return Err(format!("{} has other files; name a new or empty folder", folder.display()));
+        return Err(format!("{} contains other files; specify a new or empty folder", folder.display()));
     }
     let marker = File::create(folder.join(MARKER)).map_err(failed)?;
     marker.lock().map_err(failed)?;

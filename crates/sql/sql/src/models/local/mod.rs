@@ -138,8 +138,8 @@ impl LocalModel {
         let tokens = loaded.model.tokens_max();
         (cut > 0).then(|| {
             format!(
-                "{cut} of {all} texts on this server were longer than the {tokens} tokens that the model reads, and it has ignored their \
-                 ends; split them first with EXPLODE(TEXT_CHUNKS(text, {}))",
+                "{cut} of {all} texts on this server exceeded the model's limit of {tokens} tokens, and \
+                 were truncated; split them first with EXPLODE(TEXT_CHUNKS(text, {}))",
                 tokens * 25 / 32
             )
         })
@@ -158,7 +158,7 @@ impl LocalModel {
         }
         let answered = tokio::time::timeout_at(give_up.into(), self.answer(task, texts, priority)).await;
         answered.unwrap_or_else(|_| {
-            let busy = || "it has the lowest priority, and other work leaves it no time".to_owned();
+            let busy = || "it runs at the lowest priority, and other work is using all CPU time".to_owned();
             Err(self.unanswered(self.obstacle().unwrap_or_else(busy), Instant::now()))
         })
     }
@@ -174,7 +174,7 @@ impl LocalModel {
         let tokens = embedded.iter().map(|text| text.tokens).sum();
         if embedded.iter().any(|text| text.vector.is_empty()) {
             return Ok(Err((
-                "its numbers overflow for this text, so its weights may be damaged".to_owned(),
+                "its computation overflowed for this text, so its weights may be damaged".to_owned(),
                 tokens,
             )));
         }
@@ -213,7 +213,10 @@ impl LocalModel {
         let mut embedded = Vec::new();
         for job in jobs {
             let failed = |_| {
-                self.unanswered("its thread has failed; the log says why".to_owned(), Instant::now() + RETRY)
+                self.unanswered(
+                    "its thread has failed; see the server's log".to_owned(),
+                    Instant::now() + RETRY,
+                )
             };
             embedded.extend(job.await.map_err(failed)?);
         }

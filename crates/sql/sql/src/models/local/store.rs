@@ -74,7 +74,8 @@ impl ModelStore {
         let (sender, receiver) = std::sync::mpsc::channel::<Box<dyn FnOnce(LoadResult) + Send>>();
         let started = std::thread::Builder::new().name("sql-model-load".to_owned()).spawn(move || {
             let result = catch_unwind(AssertUnwindSafe(|| store.load_now(definition)));
-            let result = result.unwrap_or_else(|_| Err("loading it has failed; the log says why".to_owned()));
+            let result =
+                result.unwrap_or_else(|_| Err("loading it has failed; see the server's log".to_owned()));
             receiver.recv().map(|done| done(result))
         });
         match started {
@@ -92,7 +93,7 @@ impl ModelStore {
         let in_folder = |error: LoadError| format!("{}: {error}", folder.display());
         if !folder.is_dir() {
             return Err(format!(
-                "this server has no folder {0}; each server needs it, and `ottla model fetch NAME {0}` makes it",
+                "the folder {0} does not exist on this server; each server needs it, so run `ottla model fetch NAME {0}` on each",
                 folder.display()
             ));
         }
@@ -101,8 +102,9 @@ impl ModelStore {
         let found = fingerprint(&folder).map_err(in_folder)?;
         if let Some(pinned) = definition.fingerprint.as_ref().filter(|pinned| **pinned != found) {
             return Err(format!(
-                "the files in {} have the fingerprint {found}, and the model has {pinned}, so their vectors cannot be compared; put the \
-                 model's files there, or register these as a new model by CREATE MODEL without FINGERPRINT",
+                "the files in {} have the fingerprint {found}, but the model has {pinned}, so their \
+                 vectors cannot be compared; restore the model's files, or register these files as a new \
+                 model with CREATE MODEL without FINGERPRINT",
                 folder.display()
             ));
         }
@@ -144,11 +146,14 @@ impl ModelStore {
         if bytes + used <= self.bytes_max {
             return Ok(());
         }
-        let others =
-            if used > 0 { format!(" beside {} MiB of other models", used >> 20) } else { String::new() };
+        let others = if used > 0 {
+            format!(" in addition to {} MiB for other models", used >> 20)
+        } else {
+            String::new()
+        };
         Err(format!(
-            "it needs {} MiB of memory{others}, and local models may take {} MiB, {MEMORY_FACTOR} times ottla.sql.memory; raise that to \
-             {}, or {}",
+            "it needs {} MiB of memory{others}, but local models are limited to {} MiB, {MEMORY_FACTOR} \
+             times ottla.sql.memory; raise that to {}, or {}",
             bytes.div_ceil(1 << 20),
             self.bytes_max >> 20,
             (bytes + used).div_ceil(MEMORY_FACTOR).next_multiple_of(1 << 20),

@@ -195,7 +195,7 @@ fn unknown_model_and_used_folder_name_the_remedy() {
     fs::write(state.path().join("config.json"), "mine").unwrap();
     let listing = mock.hub().list("tiny/model", None).unwrap();
     let error = mock.hub().fetch(&listing, state.path(), &|_| Ok(()), &mut |_, _| ()).unwrap_err();
-    assert!(error.ends_with("name a new or empty folder"), "{error}");
+    assert!(error.ends_with("specify a new or empty folder"), "{error}");
     assert_eq!(fs::read_to_string(state.path().join("config.json")).unwrap(), "mine");
 }
 

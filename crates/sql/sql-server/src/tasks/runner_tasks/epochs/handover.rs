@@ -104,7 +104,7 @@ impl Epochs<'_> {
             Some(_) if self.any_task(|task| task.is_inheriting) => {
                 if self.view.is_irreplaceable.load(Ordering::Relaxed) {
                     return Err(stuck(Failure(
-                        "it has only a part of the state of its predecessor".to_owned(),
+                        "it has received only part of the state of the view that it replaces".to_owned(),
                     )));
                 }
                 return self.halt().await;
