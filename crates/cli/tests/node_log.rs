@@ -208,7 +208,7 @@ fn second_node_on_a_directory_names_the_first() -> io::Result<()> {
     let second = Command::new(OTTLA).arg("server").arg(&file).env_remove("OTTLA_LOG").output()?;
     let said = String::from_utf8_lossy(&second.stderr).into_owned();
     let expected = format!(
-        "a node already runs on {}, as process {}; stop that one first",
+        "a node already runs on {}, as process {}; stop that node first",
         directory.path().join("data").display(),
         node.process.id()
     );

@@ -90,7 +90,7 @@ impl Layers {
                         false
                     }
                     Err(errors) => {
-                        ignored.push(format!("{name}: does not go with the rest, ignored: {errors}"));
+                        ignored.push(format!("{name}: conflicts with other settings, ignored: {errors}"));
                         true
                     }
                 }
@@ -183,10 +183,10 @@ fn obstacle(name: &str, text: &str, scope: Scope) -> Option<&'static str> {
         return Some("cannot be changed while the node runs, ignored");
     }
     if is_bare_security_key(name) {
-        return Some("can be changed for a listener only, by its prefix; ignored");
+        return Some("can only be changed per listener, with the listener's prefix; ignored");
     }
     if scope == Scope::Cluster && is_per_broker(name) {
-        return Some("can be changed for single brokers only, ignored");
+        return Some("can only be changed per broker, ignored");
     }
     None
 }

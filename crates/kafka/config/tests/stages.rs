@@ -80,8 +80,8 @@ fn errors_have_the_position_of_the_value() {
     check_errors(
         &format!("{COMBINED}config.providers=env\nlog.dirs=${{env:DATA}}\n"),
         expect![
-            "server.properties:7: log.dirs has a variable of config.providers, which are resolved in files alone; write what \
-             it stands for"
+            "server.properties:7: log.dirs contains a config.providers variable, but variables are resolved only in \
+             configuration files; specify the actual value"
         ],
     );
 }
@@ -119,10 +119,10 @@ fn keys_ignored_by_brokers_have_a_warning() {
     let config = ServerConfig::from_properties("broker.properties", file.as_bytes()).expect("valid");
     expect![[r#"
         broker.heartbeat.interval.ms (8000 ms) should be at most half of broker.session.timeout.ms (9000 ms), or the controller fences brokers that are alive
-        controller.listener.names has several entries, of which a broker uses the first only: A, B
-        broker.properties:8: create.topic.policy.class.name is set on a broker but belongs to the controllers
+        controller.listener.names has several entries, but a broker uses only the first: A, B
+        broker.properties:8: create.topic.policy.class.name is set on a broker but applies only to controllers
         broker.properties:6: num.partitions is set on a broker; Kafka 5.0 will read it on the controllers only
-        broker.properties:9: group.coordinator.rebalance.protocols is deprecated and goes away in Kafka 5.0, features decide instead; it disables streams"#]]
+        broker.properties:9: group.coordinator.rebalance.protocols is deprecated and will be removed in Kafka 5.0; feature versions determine the enabled protocols instead; it disables streams"#]]
     .assert_eq(&config.warnings.join("\n"));
 }
 
@@ -192,10 +192,10 @@ fn inapplicable_dynamic_values_are_ignored() {
         ("background.threads", "11"),
     ]));
     expect![[r#"
-        listeners: can be changed for single brokers only, ignored
+        listeners: can only be changed per broker, ignored
         node.id: cannot be changed while the node runs, ignored
         num.io.threads: the value is not valid, ignored
-        ssl.keystore.location: can be changed for a listener only, by its prefix; ignored"#]]
+        ssl.keystore.location: can only be changed per listener, with the listener's prefix; ignored"#]]
     .assert_eq(&ignored.join("\n"));
     assert_eq!(layers.resolve().expect("valid").keys.general.background_threads, 11);
 }
@@ -235,7 +235,7 @@ fn only_contradicting_dynamic_values_are_ignored() {
     assert_eq!(config.keys.cleaner.log_cleaner_dedupe_buffer_size, 8_388_608);
     assert!(config.cordoned_log_dirs.is_empty());
     expect![[
-        "cordoned.log.dirs: does not go with the rest, ignored: requirement failed: All entries in cordoned.log.dirs must be \
+        "cordoned.log.dirs: conflicts with other settings, ignored: requirement failed: All entries in cordoned.log.dirs must be \
          present in log.dirs or log.dir. Missing entries : /b"
     ]]
     .assert_eq(&ignored.join("\n"));

@@ -146,7 +146,7 @@ impl Dialler {
     /// Connects to a broker that may have ended. Reports it to the controller if it refuses twice in a row.
     async fn check(&self, registered: RegisteredBroker, host: &str, port: u16) -> DialResult {
         let RegisteredBroker { broker, epoch } = registered;
-        tracing::debug!(broker, %host, port, "dialling a broker that may have ended");
+        tracing::debug!(broker, %host, port, "probing a broker that may have stopped");
         let mut refusals = Refusals::default();
         let mut result = DialResult::NoAnswer;
         for wait in WAITS {

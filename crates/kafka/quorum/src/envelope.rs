@@ -154,7 +154,7 @@ pub(super) fn unwrap(
         ErrorCode::None => {}
         ErrorCode::NotController => return Ok(None),
         error => {
-            tracing::warn!(%api, version, error = error.name(), "the controller refuses the forwarded request of a client");
+            tracing::warn!(%api, version, error = error.name(), "the controller rejected a forwarded client request");
             return Err(error);
         }
     }

@@ -101,7 +101,10 @@ pub(crate) struct MetadataBatches {
 pub(crate) enum PushError {
     #[error(transparent)]
     Encode(#[from] EncodeError),
-    #[error("the records take {size} bytes, a batch of the metadata log at most {BATCH_BYTES_MAX}")]
+    #[error(
+        "the records total {size} bytes, which exceeds the metadata log's maximum batch size of \
+     {BATCH_BYTES_MAX}"
+    )]
     TooLarge { size: usize },
 }
 

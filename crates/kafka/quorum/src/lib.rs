@@ -73,16 +73,18 @@ pub enum MetadataFailure {
     #[error(transparent)]
     Activation(#[from] ActivationError),
     #[error(
-        "this node's directory belongs to cluster {0}, but the other controllers to another one: use a directory of their \
-         cluster, or format an empty one with its id"
+        "this node's directory belongs to cluster {0}, but the other controllers belong to a \
+         different cluster: use a directory of their cluster, or format an empty directory with their \
+         cluster id"
     )]
     OtherCluster(String),
     #[error(
-        "the quorum has another history than this node: {0}. A controller that lacks this node's metadata leads. \
-         This node keeps its data, which may be the last copy: `ottla recover --config FILE` shows it. To follow the quorum with \
-         this node's partitions, as after its recovery or a restore of volume snapshots, run `ottla recover rejoin --config FILE`. \
-         To keep this node's history instead, stop all nodes, run `ottla recover quorum --config FILE` here, and \
-         `ottla recover rejoin` on the others"
+        "the quorum has another history than this node: {0}. The metadata logs have diverged: the \
+         current leader does not have this node's metadata. This node keeps its data, which may be \
+         the last copy: `ottla recover --config FILE` shows it. To follow the quorum with this node's \
+         partitions, as after its recovery or a restore of volume snapshots, run `ottla recover \
+         rejoin --config FILE`. To keep this node's history instead, stop all nodes, run `ottla \
+         recover quorum --config FILE` here, and `ottla recover rejoin` on the other nodes"
     )]
     OtherHistory(ottla_raft::OtherHistory),
 }

@@ -81,14 +81,15 @@ impl QuorumThread {
         match written {
             Err(error) if error.is_full() && self.is_serving => {
                 if !self.waits_for_room.swap(true, Ordering::Relaxed) {
-                    tracing::error!(%error, "the volume of the metadata log is full: the node waits until it has room; free some space");
+                    tracing::error!(%error, "the volume of the metadata log is full: the node is blocked until space is \
+                     available; free some space");
                 }
                 self.unwritten = Some(output);
                 Ok(())
             }
             written => {
                 if self.waits_for_room.swap(false, Ordering::Relaxed) {
-                    tracing::info!("the volume of the metadata log has room again");
+                    tracing::info!("the volume of the metadata log has free space again");
                 }
                 Ok(written?)
             }

@@ -125,7 +125,7 @@ impl Round {
         match pushed {
             Ok(()) => self.answers.extend(answer),
             Err(error) => {
-                tracing::error!(%error, "cannot write a decision of the controller");
+                tracing::error!(%error, "cannot write the controller's records to the metadata log");
                 if let Some(answer) = answer {
                     let _ = answer.to.send(Reply::TooLarge);
                 }

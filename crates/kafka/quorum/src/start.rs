@@ -81,8 +81,9 @@ pub enum StartMetadataError {
     #[error("{} is locked: another process uses the directory", _0.display())]
     Locked(PathBuf),
     #[error(
-        "{0}. The file is unchanged. If other voters have the metadata log, run `ottla recover rejoin --config FILE`. If this node is \
-         the only voter, run `ottla recover quorum --config FILE`: it keeps a copy, and takes later topics from the disks"
+        "{0}. The file is unchanged. If other voters have the metadata log, run `ottla recover rejoin \
+         --config FILE`. If this node is the only voter, run `ottla recover quorum --config FILE`: it \
+         saves a copy of the log, and recovers newer topics from the log directories"
     )]
     Damaged(Damage),
     #[error(transparent)]
@@ -95,9 +96,9 @@ pub enum StartMetadataError {
     Failure(#[from] MetadataFailure),
     #[error(transparent)]
     Refused(#[from] RegistrationError),
-    #[error("a thread for metadata has ended: {0}")]
+    #[error("a metadata thread has stopped: {0}")]
     Ended(Arc<str>),
-    #[error("cannot start a thread for metadata: {0}")]
+    #[error("cannot start a metadata thread: {0}")]
     Thread(#[source] io::Error),
 }
 
@@ -307,7 +308,7 @@ impl Metadata {
             follower.set_publishers(publishers);
             if let Err((offset, source)) = follower.run().await {
                 let cause = MetadataFailure::Replay { offset, source }.to_string();
-                tracing::error!(cause, "cannot replay the metadata log, the node stops");
+                tracing::error!(cause, "cannot replay the metadata log; the node is stopping");
                 follower_failure.send_replace(Some(cause.into()));
             }
         })?;

@@ -132,7 +132,7 @@ fn bootstrap_level_matters_only_for_an_empty_log() {
     let rig = Rig::new("");
     rig.begin_at(1);
     let error = rig.start().err().map(|error| error.to_string()).unwrap();
-    assert!(error.ends_with("begin at metadata.version 1: expected 7 to 34"), "{error}");
+    assert!(error.ends_with("specifies metadata.version 1: expected 7 to 34"), "{error}");
 }
 
 /// Cuts the power after each number of writes. Topics with a response must survive.

@@ -122,7 +122,7 @@ impl QuorumThread {
             }
             Err(failure) => {
                 let cause = failure.to_string();
-                tracing::error!(cause, "the quorum's thread has failed, the node stops");
+                tracing::error!(cause, "the metadata quorum thread has failed; the node is stopping");
                 self.failure.send_replace(Some(cause.into()));
             }
         }

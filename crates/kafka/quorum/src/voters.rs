@@ -15,8 +15,8 @@ use crate::storage::NodeStorage;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum QuorumError {
     #[error(
-        "the cluster was formatted with controller.quorum.voters, which the configuration lacks: set \
-         controller.quorum.voters={voter}"
+        "the cluster was formatted with controller.quorum.voters, which is missing from the \
+         configuration: set controller.quorum.voters={voter}"
     )]
     NoStaticVoters { voter: String },
     #[error(
@@ -29,7 +29,7 @@ pub enum QuorumError {
          metadata of other controllers; list some of them in controller.quorum.bootstrap.servers, or format it with --standalone"
     )]
     NoVoters,
-    #[error("kraft.version {0} needs a later release: this one supports 0 and 1")]
+    #[error("kraft.version {0} requires a later release: this one supports 0 and 1")]
     KraftVersion(i16),
     #[error("ottla.quorum.absent.voters has {0:?}, which is not a node id: list ids, such as 2,3")]
     AbsentVoter(String),
@@ -81,7 +81,8 @@ pub(crate) fn raft_options(
     if !absent_voters.is_empty() {
         tracing::warn!(
             voters = ?absent_voters,
-            "with an empty disk, a controller gives up the metadata of these voters: remove ottla.quorum.absent.voters once the cluster runs"
+            "a controller that starts with an empty disk does not wait for these voters, so their \
+             metadata may be lost: remove ottla.quorum.absent.voters once the cluster is running"
         );
     }
     Ok(RaftOptions {

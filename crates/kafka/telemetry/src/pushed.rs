@@ -18,10 +18,10 @@ pub enum PushError {
     #[error("{0}")]
     Compression(#[from] DecompressError),
     /// It is not a `MetricsData` message.
-    #[error("it holds no metrics of OpenTelemetry: {0}")]
+    #[error("the payload is not valid OpenTelemetry metrics data: {0}")]
     Malformed(#[from] prost::DecodeError),
     /// Its series take too much memory.
-    #[error("its series take more than {0} bytes")]
+    #[error("its metric series exceed the maximum of {0} bytes")]
     TooLarge(usize),
 }
 

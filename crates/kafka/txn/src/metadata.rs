@@ -46,7 +46,7 @@ pub struct TransactionMetadata {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidTransaction {
     /// Unknown state, or one that is never written.
-    #[error("state {0} is never written")]
+    #[error("state {0} is not valid in the transaction log")]
     State(i8),
     /// Negative producer id.
     #[error("producer id {0} is negative")]

@@ -269,7 +269,12 @@ fn notes(cluster: &Cluster, topics: &[TopicBill], total: &TopicBill, clients: &[
     let unplaced = 100.0 * share(produced.unplaced + consumed.unplaced, produced.all + consumed.all);
     let seconds = || cluster.reports.values().map(|report| report.seconds);
     if seconds().fold(0.0, f64::max) > 2.5 * seconds().fold(f64::INFINITY, f64::min).max(60.0) {
-        notes.push("Other brokers have counted far longer than the one that started last, so traffic that has moved may count twice. The last minute shows it rightly.".to_owned());
+        notes.push(
+            "Some brokers have been measuring much longer than the broker that started last, so traffic \
+         that has moved between brokers may be counted twice. The figures for the last minute are \
+         accurate."
+                .to_owned(),
+        );
     }
     if cluster.zones < 2 && total.crossing().amount <= 0.0 {
         notes.push("No traffic is counted as cross-zone, since the brokers are not assigned to several zones. Set broker.rack of each \
@@ -284,7 +289,9 @@ fn notes(cluster: &Cluster, topics: &[TopicBill], total: &TopicBill, clients: &[
             .map(|id| format!(", such as {id:?}"))
             .unwrap_or_default();
         notes.push(format!(
-            "{unplaced:.0} % of the clients' bytes are from clients in no known zone{example}. They count as spread over all {}. Add their networks to ottla.client.racks of the brokers.",
+            "{unplaced:.0} % of the clients' bytes are from clients in no known zone{example}. They \
+             are assumed to be spread over all {}. Add their networks to ottla.client.racks on the \
+             brokers.",
             cluster.all_zones()
         ));
     }
@@ -300,9 +307,11 @@ fn notes(cluster: &Cluster, topics: &[TopicBill], total: &TopicBill, clients: &[
     };
     notes.extend(topics.iter().filter(goes_directly).take(5).map(|bill| {
         format!(
-            "{} has ottla.cross.zone=store, but only {:.0} % of it went through the store. Producers need up to six minutes, or a \
-             restart, to find their same-zone brokers. Otherwise its brokers are quiet, or the store would throttle its producers, which \
-             the metric ottla_cross_zone_stalled_bytes reports. If this persists, the mode saves nothing for this topic.",
+            "{} has ottla.cross.zone=store, but only {:.0} % of it went through the store. Producers \
+             need up to six minutes, or a restart, to find their same-zone brokers. Otherwise, its \
+             brokers have too little traffic, or the store would throttle its producers, which the \
+             metric ottla_cross_zone_stalled_bytes reports. If this persists, the mode saves nothing \
+             for this topic.",
             bill.topic.name,
             100.0 * share(bill.counts.carried, bill.counts.produced.all)
         )

@@ -71,7 +71,7 @@ impl FromStr for Prices {
                 "get" => &mut prices.get,
                 _ => {
                     return Err(format!(
-                        "{part:?} names none of the prices {}; write them as in {}",
+                        "{part:?} does not specify any of the prices {}; use the format {}",
                         NAMES.join(", "),
                         Self::default()
                     ));
@@ -79,7 +79,10 @@ impl FromStr for Prices {
             };
             let value = value.trim().parse().ok().filter(|value| (0.0..1e9).contains(value));
             *price = value.map(f64::abs).ok_or_else(|| {
-                format!("{part:?} has no price from 0 to a billion, such as {}={price}", name.trim())
+                format!(
+                    "{part:?} does not have a price between 0 and one billion, such as {}={price}",
+                    name.trim()
+                )
             })?;
         }
         Ok(prices)

@@ -71,10 +71,11 @@ impl Remedy {
                 "Set client.rack of the consumers to their zone, and replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector on the brokers."
             }
             Self::Tiers => {
-                "Set remote.storage.enable=true and local.retention.ms=3600000 on the topics, and take smaller disks. The brokers need ottla.remote.storage."
+                "Set remote.storage.enable=true and local.retention.ms=3600000 on the topics, and use \
+                 smaller disks. The brokers need ottla.remote.storage."
             }
             Self::Compression => {
-                "Set compression.type=zstd on the producers. Clients need more CPU time then."
+                "Set compression.type=zstd on the producers. This increases the CPU usage of clients."
             }
             Self::Store => {
                 "Set ottla.cross.zone=store on the topics. The brokers need ottla.remote.storage and ottla.client.racks."

@@ -109,7 +109,9 @@ pub(crate) fn notes(topics: &[TopicBill], cluster: &Cluster, prices: Prices) -> 
         stored().filter(|bill| bill.topic.store_bytes.is_none()).map(|bill| bill.requests.dollars).sum();
     if requests - saved >= IDLE_DOLLARS * cluster.reports.len() as f64 {
         notes.push(format!(
-            "The requests for ottla.cross.zone=store cost {requests:.0} dollars, and save {saved:.0} of producers and replication. Set ottla.cross.zone=direct on these topics, and client.rack on their consumers."
+            "The requests for ottla.cross.zone=store cost {requests:.0} dollars, and save {saved:.0} \
+             dollars of producer and replication traffic. Set ottla.cross.zone=direct on these \
+             topics, and client.rack on their consumers."
         ));
     }
     notes
@@ -206,23 +208,26 @@ fn reason_against(bill: &TopicBill, terms: Terms) -> String {
     let batch_bytes = batch_bytes(bill);
 
     if bill.topic.replicas < 2 {
-        "It has one replica, so its producers cannot write in their own zone.".to_owned()
+        "The topic has one replica, so its producers cannot write in their own zone.".to_owned()
     } else if throttled >= 0.5 {
         let clients = bill.report.clients.iter();
         let largest = clients.max_by(|one, other| one.counts.throttled.total_cmp(&other.counts.throttled));
         let example = largest.and_then(|client| client.id.as_deref()).map(|id| format!(", such as {id:?}"));
         format!(
-            "{:.0} % of its bytes are from producers that the store would throttle{}, and would keep the direct route. They seem to wait for each response, or need a higher batch.size.",
+            "{:.0} % of its bytes are from producers that the store would throttle{}, and would still \
+             be sent directly. They seem to wait for each response, or need a higher batch.size.",
             100.0 * throttled,
             example.unwrap_or_default()
         )
     } else if batch_bytes < BATCH_BYTES_MIN {
         format!(
-            "Its batches have {batch_bytes:.0} bytes, which is too small for the store. Raise linger.ms of its producers."
+            "The topic's batches have {batch_bytes:.0} bytes, which is too small for the store. Raise \
+             linger.ms of its producers."
         )
     } else if terms.carried_share < 0.5 {
         format!(
-            "A broker uses the store only if it takes {:.0} kB/s of such topics from its zone.",
+            "A broker uses the store only if it receives at least {:.0} kB/s for such topics from its \
+             zone.",
             terms.rate_min / 1000.0
         )
     } else {

@@ -71,7 +71,8 @@ pub(crate) async fn ask(
     let answer = admin.client().call(target, options, |_| carrier.clone(), code).await;
     let answer = answer.map_err(|error| ForgetError(error.to_string()))?;
     let Some(response) = ErasureResponse::within(&answer) else {
-        let message = "a broker does not know ottla forget, and keeps the records; all must run a release of Ottla that has it";
+        let message = "a broker does not know ottla forget, and keeps the records; upgrade all brokers to a release \
+         of Ottla that supports it";
         return Err(ForgetError(message.to_owned()));
     };
     if response.error_code != 0 {

@@ -229,8 +229,8 @@ impl Rest {
         match self.follower {
             // Its high watermark is a moment behind the leader's.
             Some((_, true)) => self.next = self.end,
-            Some((_, false)) => return Err("it is not in sync".to_owned()),
-            None => return Err("the leader has no whole batch there".to_owned()),
+            Some((_, false)) => return Err("the replica is not in sync".to_owned()),
+            None => return Err("the leader has no complete batch at that offset".to_owned()),
         }
         Ok(None)
     }

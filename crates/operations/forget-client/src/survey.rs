@@ -92,7 +92,7 @@ impl Survey {
             let cause = match answer {
                 Err(error) => error.as_str(),
                 Ok(answer) if !answer.orders.iter().any(|order| order.id == id) => {
-                    "it has not heard of the order"
+                    "it has not received the erasure request yet"
                 }
                 Ok(answer) => {
                     let mut reports = answer.replicas.iter();
@@ -164,7 +164,9 @@ impl Survey {
             return State::Waiting(match self.answers.get(&broker) {
                 None => "the broker is down, and erases the records when it returns".to_owned(),
                 Some(Err(error)) => error.clone(),
-                Some(Ok(_)) => "the broker has not heard of the order or the replica yet".to_owned(),
+                Some(Ok(_)) => {
+                    "the broker's metadata does not include the erasure request or the replica yet".to_owned()
+                }
             });
         };
         let parts = [("", &report.local), ("tiered storage: ", &report.remote)];
@@ -214,7 +216,7 @@ mod tests {
             1 Done
             2 Waiting("tiered storage: copying")
             3 Waiting("does not know")
-            4 Waiting("the broker has not heard of the order or the replica yet")
+            4 Waiting("the broker's metadata does not include the erasure request or the replica yet")
             5 Waiting("the broker is down, and erases the records when it returns")
             6 Failed("stray")"#]]
         .assert_eq(&states.join("\n"));

@@ -90,12 +90,13 @@ impl Order {
         let runs: usize = self.partitions.values().map(|offsets| offsets.runs().len()).sum();
         let partitions = self.partitions.len();
         if partitions == 0 || self.partitions.values().any(Offsets::is_empty) {
-            return Err("an order needs records in each of its partitions".to_owned());
+            return Err("an erasure request must include records in each of its partitions".to_owned());
         }
         if runs > RUNS_MAX || partitions > PARTITIONS_MAX {
             return Err(format!(
-                "the order has {runs} ranges of offsets in {partitions} partitions, and the limits are {RUNS_MAX} and \
-                 {PARTITIONS_MAX}; name fewer topics at a time"
+                "the erasure request covers {runs} offset ranges in {partitions} partitions, and the \
+                 limits are {RUNS_MAX} ranges and {PARTITIONS_MAX} partitions; specify fewer topics \
+                 at a time"
             ));
         }
         Ok(())

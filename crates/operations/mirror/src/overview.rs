@@ -168,26 +168,30 @@ impl Overview {
             in_state(
                 State::Diverged,
                 format!(
-                    "the source does not have {} of this cluster; ottla mirror accept-cut {name} saves them to files, removes them and continues",
+                    "the source does not have {} of this cluster; run ottla mirror accept-cut {name} \
+                     to save them to files, remove them and resume mirroring",
                     count(only_here, "record")
                 ),
             ),
             in_state(
                 State::Stale,
                 format!(
-                    "the copy is behind by more than delete.retention.ms and may have missed deletions; ottla mirror recopy {name} TOPIC starts again"
+                    "the mirrored topic lags by more than delete.retention.ms and may have missed \
+                     tombstones; run ottla mirror recopy {name} TOPIC to copy it again"
                 ),
             ),
             in_state(
                 State::MadeAnew,
                 format!(
-                    "the source has another topic with this name; ottla mirror recopy {name} TOPIC replaces the one here"
+                    "the source has another topic with this name; run ottla mirror recopy {name} \
+                     TOPIC to replace the topic on this cluster"
                 ),
             ),
             in_state(
                 State::SourceGone,
                 format!(
-                    "the source no longer has the topic; delete it here, or keep it with ottla mirror promote {name} --topics TOPIC --now"
+                    "the source no longer has the topic; delete it from this cluster, or keep it with \
+                     ottla mirror promote {name} --topics TOPIC --now"
                 ),
             ),
         ];
@@ -203,9 +207,11 @@ impl Overview {
         let failure = failure
             .map(|(topic, partition)| format!("{}-{}: {}", topic.name, partition.index, partition.error));
         failure
-            .or_else(|| following("partitions do not copy yet", |partition| partition.state() > State::Gap))
             .or_else(|| {
-                following("the source has had new records within 5 s", |partition| {
+                following("partitions are not being mirrored yet", |partition| partition.state() > State::Gap)
+            })
+            .or_else(|| {
+                following("the source received new records in the last 5 s", |partition| {
                     partition.quiet_ms < QUIET_MS
                 })
             })
@@ -287,11 +293,11 @@ mod tests {
         for (partition, expected) in [
             (
                 PartitionStatus { quiet_ms: 4999, ..quiet(1) },
-                "the source has had new records within 5 s: t-1",
+                "the source received new records in the last 5 s: t-1",
             ),
             (PartitionStatus { end_offset: 8, ..quiet(1) }, "records are still being copied: t-1"),
             (PartitionStatus { transactions, ..quiet(1) }, "transactions are open: t-1"),
-            (quiet(0), "partitions do not copy yet: t-1"),
+            (quiet(0), "partitions are not being mirrored yet: t-1"),
         ] {
             assert_eq!(obstacle(partition).as_deref(), Some(expected));
         }

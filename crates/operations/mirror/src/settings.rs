@@ -126,7 +126,8 @@ impl Settings {
         // A provider would send the node's own files and environment to the source.
         if let Some(key) = self.client.keys().find(|key| key.starts_with("config.providers")) {
             return Err(format!(
-                "nodes do not resolve variables for a mirror; replace them, and remove {key}"
+                "mirror settings do not support variables; replace them with their values, and remove \
+                 {key}"
             ));
         }
         self.topic_filter().and_then(|_| self.group_filter()).map(drop)
@@ -186,7 +187,7 @@ impl Filter {
             // The pattern is compiled alone first, since `a)|(b` is valid within parentheses.
             let whole = JavaRegex::new(pattern).and_then(|_| JavaRegex::new(&format!(r"\A(?:{pattern})\z")));
             whole.map_err(|error| {
-                format!("{pattern} is not a regular expression, such as orders.*|payments: {error}")
+                format!("{pattern} is not a valid regular expression, such as orders.*|payments: {error}")
             })
         };
         let (include, exclude) = (include.map(compile).transpose()?, exclude.map(compile).transpose()?);
@@ -213,7 +214,10 @@ pub fn check_name(name: &str) -> Result<(), String> {
     if (1..=NAME_LEN_MAX).contains(&name.len()) && name.chars().all(is_allowed) {
         return Ok(());
     }
-    Err(format!("the name of a mirror has 1 to {NAME_LEN_MAX} letters, digits, '.', '_' or '-', such as old"))
+    Err(format!(
+        "the name of a mirror must consist of 1 to {NAME_LEN_MAX} letters, digits, '.', '_' or '-', such \
+     as old"
+    ))
 }
 
 #[cfg(test)]
@@ -253,7 +257,10 @@ mod tests {
         for pattern in ["*orders", "a)|(b"] {
             let wrong = Settings { groups: Some(pattern.to_owned()), ..settings() };
             assert!(
-                wrong.check().unwrap_err().starts_with(&format!("{pattern} is not a regular expression"))
+                wrong
+                    .check()
+                    .unwrap_err()
+                    .starts_with(&format!("{pattern} is not a valid regular expression"))
             );
         }
         let mut with_provider = settings();

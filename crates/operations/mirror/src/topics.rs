@@ -74,8 +74,12 @@ pub fn relation(link: &Link, source: &SourceTopic, here: Option<Uuid>) -> Relati
 
 /// The message about topics that are [`Relation::Taken`].
 pub fn name_clash(names: impl IntoIterator<Item = impl std::fmt::Display>) -> String {
-    let remedy = "delete them here, or leave them out with --exclude";
-    format!("topics are not copied, since other topics have their names here: {}; {remedy}", listed(names))
+    let remedy = "delete them from this cluster, or skip them with --exclude";
+    format!(
+        "topics are not copied, because different topics with the same names exist on this cluster: {}; \
+     {remedy}",
+        listed(names)
+    )
 }
 
 /// The leader epoch that a partition must get, if its own is not far enough above the source's.

@@ -30,8 +30,9 @@ impl FromStr for ClientRacks {
         };
         let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
         let rules = parts.map(|part| {
-            rule(part)
-                .ok_or_else(|| format!("{part:?} is not a network with its rack, such as 10.0.0.0/20=eu-1a"))
+            rule(part).ok_or_else(|| {
+                format!("{part:?} is not a network-to-rack mapping, such as 10.0.0.0/20=eu-1a")
+            })
         });
         rules.collect::<Result<_, _>>().map(Self)
     }

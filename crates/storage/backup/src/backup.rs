@@ -71,7 +71,8 @@ impl Backup {
             (None, false) => Ok(bytes),
             // Else a writer to the store could put any object in.
             (Some(_), false) => Err(BackupError::Refused(format!(
-                "{self}/{name} is not encrypted: leave out --key-file, or begin an encrypted backup at another URL"
+                "{self}/{name} is not encrypted: omit --key-file, or start an encrypted backup at \
+                 another URL"
             ))),
             (keys, true) => {
                 unseal(keys.as_ref(), name.as_bytes(), &bytes).map(Bytes::from).map_err(|error| match error {
@@ -168,7 +169,7 @@ impl Backup {
         let last = self.last_run_or_zero().await?;
         if last == 0 {
             return Err(BackupError::Refused(format!(
-                "there is no backup in {self}: no run has ended there"
+                "there is no backup in {self}: no backup run has completed there"
             )));
         }
         match self.manifest(last).await {
@@ -195,7 +196,7 @@ impl Backup {
             Ok((manifest, _)) => Err(damaged(&format!("that of run {}", manifest.run))),
             Err(Unreadable::Damaged(cause)) => Err(damaged(&format!("damaged: {cause}"))),
             Err(Unreadable::Newer(version)) => Err(BackupError::Refused(format!(
-                "run {run} of {self} has version {version} of the format: use a later release of ottla"
+                "run {run} of {self} uses format version {version}: use a later release of ottla"
             ))),
         }
     }
@@ -254,7 +255,7 @@ impl Backup {
         let damaged = |how: &str, pieces: &[&Piece]| {
             let (name, run) = (&key[self.prefix.len()..], manifest.run);
             let what = ottla_mirror::listed(pieces.iter().map(|piece| Described(manifest, piece)));
-            Err(BackupError::Damaged(format!("{self}/{name} of run {run} is {how}, with {what}")))
+            Err(BackupError::Damaged(format!("{self}/{name} of run {run} is {how}, which affects {what}")))
         };
         let start = u64::from(first.position.unsigned_abs());
         let end = end_of(last);
@@ -304,7 +305,8 @@ impl Backup {
             Some(_) => return Err(self.overtaken(manifest.run).await),
             None => {
                 return Err(BackupError::Unavailable(format!(
-                    "objects of {self} have vanished during run {}, which does not count; if the store is on a share, mount it",
+                    "objects of {self} disappeared during run {}, so the run is discarded; if the \
+                     store is on a network share, mount it",
                     manifest.run
                 )));
             }
@@ -329,7 +331,8 @@ impl Backup {
             let _ = self.delete_leftovers(&winner).await;
         }
         BackupError::Refused(format!(
-            "another process has written run {run} of {self} meanwhile, which is used instead of this one; let only one process write there"
+            "another process has written run {run} of {self} concurrently, so this process's run is \
+             discarded; make sure that only one process writes to this location"
         ))
     }
 

@@ -64,10 +64,11 @@ impl Backup {
         }
         let known = self.order_keys().await?;
         for order in orders {
-            let bytes =
-                ErasureRequest { action: ErasureRequest::STORE, order: order.into() }.to_bytes(0).map_err(
-                    |error| BackupError::Refused(format!("cannot write the order {}: {error}", order.id)),
-                )?;
+            let bytes = ErasureRequest { action: ErasureRequest::STORE, order: order.into() }
+                .to_bytes(0)
+                .map_err(|error| {
+                    BackupError::Refused(format!("cannot write the erasure request {}: {error}", order.id))
+                })?;
             let key = format!("{}erasures/{}-{:08x}", self.prefix, order.id, crc32c(&bytes));
             if !known.contains(&key) {
                 self.store.put(&key, self.sealed(&key, bytes)).await?;

@@ -29,7 +29,8 @@ impl BackupError {
         let text = format!("cannot {what}: {error}");
         match error.code() {
             TopicAuthorizationFailed => Self::Refused(format!(
-                "{text}; the user needs READ and DESCRIBE_CONFIGS on the topic, or leave it out with --exclude"
+                "{text}; the user needs READ and DESCRIBE_CONFIGS on the topic, or skip the topic \
+                 with --exclude"
             )),
             ClusterAuthorizationFailed | GroupAuthorizationFailed => Self::Refused(text),
             _ => Self::Unavailable(text),

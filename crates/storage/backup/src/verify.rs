@@ -104,8 +104,9 @@ mod tests {
         assert_eq!(findings(&backup).await, (Vec::new(), Some(3)));
         let key = backup.chunk_key(2, 2, 0);
         let mut bytes = backup.store.get(&key).await.unwrap().to_vec();
-        let named =
-            |how| (vec![format!("memory/{key} of run 2 is {how}, with offsets 1 to 1 of a-0")], Some(1));
+        let named = |how| {
+            (vec![format!("memory/{key} of run 2 is {how}, which affects offsets 1 to 1 of a-0")], Some(1))
+        };
         // The checksum of the batch does not cover its offset.
         bytes[7] ^= 2;
         backup.store.put(&key, bytes.clone().into()).await.unwrap();

@@ -50,7 +50,7 @@ impl DiskError {
 fn remedy(source: &io::Error) -> &'static str {
     match source.kind() {
         _ if ottla_io::is_out_of_files(source) => {
-            "; let the process open more files: LimitNOFILE in its systemd unit, or ulimit -n"
+            "; raise the limit on open files: LimitNOFILE in its systemd unit, or ulimit -n"
         }
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
             "; free space on this volume or move partitions to another log directory; to start, a node needs 1 MiB, and 16 KiB \
@@ -60,8 +60,8 @@ fn remedy(source: &io::Error) -> &'static str {
             "; the volume is mounted read-only, often after a hardware fault"
         }
         io::ErrorKind::PermissionDenied => "; the process needs read and write access to the log directory",
-        io::ErrorKind::NotFound => "; the file was removed from under the log",
-        io::ErrorKind::UnexpectedEof => "; the file was cut from under the log",
+        io::ErrorKind::NotFound => "; the file was removed while the log was in use",
+        io::ErrorKind::UnexpectedEof => "; the file was truncated while the log was in use",
         _ => "",
     }
 }
@@ -93,7 +93,8 @@ pub struct CorruptBatchError {
 /// A producer snapshot is corrupt.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "producer snapshot {} is corrupt at position {position}: {what}; an older snapshot and the log replace it",
+    "producer snapshot {} is corrupt at position {position}: {what}; the producer state is rebuilt \
+     from an older snapshot and the log",
     path.display()
 )]
 pub struct CorruptSnapshotError {
@@ -200,9 +201,10 @@ pub enum SnapshotError {
 pub enum CheckpointError {
     /// The leader epochs of a tiered log are malformed, and its segments on the disk have only some of them.
     #[error(
-        "{0}; the disk lacks the leader epochs of the records in tiered storage. If another replica is in sync, move this partition's \
-         directory out of the log directory. If not, keep a copy of the partition's objects in the store, delete this file, start the \
-         node, and run `ottla recover tiers`"
+        "{0}; the leader epochs of the records in tiered storage are missing from the disk. If \
+         another replica is in sync, move this partition's directory out of the log directory. If \
+         not, keep a copy of the partition's objects in the store, delete this file, start the node, \
+         and run `ottla recover tiers`"
     )]
     TieredEpochs(MalformedLineError),
     /// The disk failed.

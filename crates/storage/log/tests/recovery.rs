@@ -462,7 +462,7 @@ fn read_at_damaged_length_fails() {
     assert_eq!(rig.offsets_from(20).len(), 1);
     for offset in 10..20 {
         let error = rig.read_bytes(offset, FetchIsolation::LogEnd).expect_err("the next batch is unknown");
-        assert!(error.to_string().contains("longer than the file"), "{error}");
+        assert!(error.to_string().contains("extends past the end of the file"), "{error}");
     }
 }
 

@@ -264,7 +264,7 @@ impl Begun {
             .is_some_and(|noted| noted.len() > layout.custom_bytes_max)
         {
             let remedy =
-                "the custom metadata are too long; raise remote.log.metadata.custom.metadata.max.bytes";
+                "the custom metadata is too long; raise remote.log.metadata.custom.metadata.max.bytes";
             return Err(TierError::failed(remedy));
         }
         let read = tier.blocking(move || source.read()).await;

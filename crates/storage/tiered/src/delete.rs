@@ -132,7 +132,7 @@ async fn look(tier: &impl Tier, applies_retention: bool, now: Timestamp) -> Resu
         let raised = tier.with_leader_log(move |log| {
             if *log.config() == config {
                 log.maybe_increment_log_start_offset(start)?;
-                tracing::info!(partition = %log.partition(), log_start_offset = %start, "retention has passed remote segments");
+                tracing::info!(partition = %log.partition(), log_start_offset = %start, "raised the log start offset because remote segments exceeded the retention limit");
             }
             Ok::<_, ottla_log::log::IncrementError>(LogView::of(log))
         });

@@ -99,7 +99,7 @@ impl Manifest {
         let manifest: Value =
             serde_json::from_slice(json).map_err(|error| format!("it is not JSON: {error}"))?;
         if manifest["version"] != "1" {
-            return Err(format!("its version is {}, and only 1 is known", manifest["version"]));
+            return Err(format!("its version is {}, and only version 1 is supported", manifest["version"]));
         }
         if !manifest["encryption"].is_null() {
             return Err("the segment is encrypted by Aiven's plugin, which is not supported yet".to_owned());
@@ -118,7 +118,7 @@ impl Manifest {
             };
             if chunk_bytes == 0 || sizes.len() != size.div_ceil(chunk_bytes) as usize {
                 return Err(format!(
-                    "{} chunks of {chunk_bytes} bytes do not make {size} bytes",
+                    "{} chunks of {chunk_bytes} bytes do not add up to {size} bytes",
                     sizes.len()
                 ));
             }

@@ -202,7 +202,8 @@ pub(crate) fn postponed_round(tier: &impl Tier) -> Option<Result<Expired, TierEr
     Some(match tier.now().0.saturating_sub(since.0) < HOLD_MS_MAX {
         true => Ok(Expired::default()),
         false => Err(TierError::failed(
-            "retention and erasure wait, since ottla recover tiers has not finished; run it again when all replicas are online",
+            "retention and erasure are paused because ottla recover tiers has not finished; run it \
+             again when all replicas are online",
         )),
     })
 }

@@ -170,7 +170,7 @@ fn fail_back(firm: &mut Firm, _: &str) -> anyhow::Result<()> {
     let mut former = firm.former.take().context("the firm has left no cluster")?;
     former.terminal = firm.main.terminal.clone();
     former.start()?;
-    // The manual's remedy for "other topics have their names here".
+    // The manual's remedy for "different topics with the same names exist".
     let (old, new) = (former.clients.metadata()?, firm.main.clients.metadata()?);
     for name in former.clients.topics()?.into_iter().filter(|name| name != TRAIL) {
         if old.topic(&name).zip(new.topic(&name)).is_some_and(|(old, new)| old.id != new.id) {

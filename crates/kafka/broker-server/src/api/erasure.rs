@@ -50,7 +50,8 @@ pub(super) async fn handle(
     notes.attach(&mut carrier.unknown_tagged_fields);
     match forwarding::ask(broker, context, carrier).await {
         Ok(decided) => ErasureResponse::within(&decided).unwrap_or_else(|| {
-            let message = "the controller does not know ottla forget; all nodes must run a release of Ottla that has it";
+            let message = "the controller does not know ottla forget; upgrade all nodes to a release of Ottla that \
+             supports it";
             ErasureResponse::error(ErrorCode::UnsupportedVersion, message)
         }),
         Err(error) => ErasureResponse::error(UNAVAILABLE, error),

@@ -35,7 +35,7 @@ pub(super) async fn handle(
         _ => (AclOperation::Alter, "ALTER"),
     };
     if context.access(broker).is_some_and(|access| !access.cluster(operation)) {
-        let message = format!("this command needs {name} on the cluster");
+        let message = format!("this command requires the {name} permission on the cluster");
         return MirrorResponse::error(ErrorCode::ClusterAuthorizationFailed, message).wrap();
     }
     if !mirror::is_for_controller(&request) {
@@ -55,7 +55,7 @@ pub(super) async fn append(
     if context.access(broker).is_some_and(|access| !access.cluster(AclOperation::Alter)) {
         let refusal = AppendResult::error(
             ErrorCode::ClusterAuthorizationFailed,
-            "a restore needs ALTER on the cluster",
+            "a restore requires the ALTER permission on the cluster",
         );
         return AppendResponse { results: vec![refusal; request.appends.len()] }.wrap();
     }

@@ -38,7 +38,9 @@ pub(super) fn start(
         let asked = broker.controller.ask_here(request, version, via, context.origin(), listener);
         match asked.await {
             Ok(Some(response)) => Reply::Message(Box::new(response)),
-            Ok(None) | Err(_) => Reply::Close("the quorum's thread of this node has stopped".to_owned()),
+            Ok(None) | Err(_) => {
+                Reply::Close("the metadata quorum thread of this node has stopped".to_owned())
+            }
         }
     })))
 }

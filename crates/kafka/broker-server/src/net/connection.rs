@@ -286,7 +286,7 @@ impl ConnectionTask {
                 }
                 () = &mut idle, if self.options.idle_max.is_some() || !self.is_authenticated() => {
                     if !self.is_authenticated() {
-                        return Err(ConnectionError::Login(format!("no login within {} s", LOGIN_MAX.as_secs())));
+                        return Err(ConnectionError::Login(format!("the client did not authenticate within {} s", LOGIN_MAX.as_secs())));
                     }
                     if active.elapsed() >= idle_max {
                         return Err(ConnectionError::Idle(idle_max));
@@ -471,7 +471,7 @@ impl ConnectionTask {
         request: ReceivedRequest,
         token: Bytes,
     ) -> Result<(), ConnectionError> {
-        let failed = || ConnectionError::Login("the login cannot be checked".to_owned());
+        let failed = || ConnectionError::Login("the client's credentials cannot be verified".to_owned());
         let now = Now { time_of_day: self.broker.now(), steady: Timestamp(self.latest.as_millis() as i64) };
         let security = self.security.as_ref().ok_or_else(failed)?;
         // The connection is never without a login, since it would then need none.

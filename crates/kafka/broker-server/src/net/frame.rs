@@ -26,7 +26,7 @@ thread_local! {
 
 /// The size of a frame is negative or too large.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("a frame of {size} bytes, at most {max} are allowed (socket.request.max.bytes)")]
+#[error("a request of {size} bytes exceeds the maximum of {max} (socket.request.max.bytes)")]
 pub(crate) struct FrameSizeError {
     /// The size that the client sent.
     pub(crate) size: i32,

@@ -39,7 +39,7 @@ impl TlsFailure {
         use ottla_tls::rustls::{Error, InvalidMessage};
         Self(match error {
             Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
-                "the client does not use TLS; it needs security.protocol=SSL or SASL_SSL".to_owned()
+                "the client does not use TLS; set security.protocol=SSL or SASL_SSL".to_owned()
             }
             error => error.to_string(),
         })

@@ -10,7 +10,7 @@ use ottla_log::paths::LOCK;
 
 /// Another node uses a log directory.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a node already runs on {}{}; stop that one first, or use another directory", dir.display(), process_text(*process))]
+#[error("a node already runs on {}{}; stop that node first, or use another directory", dir.display(), process_text(*process))]
 pub struct InUseError {
     /// The log directory.
     pub dir: PathBuf,

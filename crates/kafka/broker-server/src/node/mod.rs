@@ -186,7 +186,7 @@ impl Node {
         let runtime = tokio::runtime::Builder::new_current_thread().build();
         let result = runtime.map(|runtime| runtime.block_on(self.controller.controlled_shutdown()));
         if !matches!(result, Ok(Ok(()))) {
-            warn!("stopping without the controller's consent");
+            warn!("stopping without a controlled shutdown");
         }
     }
 }

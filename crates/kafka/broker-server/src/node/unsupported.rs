@@ -34,8 +34,8 @@ pub enum UnsupportedError {
     TieredStorage(#[from] RemoteError),
     /// A topic is tiered, but the node has no store.
     #[error(
-        "topic {0} has remote.storage.enable=true, but this node has no store, so older records would be missing; start it with \
-         --remote, or set ottla.remote.storage"
+        "topic {0} has remote.storage.enable=true, but this node has no remote storage, so older \
+         records would be missing; start it with --remote, or set ottla.remote.storage"
     )]
     TieredTopic(String),
     /// The cluster of a log directory was never migrated to KRaft.

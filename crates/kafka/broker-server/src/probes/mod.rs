@@ -148,7 +148,7 @@ impl Service for Port {
         }
         Box::pin(async move {
             if let Err(error) = listener.answer(routes.with_state(self.status), stopped).await {
-                warn!(%error, "the probes have failed");
+                warn!(%error, "the health probe endpoint has failed");
             }
         })
     }

@@ -9,10 +9,11 @@ use ottla_record::Offset;
 /// Why a node is not ready.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum NotReady {
-    #[error("the node loads its logs")]
+    #[error("the node is loading its logs")]
     Loading,
     #[error(
-        "the node waits until a majority of the controllers admits it; a controller with an empty disk waits for all"
+        "the node is waiting for a majority of the controllers to accept its registration; a \
+         controller with an empty disk waits for all voters"
     )]
     Unregistered,
     #[error("the broker is fenced")]

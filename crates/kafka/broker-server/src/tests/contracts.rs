@@ -121,7 +121,7 @@ async fn check_of_ids_ignores_content() {
         format!("the value has the schema 2, which is not a version of the subject {TOPIC}-value");
     let expected = [
         (1, other_subject.as_str()),
-        (2, "the value has the schema id 3, which the registry does not know"),
+        (2, "the value has the schema id 3, which is not in the schema registry"),
         (3, "the value has no schema id: write it with a serializer of the schema registry"),
     ];
     assert_eq!(causes(&response), expected);

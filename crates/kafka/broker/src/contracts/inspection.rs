@@ -201,7 +201,7 @@ impl Part<'_> {
                 SchemaId::Id(id) => format!("the schema id {id}"),
                 SchemaId::Guid(guid) => format!("the schema GUID {:032x}", u128::from_be_bytes(guid)),
             };
-            return Err(Failure::of_id(format!("has {named}, which the registry does not know"), true));
+            return Err(Failure::of_id(format!("has {named}, which is not in the schema registry"), true));
         };
         let schema = if rules.strategy == Strategy::Topic {
             &schemas[self.of_topic.ok_or_else(|| Failure::of_subject(&schemas[0], &rules.subject))?]
@@ -251,7 +251,8 @@ impl Part<'_> {
                 format!("has no schema id, and {subject} is in {}: {remedy}", schema.schema_type.name())
             }
             None => format!(
-                "has no schema id, and the subject {subject} has no schema: register one, as ottla schema infer proposes it"
+                "has no schema id, and the subject {subject} has no schema: register a schema, such \
+                 as the one that ottla schema infer proposes"
             ),
         };
         Err(Failure { cause, is_of_id: false, may_be_stale: true })
@@ -275,14 +276,17 @@ fn by_record_name<'a>(
     indexed: &[u8],
 ) -> Result<&'a Registered, Failure> {
     let name = contract_of(schema, true)?.record_name(indexed).ok_or_else(|| {
-        Failure::of_id(format!("has the schema {}, which gives no name for a subject", schema.id), false)
+        Failure::of_id(
+            format!("has the schema {}, which has no record name from which to derive a subject", schema.id),
+            false,
+        )
     })?;
     let subject = if strategy == Strategy::Record { name.to_owned() } else { format!("{topic}-{name}") };
     if schema.subjects.contains(&subject) { Ok(schema) } else { Err(Failure::of_subject(schema, &subject)) }
 }
 
 fn contract_of(schema: &Registered, is_of_id: bool) -> Result<&Contract, Failure> {
-    let remedy = if is_of_id { "name subjects after the topic" } else { "check only ids" };
+    let remedy = if is_of_id { "use topic-based subject names" } else { "check only ids" };
     schema.contract().map_err(|why| Failure {
         cause: format!(
             "has the schema {}, which cannot be checked: {why}. Change the schema, or {remedy}",

@@ -62,7 +62,9 @@ impl Contracts {
     /// Waits until the copy has all schemas that were registered before.
     pub async fn catch_up(&self, may_refuse: bool) -> Freshness {
         let Some(source) = self.source.get() else {
-            return Freshness::Unreadable("this node does not read schemas, or not yet".to_owned());
+            return Freshness::Unreadable(
+                "this node does not read the schema registry, or has not started to yet".to_owned(),
+            );
         };
         let freshness =
             match timeout(if may_refuse { CATCH_UP_TIMEOUT } else { WARNING_TIMEOUT }, source.catch_up())
@@ -70,7 +72,7 @@ impl Contracts {
             {
                 Ok(Ok(())) => Freshness::Fresh,
                 Ok(Err(why)) => Freshness::Unreadable(why),
-                Err(_) => Freshness::Unreadable("the topic _schemas was not read in time".to_owned()),
+                Err(_) => Freshness::Unreadable("timed out while reading the topic _schemas".to_owned()),
             };
         self.last_waits.lock()[usize::from(may_refuse)] = Some((Instant::now(), freshness.clone()));
         freshness

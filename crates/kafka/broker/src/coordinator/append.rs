@@ -144,7 +144,7 @@ impl Appender {
             let value = (!record.is_tombstone()).then_some(value);
             let record = NewRecord { timestamp: now, key: Some(key), value, headers: &[] };
             self.builder.append(&record).map_err(|error| {
-                tracing::error!(%error, "a record does not fit a batch");
+                tracing::error!(%error, "a record does not fit in a batch");
                 ErrorCode::RecordListTooLarge
             })?;
             rest = next;
@@ -178,7 +178,7 @@ impl Appender {
                 return Ok(index);
             }
             self.builder.append(&record).map_err(|error| {
-                tracing::error!(%error, "a record does not fit a batch");
+                tracing::error!(%error, "a record does not fit in a batch");
                 ErrorCode::RecordListTooLarge
             })?;
         }
@@ -214,7 +214,7 @@ impl Appender {
 
     fn warn(&self, records: usize, failure: &AppendFailure) {
         let (topic, partition) = (&self.partition.topic().name, self.partition.index());
-        tracing::warn!(%topic, partition, records, error = %failure, "a coordinator cannot append");
+        tracing::warn!(%topic, partition, records, error = %failure, "a coordinator cannot append to its log");
     }
 
     /// Appends the batch in the builder. Returns its first offset and the offset after its last.
@@ -250,7 +250,7 @@ impl Appender {
         self.batch.clear();
         if let Err(error) = self.builder.build_into(&mut self.compressor, &mut self.batch) {
             // Only the producer id and epoch of a transaction can be invalid, since they come from the client.
-            tracing::warn!(%error, "a batch of a transaction cannot be built");
+            tracing::warn!(%error, "cannot build a transactional batch");
             return Err(AppendFailure::NoProducer);
         }
         let append = Append {

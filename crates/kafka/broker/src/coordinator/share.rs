@@ -89,7 +89,7 @@ impl Core for ShareCoordinator {
     type Action = Infallible;
     type Outcome = StateOutcome;
 
-    const NAME: &'static str = "states of share groups";
+    const NAME: &'static str = "share group states";
 
     fn load(
         &mut self,

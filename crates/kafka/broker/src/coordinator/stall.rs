@@ -22,7 +22,7 @@ impl Stall {
     /// A grace period is never extended, so timeouts are handled between two of them even if every wake is late.
     pub(super) fn note_wake(&mut self, deadline: Instant, now: Instant) {
         if self.grace_end.is_none() && now > deadline + LATE_MAX {
-            tracing::debug!(late = ?(now - deadline), "the process was stalled, timeouts are delayed");
+            tracing::debug!(late = ?(now - deadline), "the process was stalled; timeouts are extended");
             self.grace_end = Some(now + GRACE);
         }
     }

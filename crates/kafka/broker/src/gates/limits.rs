@@ -88,7 +88,7 @@ pub enum RefusedConnection {
 
 /// An address has reached its limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("{max} connections from {address} are open (max.connections.per.ip)")]
+#[error("{address} has reached the limit of {max} open connections (max.connections.per.ip)")]
 pub struct TooManyConnectionsError {
     /// The address.
     pub(crate) address: IpAddr,

@@ -14,7 +14,7 @@ pub(super) fn look_up(hosts: &[(String, i32)], resolver: &dyn Resolver) -> Overr
     let looked_up = hosts.iter().filter_map(|(host, max)| match address_of(host, resolver) {
         Ok(address) => Some((address.ip(), *max)),
         Err(error) => {
-            warn!(host, %error, "a host of max.connections.per.ip.overrides has no address");
+            warn!(host, %error, "cannot resolve a host in max.connections.per.ip.overrides");
             None
         }
     });

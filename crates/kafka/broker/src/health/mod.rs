@@ -83,7 +83,10 @@ impl Health {
         let observation = Observation { observer, has_stalled_disk, silent };
         let former = std::mem::replace(&mut *self.observation.lock(), observation.clone());
         for broker in observation.silent.iter().filter(|broker| !former.silent.contains(broker)) {
-            tracing::warn!(broker, "another broker is silent: it hangs, or a link to it is broken");
+            tracing::warn!(
+                broker,
+                "another broker is not responding: it is hung, or the network connection to it has failed"
+            );
         }
         observation
     }

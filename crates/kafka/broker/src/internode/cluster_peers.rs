@@ -52,7 +52,7 @@ impl ClusterPeers {
         let endpoint = registration.listeners.get(self.listener.as_str()).ok_or_else(|| {
             let listener = &self.listener;
             AskError::Unreachable(format!(
-                "broker {broker} has no listener {listener}, over which brokers reach each other"
+                "broker {broker} does not have the inter-broker listener {listener}"
             ))
         })?;
         let (host, port) = (endpoint.host.clone(), endpoint.port);
@@ -78,7 +78,7 @@ impl Peers for ClusterPeers {
             }
         };
         let mut unanswered = self.unanswered.clone();
-        let silent = move || AskError::Unreachable(format!("broker {broker} does not answer"));
+        let silent = move || AskError::Unreachable(format!("broker {broker} does not respond"));
         if unanswered.borrow().contains(&broker) {
             return Box::pin(async move { Err(silent()) });
         }

@@ -218,7 +218,7 @@ impl Connections {
         if unsupported.get(&key).is_none_or(|logged| now.duration_since(*logged) >= UNSUPPORTED_LOG_INTERVAL)
         {
             let Address { host, port, .. } = address;
-            tracing::warn!(%host, port, %api, %error, "a node of another release does not support a request");
+            tracing::warn!(%host, port, %api, %error, "a node that runs a different release does not support a request");
             unsupported.insert(key, now);
         }
     }

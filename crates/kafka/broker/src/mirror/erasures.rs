@@ -43,7 +43,8 @@ pub(super) async fn run(task: &LinkTask, source: &Source) {
                 task.state.set_orders_generation(link.generation());
             }
         }
-        let problem = copied.err().map(|cause| format!("the orders of ottla forget are not copied: {cause}"));
+        let problem =
+            copied.err().map(|cause| format!("cannot mirror the erasure requests of ottla forget: {cause}"));
         task.state.report(Work::Erasures, problem);
         let _ = timeout(INTERVAL, task.generation_after(link.generation())).await;
     }
@@ -62,7 +63,7 @@ async fn take_over(task: &LinkTask, of_source: Vec<Order>) -> Result<(), String>
         let response =
             task.broker.controller.ask(carrier, CARRIER_VERSION).await.map_err(|error| error.to_string())?;
         ErasureResponse::within(&response)
-            .ok_or("the active controller does not know orders")?
+            .ok_or("the active controller does not support erasure requests")?
             .into_orders()?;
     }
     Ok(())

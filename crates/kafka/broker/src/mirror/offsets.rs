@@ -135,7 +135,7 @@ async fn copy(task: &LinkTask, source: &Source, seen: &mut Seen) -> Result<Offse
     if failures.is_empty() {
         Ok(status)
     } else {
-        Err(format!("offsets of groups are not copied: {}", listed(failures)))
+        Err(format!("cannot mirror the committed offsets of groups: {}", listed(failures)))
     }
 }
 

@@ -49,7 +49,7 @@ pub async fn append_restored(broker: &Arc<Broker>, request: AppendRequest) -> Ap
 }
 
 fn not_leader() -> AppendResult {
-    AppendResult::error(ErrorCode::NotLeaderOrFollower, "the broker does not lead it")
+    AppendResult::error(ErrorCode::NotLeaderOrFollower, "the broker is not the leader of the partition")
 }
 
 fn append(broker: &Broker, mirror: &str, append: &Append) -> Result<Appended, AppendResult> {
@@ -69,13 +69,15 @@ fn append(broker: &Broker, mirror: &str, append: &Append) -> Result<Appended, Ap
         _ => {
             return Err(AppendResult::error(
                 ErrorCode::NotLeaderOrFollower,
-                "it does not belong to this restore",
+                "the partition does not belong to this restore",
             ));
         }
     }
     let end = partition.with_log(|log| log.log_end_offset());
     if end.0 < append.previous_end_offset {
-        return Err(refused(&format_args!("it has lost the restored records from offset {end} on")));
+        return Err(refused(&format_args!(
+            "the partition has lost the restored records starting at offset {end}"
+        )));
     }
     // Where each append begins. What the log has already is of an attempt whose answer was lost.
     let (mut starts, mut position, mut first) = (Vec::new(), 0, None);
@@ -117,7 +119,10 @@ async fn replicated(Appended { partition, epoch, start }: &Appended, deadline: I
                 return AppendResult::default();
             }
             Some(_) if Instant::now() >= deadline => {
-                return AppendResult::error(ErrorCode::RequestTimedOut, "too few replicas have its records");
+                return AppendResult::error(
+                    ErrorCode::RequestTimedOut,
+                    "too few replicas have the partition's records",
+                );
             }
             Some(_) => sleep(REPLICATION_POLL).await,
         }

@@ -56,7 +56,7 @@ impl Source {
             false => ErrorCode::None,
         };
         let response = self.admin.client().call(&Target::Any, options, |_| request.clone(), check).await;
-        let mut response = response.map_err(|error| format!("{} does not answer: {error}", self.address))?;
+        let mut response = response.map_err(|error| format!("{} does not respond: {error}", self.address))?;
         if response.brokers.is_empty() {
             return Err(format!("{} has no live brokers", self.address));
         }
@@ -64,7 +64,8 @@ impl Source {
         if !self.cluster_id.is_empty() && found != self.cluster_id {
             let (address, expected) = (&self.address, &self.cluster_id);
             return Err(format!(
-                "{address} leads to the cluster {found} instead of {expected}; give the source's address to ottla mirror start"
+                "{address} belongs to the cluster {found} instead of {expected}; specify the source \
+                 cluster's address with ottla mirror start"
             ));
         }
         response
@@ -100,7 +101,7 @@ impl Source {
             CallOptions { versions, deadline: Some(Instant::now() + TIMEOUT), ..CallOptions::default() };
         let response =
             self.admin.client().call(&Target::Any, options, |_| request.clone(), |_| ErrorCode::None).await;
-        response.map_err(|error| format!("{} does not answer: {error}", self.address))
+        response.map_err(|error| format!("{} does not respond: {error}", self.address))
     }
 
     /// The configurations that these topics must have here. `defaults` are the values that topics inherit here.
@@ -155,7 +156,8 @@ impl Source {
             Ok(rules) => Ok(Some(rules)),
             Err(error) if error.code() == ErrorCode::SecurityDisabled => Ok(None),
             Err(error) => Err(format!(
-                "the source's ACLs cannot be read, which needs DESCRIBE on its cluster, or --without acls: {error}"
+                "cannot read the source cluster's ACLs; grant DESCRIBE on that cluster, or use \
+                 --without acls: {error}"
             )),
         }
     }
@@ -165,7 +167,7 @@ impl Source {
         &self,
         filter: &Filter,
     ) -> Result<(Vec<KafkaString>, Vec<KafkaString>), String> {
-        let failed = |error: &ClientError| format!("the source's groups cannot be listed: {error}");
+        let failed = |error: &ClientError| format!("cannot list the source cluster's groups: {error}");
         let (groups, errors) =
             self.admin.list_groups(&GroupFilter::default()).await.map_err(|error| failed(&error))?;
         if let Some(error) = errors.first() {

@@ -116,8 +116,10 @@ pub(super) fn status_response(broker: &Broker) -> MirrorResponse {
     for (name, link) in broker.metadata.image().mirrors().iter() {
         if link.revocations().next().is_some() {
             let changes = listed(link.revocations());
-            let remedy = "if they still write, undo the change at the source, or here with ottla acls after the promotion";
-            let cause = "the source has revoked write permissions, so these producers are refused here, too";
+            let remedy = "if they are still in use, undo the change on the source cluster, or on this cluster with \
+             ottla acls after the promotion";
+            let cause = "the source cluster has revoked write permissions, so this cluster also rejects these \
+             producers";
             response.add_note(name, &format!("{cause}; {remedy}: {changes}"));
         }
         if let Some(state) = broker.mirrors.states.lock().get(name) {
@@ -198,7 +200,8 @@ fn breach(image: &MetadataImage, topic: &str) -> KafkaString {
     if !image.has_replica_outside_region(topic) {
         return KafkaString::EMPTY;
     }
-    let (region, remedy) = (image.region_of(topic), "run ottla balance here, or delete the topic here");
+    let (region, remedy) =
+        (image.region_of(topic), "run ottla balance on this cluster, or delete the topic from this cluster");
     format!("nothing is copied while a replica is outside {:.1000}; {remedy}", region.to_string()).into()
 }
 

@@ -37,7 +37,8 @@ pub(super) async fn survey(broker: &Broker, request: &MirrorRequest) -> Result<M
     let metadata = source.metadata(None).await?;
     if is_this_cluster(broker, &metadata) {
         return Err(format!(
-            "{} is this cluster; --from names the old one, and --bootstrap-server the new one",
+            "{} is this cluster; specify the source cluster with --from and the target cluster with \
+             --bootstrap-server",
             settings.source()
         ));
     }
@@ -58,7 +59,7 @@ pub(super) async fn survey(broker: &Broker, request: &MirrorRequest) -> Result<M
     if settings.copies(Part::Offsets) {
         let (groups, sharing) = source.groups(&settings.group_filter()?).await?;
         survey.findings.push(format!("the committed offsets of {}", count(groups.len(), "group")));
-        survey.warn_of("share groups, whose progress is not copied", sharing);
+        survey.warn_of("the progress of these share groups is not copied", sharing);
     }
     if settings.copies(Part::Acls) {
         survey.acls(broker, &source, &settings.acl_filter()?).await?;
@@ -116,10 +117,9 @@ impl Survey {
         ]);
         let partitions: i64 = copied.iter().map(|topic| i64::from(topic.partitions)).sum();
         self.findings.push(match copied.is_empty() {
-            true => {
-                "no topic yet: the source has none that is selected and that the mirror's user may describe"
-                    .to_owned()
-            }
+            true => "no topic yet: the source has no topic that matches the selection and that the \
+                 mirror's user is authorized to describe"
+                .to_owned(),
             false => {
                 let names = listed(copied.iter().map(|topic| &topic.name));
                 format!("{} with {}: {names}", count(copied.len(), "topic"), count(partitions, "partition"))
@@ -128,7 +128,7 @@ impl Survey {
         let names =
             |topics: Vec<&'_ SourceTopic>| topics.iter().map(|topic| topic.name.clone()).collect::<Vec<_>>();
         self.warn_of(
-            "these topics exist here with the same ids, and become read-only",
+            "these topics already exist on this cluster with the same ids, and will become read-only",
             names(related(&[Relation::Returning])),
         );
         self.taken_names = names(related(&[Relation::Taken]));
@@ -166,7 +166,8 @@ impl Survey {
             lost.extend(own.filter(is_lost).map(|key| format!("{key} of {}", topic.name)));
         }
         self.warn_of(
-            "the source lacks these settings, so they are removed here; to keep them, set them there first",
+            "these settings are not set on the source, so they will be removed from this cluster; to \
+             keep them, set them on the source first",
             lost,
         );
     }
@@ -174,7 +175,7 @@ impl Survey {
     async fn rules(&mut self, source: &Source, settings: &Settings) -> Result<(), String> {
         let (rules, error) = selected_rules(source, settings).await?;
         if !rules.0.is_empty() {
-            self.findings.push(format!("{} of groups and prefixes", count(rules.0.len(), "rule")));
+            self.findings.push(format!("{} for groups and topic prefixes", count(rules.0.len(), "rule")));
         }
         self.warnings.extend(error.map(|error| {
             format!("group settings and {PREFIXES} are copied only with DESCRIBE_CONFIGS on the source's cluster and groups: {error:.500}")
@@ -187,7 +188,7 @@ impl Survey {
         let schemas = match Schemas::of_cluster(&source.admin).await {
             Ok(schemas) => schemas,
             Err(error) => {
-                return self.warnings.push(format!("the ids of schemas are not compared: {error:.500}"));
+                return self.warnings.push(format!("cannot compare schema ids: {error:.500}"));
             }
         };
         let here = request.topics.iter().flat_map(|topic| topic.configs.iter().flatten());
@@ -197,8 +198,9 @@ impl Survey {
             schemas.of_topic(&topic.name).any(|(id, checksum)| here.get(&id) != Some(&checksum))
         };
         self.warn_of(
-            "the registry here has other schemas, or none, under the ids in these topics, so its clients misread them or fail; \
-             copy _schemas too, or keep the clients on the source's registry",
+            "the schema ids in these topics are missing from this cluster's registry or refer to \
+             different schemas, so its clients will misread the records or fail; copy _schemas too, \
+             or keep the clients on the source's registry",
             topics.iter().filter(differs).map(|topic| &topic.name).collect(),
         );
     }
@@ -224,18 +226,23 @@ impl Survey {
             }
         }
         self.warn_of(
-            "these topics are not copied until a broker here has a broker.rack in their region; --exclude leaves them out",
+            "these topics are not copied until this cluster has a broker whose broker.rack is in \
+             their region; use --exclude to skip them",
             nowhere,
         );
-        self.warn_of("the brokers in their regions limit the replicas of these topics", limited);
+        self.warn_of("these topics get fewer replicas, because their regions have too few brokers", limited);
         let brokers = count(brokers, "broker");
         self.warn_of(&format!("this cluster has only {brokers}, so these topics get fewer replicas"), fewer);
         self.warn_of(
-            &format!("by default.replication.factor, these topics get {floor} replicas, more than the source reports"),
+            &format!(
+                "because of default.replication.factor, these topics get {floor} replicas, more than the \
+             source reports"
+            ),
             more,
         );
         self.warn_of(
-            "these topics get a single replica, as the source reports; for more, set default.replication.factor here first",
+            "these topics get a single replica, as the source reports; for more replicas, set \
+             default.replication.factor on this cluster first",
             single,
         );
     }
@@ -243,9 +250,9 @@ impl Survey {
     fn configs(&mut self, configurations: Configurations) -> Result<(), String> {
         let (mut left_out, mut inherited, mut hidden) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         for (topic, configuration) in configurations {
-            let remedy = "which needs DESCRIBE_CONFIGS on it, or --without configs";
+            let remedy = "grant DESCRIBE_CONFIGS on the topic, or use --without configs";
             let configuration = configuration
-                .map_err(|error| format!("the configuration of {topic} cannot be read, {remedy}: {error}"))?;
+                .map_err(|error| format!("cannot read the configuration of {topic}; {remedy}: {error}"))?;
             left_out.extend(configuration.left_out);
             inherited.extend(configuration.inherited);
             hidden.extend(configuration.hidden);
@@ -255,7 +262,7 @@ impl Survey {
             false => format!("their configurations, with the source's defaults for {}", listed(inherited)),
         });
         self.warn_of(
-            "the source does not show these topic settings, so this cluster's defaults apply",
+            "the source does not report these topic settings, so this cluster's defaults apply",
             hidden.into_iter().collect(),
         );
         self.warn_of("these topic settings are not copied", left_out.into_iter().collect());
@@ -266,7 +273,10 @@ impl Survey {
         if broker.access.is_none() {
             if source.acls().await != Ok(None) {
                 let remedy = "set authorizer.class.name on all nodes";
-                self.warnings.push(format!("this cluster has no authorizer: ACLs are not copied, and each client may do everything; {remedy}"));
+                self.warnings.push(format!(
+                    "this cluster has no authorizer: ACLs are not copied, and all clients have full \
+                 access; {remedy}"
+                ));
             }
             return Ok(());
         }
@@ -281,7 +291,8 @@ impl Survey {
         self.findings.push(count(copied.iter().filter(is_selected).count(), "ACL"));
         let principals: BTreeSet<&KafkaString> = others.iter().map(|rule| &rule.principal).collect();
         self.warn_of(
-            "ACLs on the cluster itself are not copied; add those that are needed here for",
+            "ACLs on the cluster resource are not copied; add the ones that you need on this cluster \
+             for these principals",
             principals.into_iter().collect(),
         );
         Ok(())
@@ -297,7 +308,8 @@ impl Survey {
                 .flatten()
                 .any(|(mechanism, _)| image.scram().credential(*mechanism, user).is_none())
         });
-        let what = "no request returns passwords; set them here with ottla configs, or use --users, for";
+        let what = "passwords cannot be read from the source; set them on this cluster with ottla configs, or \
+         use --users, for these users";
         self.warn_of(what, missing.map(|(user, _)| user).collect());
 
         let mut quotas =
@@ -313,7 +325,10 @@ impl Survey {
                 .map(|(kind, name)| format!("{kind}={}", name.as_deref().unwrap_or("<default>")));
             parts.collect::<Vec<_>>().join("/")
         });
-        self.warn_of("quotas are not copied; set them with ottla configs for", entities.collect());
+        self.warn_of(
+            "quotas are not copied; set them with ottla configs for these entities",
+            entities.collect(),
+        );
     }
 }
 
@@ -342,7 +357,7 @@ mod tests {
         survey.replicas(3, 3, &[(&topic, 1)]);
         assert_eq!(
             survey.warnings,
-            ["the brokers in their regions limit the replicas of these topics: t to 1"]
+            ["these topics get fewer replicas, because their regions have too few brokers: t to 1"]
         );
     }
 }

@@ -147,7 +147,7 @@ async fn copy_topics(task: &LinkTask, source: &Source, checks_configs: bool) -> 
         return Ok(());
     }
     Err(format!(
-        "configurations cannot be read, which needs DESCRIBE_CONFIGS, or --without configs: {}",
+        "cannot read configurations; grant DESCRIBE_CONFIGS, or use --without configs: {}",
         listed(unreadable)
     ))
 }
@@ -229,7 +229,7 @@ async fn copy_rules(task: &LinkTask, source: &Source) -> Result<(), String> {
         MirrorRequest { settings: rules.pairs(), ..MirrorRequest::new(Action::SyncRules, &task.name) };
     let response = ask_controller(task, &request).await;
     let warnings = response
-        .map_err(|cause| format!("group settings and rules for prefixes are not copied: {cause}"))?
+        .map_err(|cause| format!("group settings and topic prefix rules are not copied: {cause}"))?
         .warnings;
     if warnings.is_empty() { Ok(()) } else { Err(listed(warnings)) }
 }
@@ -260,8 +260,12 @@ async fn copy_acls(task: &LinkTask, source: &Source) -> Result<(), String> {
     let Some(rules) = source.acls().await? else { return Ok(()) };
 
     // The bindings come first, or else this cluster would bind the names of the ACLs by itself.
-    let failed =
-        |cause: String| format!("the ACLs are not copied, since the meaning of their names is not: {cause}");
+    let failed = |cause: String| {
+        format!(
+            "the ACLs are not copied, because the LDAP bindings of their principal names cannot be \
+         copied: {cause}"
+        )
+    };
     let bindings = bindings_of(&source.admin).await.map_err(|error| failed(error.to_string()))?;
     copy_bindings(&task.broker, &bindings, None).await.map_err(failed)?;
 
@@ -281,7 +285,7 @@ async fn ask_controller(task: &LinkTask, request: &MirrorRequest) -> Result<Mirr
     match MirrorResponse::within(&response) {
         Some(response) if response.error_code == 0 => Ok(response),
         Some(response) => Err(response.error_message.to_string()),
-        None => Err("the active controller does not know mirrors".to_owned()),
+        None => Err("the active controller does not support mirrors".to_owned()),
     }
 }
 

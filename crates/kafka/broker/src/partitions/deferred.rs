@@ -32,7 +32,8 @@ impl Partitions {
     fn start_waiter(self: &Arc<Self>, partition: &Arc<Partition>) -> bool {
         let directory = partition.directory();
         tracing::warn!(partition = %partition.name(), dir = %directory.path().display(),
-            "a log waits for its disk, and takes its new leader or replicas only afterwards");
+            "a log is blocked on disk I/O; its leader or replica change is deferred until the I/O \
+             completes");
         let (partitions, partition) = (Arc::downgrade(self), Arc::clone(partition));
         let work = move || assign_deferred(&partitions, &partition);
         thread::Builder::new().name("ottla-assign".to_owned()).spawn(work).is_ok()

@@ -217,8 +217,9 @@ impl Directory {
             (false, true) => {
                 tracing::error!(
                     %dir,
-                    "a log directory is full: producers are refused until there is space; segments that are in a remote \
-                     store leave now; else enlarge the volume, or add a broker and run ottla balance"
+                    "a log directory is full: producers are refused until space is available, and \
+                     local segments that are already in remote storage are deleted now; if that is \
+                     not enough, enlarge the volume, or add a broker and run ottla balance"
                 );
             }
             (true, false) => tracing::info!(%dir, "a log directory has space again: producers are accepted"),
@@ -264,7 +265,7 @@ impl Directory {
             error if error.is_out_of_files() => self.log_lack_of_files(error),
             // The repair of the segment fails if the whole directory is gone.
             error if error.disk().is_some_and(DiskError::is_missing_data) => {
-                tracing::error!(%error, "a segment was shortened or removed");
+                tracing::error!(%error, "a segment file was truncated or removed");
             }
             StorageError::Segment(SegmentError::Batch(error)) => {
                 tracing::error!(%error, "a batch in a log is damaged");

@@ -160,8 +160,9 @@ impl Partition {
         {
             tracing::error!(
                 partition = %self.name(),
-                "this replica has lost its records and must not lead: start the brokers of all replicas; if the partition \
-                 still has no leader, elect the longest log by leader-election --election-type unclean"
+                "this replica has lost its records and cannot become leader: start the brokers of all \
+                 replicas; if the partition still has no leader, elect the longest log with \
+                 leader-election --election-type unclean"
             );
         }
     }
@@ -319,7 +320,8 @@ impl Partitions {
         if candidates.is_distrusted && start.doubt == Doubt::None {
             start.doubt = Doubt::Crash;
             if start.expects_clean_registration {
-                tracing::warn!(dir = %directory.path().display(), "this broker has run since this log directory was closed, so it may lack later records");
+                tracing::warn!(dir = %directory.path().display(), "this broker has run without this log directory since the directory was closed, so \
+                 the directory may be missing later records");
                 start.doubt = Doubt::Restored;
             }
             LastRun::write(&*self.disk, directory.path(), start.doubt);
@@ -367,10 +369,10 @@ impl Partitions {
         directory.set_has_ineligible_replicas(has_ineligible || taken_back > 0);
         let dir = directory.path().display();
         if given_up > 0 {
-            tracing::warn!(%dir, partitions = given_up, "a log directory is full: replicas on other brokers become leaders");
+            tracing::warn!(%dir, partitions = given_up, "a log directory is full: leadership moves to replicas on other brokers");
         }
         if taken_back > 0 {
-            tracing::info!(%dir, partitions = taken_back, "a log directory has space again: its replicas may lead");
+            tracing::info!(%dir, partitions = taken_back, "a log directory has space again: its replicas can become leaders again");
         }
     }
 }

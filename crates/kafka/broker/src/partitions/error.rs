@@ -13,16 +13,16 @@ use crate::remote::RemoteFailure;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PartitionError {
     /// There is no topic with this name, or no partition with this number.
-    #[error("this broker does not know the topic or partition")]
+    #[error("the topic or partition is unknown to this broker")]
     UnknownTopicOrPartition,
     /// There is no topic with this id.
-    #[error("this broker knows no topic with this id")]
+    #[error("the topic id is unknown to this broker")]
     UnknownTopicId,
     /// The ACLs do not allow it.
     #[error("the client is not authorized for this operation on the topic")]
     NotAllowed,
     /// Another broker leads it.
-    #[error("this broker does not lead the partition")]
+    #[error("this broker is not the leader of the partition")]
     NotLeader,
     /// The request has an older leader epoch.
     #[error("the leader epoch in the request is older than the leader's")]
@@ -31,7 +31,7 @@ pub enum PartitionError {
     #[error("the leader epoch in the request is newer than the leader's")]
     UnknownLeaderEpoch,
     /// The fetching broker has no replica, as far as the leader knows.
-    #[error("the leader knows no replica on the fetching broker")]
+    #[error("the fetching broker is not a known replica of the partition")]
     UnknownReplica,
     /// Its log directory has failed.
     #[error("the log directory of the partition is offline")]
@@ -69,7 +69,7 @@ pub enum AppendFailure {
     #[error(transparent)]
     Partition(#[from] PartitionError),
     /// Too few replicas are in sync for `acks=all`.
-    #[error("{in_sync} replicas are in sync, min.insync.replicas needs {needed}")]
+    #[error("{in_sync} replicas are in sync, but min.insync.replicas requires {needed}")]
     NotEnoughReplicas {
         /// Replicas in sync.
         in_sync: u32,
@@ -88,7 +88,7 @@ pub enum AppendFailure {
     #[error("{0}")]
     NoSchemas(String),
     /// A transactional batch or a marker without a valid producer id and epoch.
-    #[error("a transaction needs a producer id and epoch")]
+    #[error("a transaction requires a producer id and epoch")]
     NoProducer,
     /// The log rejects the batch, or the disk failed.
     #[error(transparent)]
@@ -148,7 +148,7 @@ pub enum ReadFailure {
     #[error(transparent)]
     Log(#[from] ReadError),
     /// The log does not reach back to the epoch of the reader's last record.
-    #[error("the log does not reach back to the leader epoch of the request")]
+    #[error("the leader epoch in the request is older than the start of the log")]
     EpochOutOfRange,
     /// The records are in the remote store, and cannot be read now.
     #[error(transparent)]
@@ -195,7 +195,8 @@ pub enum DeleteFailure {
     Partition(#[from] PartitionError),
     /// The topic is compacted without `delete` in its `cleanup.policy`, follows another cluster, or is internal.
     #[error(
-        "records of a mirrored or internal topic, or of one without cleanup.policy=delete, cannot be deleted"
+        "cannot delete records from a mirrored topic, an internal topic, or a topic without \
+         cleanup.policy=delete"
     )]
     Policy,
     /// The offset is negative.

@@ -43,7 +43,7 @@ impl FollowerLog for FollowedLog<'_> {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FollowError {
     /// By newer metadata this replica has another role or leader epoch.
-    #[error("this replica no longer follows in leader epoch {0}")]
+    #[error("this replica is no longer a follower in leader epoch {0}")]
     NotFollowing(LeaderEpoch),
     /// The volume has only the space left that the node itself needs.
     #[error("the volume of the log directory is full")]
@@ -52,7 +52,7 @@ pub(super) enum FollowError {
     #[error(transparent)]
     Append(#[from] AppendError),
     /// Records must be saved before they are cut off.
-    #[error("the records that the leader lacks stay until they can be saved: {0}")]
+    #[error("cannot truncate records that the leader does not have until a copy of them is saved: {0}")]
     Unsaved(StorageError),
     /// The position of a truncation cannot be found among corrupt batches.
     #[error(transparent)]

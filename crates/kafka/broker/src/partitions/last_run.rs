@@ -90,7 +90,7 @@ impl LastRun {
             file.sync().and_then(|()| disk.sync_dir(dir))
         };
         if let Err(error) = write() {
-            tracing::warn!(file = %path.display(), %error, "cannot note this run; the next start may overlook a power loss");
+            tracing::warn!(file = %path.display(), %error, "cannot record the state of this run; the next start may not detect a power loss");
         }
     }
 }

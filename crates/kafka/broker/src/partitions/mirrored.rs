@@ -65,7 +65,7 @@ pub enum MirrorFailure {
     #[error(transparent)]
     Truncate(#[from] ManagerError),
     /// The controller raises the epoch within seconds.
-    #[error("the source's leader epoch {0} is not below the one here yet")]
+    #[error("the source's leader epoch {0} is not yet lower than this cluster's leader epoch")]
     Epoch(LeaderEpoch),
 }
 
@@ -112,7 +112,7 @@ impl Partition {
                 is_new_epoch && (log.log_end_offset(), last_epoch) == (cut.end_offset, cut.last_epoch);
             if applies && log.has_remote_part() && cut.offset < log.local_start_offset() {
                 // The log would lose all its remote records, also those below the cut.
-                tracing::error!(partition = %log.partition(), offset = %cut.offset, "cannot cut within remote segments; delete the topic");
+                tracing::error!(partition = %log.partition(), offset = %cut.offset, "cannot truncate to an offset within remote segments; delete the topic");
                 return false;
             }
             if applies {

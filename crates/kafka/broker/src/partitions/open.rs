@@ -113,7 +113,7 @@ impl Partitions {
                     Some(manager)
                 }
                 Err(error) if is_failure_of_disk(&error) => {
-                    tracing::error!(dir = %to_open.path.display(), %error, "log directory is offline from the start");
+                    tracing::error!(dir = %to_open.path.display(), %error, "log directory is offline at startup");
                     last_failure = Some(error.to_string());
                     None
                 }
@@ -202,10 +202,10 @@ fn open_directory(
     match doubt {
         Doubt::None | Doubt::Crash => {}
         Doubt::PowerLoss => {
-            tracing::warn!(%dir, "the machine has failed, and may have lost records that were not synced")
+            tracing::warn!(%dir, "the machine has crashed or lost power, so records that were not flushed may be lost")
         }
         Doubt::Restored => {
-            tracing::warn!(%dir, "this is a copy of a log directory that was in use, and may lack later records")
+            tracing::warn!(%dir, "this log directory was copied while it was in use, and may be missing later records")
         }
     }
     LastRun::write(&*open.disk, path, doubt);

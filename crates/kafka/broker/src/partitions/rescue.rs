@@ -26,8 +26,9 @@ impl Partition {
                 let dir = log.save_tail(target)?;
                 tracing::error!(
                     partition = %log.partition(), first = %target, %last, dir = %dir.display(),
-                    "the leader lacks these offsets, which a recovery has given up; this replica has saved them, and \
-                     `ottla dump-log --print-data-log` reads them"
+                    "the leader does not have these offsets, because a recovery discarded them; this \
+                     replica has saved the records, which you can read with `ottla dump-log \
+                     --print-data-log`"
                 );
             }
             Ok(is_given_up)
@@ -50,22 +51,23 @@ impl Partition {
             // The controller of Apache Kafka reports no loss when it elects a shorter log.
             let lost = LostRange { offsets: target..log.high_watermark(), time: now };
             if let Err(error) = log.add_losses(&[lost]) {
-                tracing::warn!(%error, "cannot store a loss");
+                tracing::warn!(%error, "cannot record the loss of records");
             }
             self.replication.repairs.note(self.id(), log);
 
             let saved = match directory.has_room_for(log.tail_bytes(target)) {
                 true => log.quarantine_tail(target, now).map_err(|error| error.to_string()),
-                false => Err("the volume has no room for a copy".to_owned()),
+                false => Err("the volume does not have enough free space for a copy".to_owned()),
             };
             match saved {
                 Ok(dir) => tracing::error!(
                     partition = %log.partition(), first = %target, dir = %dir.display(),
-                    "this replica truncates committed records and has saved a copy; `ottla dump-log --print-data-log --files FILE` reads its segments"
+                    "this replica is truncating committed records and has saved a copy; `ottla \
+                     dump-log --print-data-log --files FILE` reads its segments"
                 ),
                 Err(cause) => tracing::error!(
                     partition = %log.partition(), first = %target, cause,
-                    "this replica truncates committed records and cannot save a copy"
+                    "this replica is truncating committed records and cannot save a copy"
                 ),
             }
         });
@@ -104,7 +106,7 @@ impl Partition {
             })?;
             if has_moved {
                 manager.checkpoint_log_starts()?;
-                tracing::info!(partition = %self.name(), start = %self.log_start_offset(), "the log starts at recovered segments");
+                tracing::info!(partition = %self.name(), start = %self.log_start_offset(), "the log now starts at the recovered segments");
             }
             Ok(has_moved)
         });

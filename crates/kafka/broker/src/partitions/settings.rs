@@ -65,7 +65,10 @@ impl TopicSettings {
         let Some((name, link, mirrored)) = mirror else { return settings };
         let refusal = match link.is_restore() {
             true => format!("{topic} is being restored from {}", link.source()),
-            false => format!("{topic} follows {}; ottla mirror promote {name} opens it", link.source()),
+            false => format!(
+                "{topic} follows {} and is read-only; run ottla mirror promote {name} to make it writable",
+                link.source()
+            ),
         };
         // The log starts where the source's does.
         let log = LogConfig { retention_bytes: None, retention_ms: None, ..LogConfig::clone(&settings.log) };
@@ -103,10 +106,11 @@ impl TopicSettings {
         }
         let (config, errors) = node.lenient_topic_config(&Written::from_metadata_log(overrides));
         for error in errors {
-            tracing::warn!(%topic, %error, "a setting of a topic is invalid, the node's default applies");
+            tracing::warn!(%topic, %error, "a topic setting is invalid; the node's default applies");
         }
         if config.remote_storage_enable && !node.keys.remote_log.remote_log_storage_system_enable {
-            tracing::error!(%topic, "the topic is tiered, but this broker has no store, and keeps all its segments; set ottla.remote.storage");
+            tracing::error!(%topic, "the topic is tiered, but this broker has no remote storage, so it keeps all segments \
+             locally; set ottla.remote.storage");
         }
         Self { contract: TopicContract::new(topic, &config).map(Arc::new), ..Self::new(&config, node) }
     }

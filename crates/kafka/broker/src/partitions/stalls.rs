@@ -63,7 +63,7 @@ impl Partitions {
         for directory in self.online_directories() {
             let checks = directory.appends.check(self.replication.now().0);
             if checks == calls {
-                tracing::warn!(dir = %directory.path().display(), "appends in a log directory stall");
+                tracing::warn!(dir = %directory.path().display(), "writes to a log directory are stalled");
             }
             is_stalled |= checks >= calls;
         }

@@ -133,7 +133,8 @@ pub(super) fn skip_to(
 ) -> Result<(), AppendError> {
     tracing::warn!(
         partition = %log.partition(), log_end = %log.log_end_offset(), offset = %start.next_offset,
-        "the store has more records than this leader, which continues after them; later records, if there were any, are lost"
+        "remote storage has more records than this leader, so the log continues after the remote \
+         records; any later records are lost"
     );
     log.start_behind_remote(start, now)?;
     log.assign_epoch_start_offset(EpochEntry { epoch: leader_epoch, start_offset: start.next_offset });

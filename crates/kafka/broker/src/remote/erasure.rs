@@ -103,7 +103,8 @@ pub fn erasure_progress(
         return match tiering {
             Tiering::Off { deletes_remote: false } => Progress::done(),
             Tiering::Off { .. } => Progress::failed(
-                "the topic may have remote segments left, and this broker has no store; set ottla.remote.storage",
+                "the topic may still have remote segments, but this broker has no remote storage; set \
+                 ottla.remote.storage",
             ),
             Tiering::On(_) | Tiering::Unknown => Progress::failed(NO_STORE),
         };
@@ -122,7 +123,9 @@ pub fn erasure_progress(
     }
     match problem(Action::Erase).or_else(|| problem(Action::Delete)) {
         Some(cause) if remote.unerasable.lock().contains(&id) => Progress::failed(cause),
-        Some(cause) => Progress::waiting(format_args!("tiered storage fails, and is tried again: {cause}")),
+        Some(cause) => {
+            Progress::waiting(format_args!("a tiered storage operation failed and will be retried: {cause}"))
+        }
         None => progress,
     }
 }

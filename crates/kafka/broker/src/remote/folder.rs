@@ -81,7 +81,7 @@ impl Requests {
         let copies = self.some_copies(root);
         let is_unused = worker.remote.metadata.is_ready() && copies.is_empty();
         let doubt = match (self.in_folder(root, |root| Ok(missing_mount(root))).await?, known, found) {
-            (Some(point), ..) => Some(format!("/etc/fstab names {}, which is not mounted; mount it", point.display())),
+            (Some(point), ..) => Some(format!("/etc/fstab lists {}, which is not mounted; mount it", point.display())),
             (None, None, Some(_)) => None,
             (None, None, None) | (None, Some(_), Some(_)) if is_unused => None,
             (None, Some(_), Some(_)) => Some(
@@ -89,8 +89,8 @@ impl Requests {
                  it, or if this is the correct folder, restart the broker".to_owned(),
             ),
             (None, _, None) => Some(format!(
-                "the store lacks its marker, so its file system is probably not mounted; mount it, or if this is the correct folder, \
-                 create the directory {}",
+                "the store's marker directory is missing, so its file system is probably not mounted; \
+                 mount it, or if this is the correct folder, create the directory {}",
                 root.join(MARKER).display()
             )),
         };

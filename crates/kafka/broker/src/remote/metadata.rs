@@ -116,7 +116,7 @@ fn check(code: i16) -> Result<(), TierError> {
     match ErrorCode::from(code) {
         ErrorCode::None => Ok(()),
         error @ (ErrorCode::TopicAuthorizationFailed | ErrorCode::ClusterAuthorizationFailed) => {
-            Err(failed(format!("{error}; add the principal of the brokers to super.users")))
+            Err(failed(format!("{error}; add the brokers' principal to super.users")))
         }
         error => Err(failed(format!("{error}: {}", error.message()))),
     }
@@ -297,7 +297,7 @@ impl Worker {
         };
         let ResponseBody::Fetch(response) = self.ask(leader, REMOTE_READS_CHANNEL, request.into()).await?
         else {
-            return Err(failed("the response is of another kind"));
+            return Err(failed("the response has an unexpected type"));
         };
         check(response.error_code)?;
         let partitions = response.responses.into_iter().flat_map(|topic| topic.partitions);
@@ -306,11 +306,12 @@ impl Worker {
 
     async fn apply(&self, index: i32, data: Option<PartitionData>) -> Result<(), TierError> {
         // A response that a quota holds back has no partitions.
-        let data = data.ok_or_else(|| failed("a quota limits the principal of the brokers"))?;
+        let data = data.ok_or_else(|| failed("the brokers' principal is throttled by a quota"))?;
         let progress = self.remote.metadata.progress(index);
         if ErrorCode::from(data.error_code) == ErrorCode::OffsetOutOfRange {
             let position = self.offset(index, -2).await?;
-            tracing::warn!(partition = index, %position, "records of {METADATA_TOPIC} are gone, and with them the segments that they list");
+            tracing::warn!(partition = index, %position, "records of {METADATA_TOPIC} were deleted, so the remote segments that they listed are no \
+             longer known");
             *progress.write() = Progress { position, ..Progress::default() };
             return Ok(());
         }
@@ -319,8 +320,11 @@ impl Worker {
         let applied = catalog.apply_batches(&data.records.unwrap_or_default(), position);
         *is_damaged = applied.is_err();
         applied.map_err(|cause| {
-            failed(format!("the record at offset {position} of partition {index} cannot be read: {cause}. Let another replica lead; \
-                 else delete all records of that partition, and run `ottla recover tiers --config FILE`"))
+            failed(format!(
+                "the record at offset {position} of partition {index} cannot be read: {cause}. Make \
+             another replica the leader; otherwise, delete all records of that partition, and run \
+             `ottla recover tiers --config FILE`"
+            ))
         })?;
         *is_ready |= position.0 >= data.high_watermark;
         *fetched = Instant::now();
@@ -462,14 +466,15 @@ impl Worker {
             let known = quorum.filter(|quorum| quorum.error_code == 0 && quorum.high_watermark >= 0);
             known
                 .map(|quorum| quorum.high_watermark)
-                .ok_or_else(|| unconfirmed("it does not describe the quorum".to_owned()))
+                .ok_or_else(|| unconfirmed("its response does not describe the quorum".to_owned()))
         });
         let committed = committed.await?;
         patiently(async || match self.broker.metadata.applied().0 + 1 {
             applied if applied >= committed => Ok(()),
-            applied => {
-                Err(unconfirmed(format!("they end at offset {applied}, and the quorum's at {committed}")))
-            }
+            applied => Err(unconfirmed(format!(
+                "the broker's metadata ends at offset {applied}, but the quorum has committed offset \
+                 {committed}"
+            ))),
         })
         .await
     }

@@ -50,7 +50,7 @@ use crate::partitions::{Partitions, room_for_cache};
 
 /// What a broker without a store says about a tiered topic.
 pub(crate) const NO_STORE: &str =
-    "the topic is tiered, but this broker has no store; set ottla.remote.storage";
+    "the topic is tiered, but this broker has no remote storage; set ottla.remote.storage";
 
 /// Bytes of a segment that are downloaded at once.
 const PIECE_BYTES: u32 = 4 << 20;
@@ -118,7 +118,7 @@ impl RemoteTier {
         let cache = Cache::open(Arc::clone(&disk), options, CACHE_BYTES_MIN).map_err(|error| {
             RemoteError(format!("the cache of remote segments in {} cannot be used: {error}", dir.display()))
         })?;
-        tracing::info!(store = %settings.store, cache = %dir.display(), "tiered storage is on");
+        tracing::info!(store = %settings.store, cache = %dir.display(), "tiered storage is enabled");
         Ok(Self {
             metadata: MetadataState::new(settings.metadata.remote_log_metadata_topic_num_partitions),
             settings,

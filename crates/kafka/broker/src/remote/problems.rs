@@ -74,7 +74,7 @@ impl Problems {
         if logged.get(&subject.action).is_none_or(|logged| !(0..LOG_INTERVAL_MS).contains(&(now - logged))) {
             logged.insert(subject.action, now);
             let Subject { action, topic, partition } = subject;
-            tracing::error!(action = action.name(), %topic, partition, cause = message, "tiered storage fails, and is tried again");
+            tracing::error!(action = action.name(), %topic, partition, cause = message, "a tiered storage operation failed and will be retried");
         }
         let mut failures = self.failures.lock();
         let since_ms = failures

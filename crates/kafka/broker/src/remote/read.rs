@@ -28,7 +28,7 @@ impl Arrival {
 /// Why remote records cannot be read now. Clients try again after each of these.
 #[derive(Debug, thiserror::Error)]
 pub enum RemoteFailure {
-    #[error("the records are being fetched from the store")]
+    #[error("the records are being fetched from remote storage")]
     Pending(Arrival),
     #[error("this broker has not read the metadata of remote segments yet")]
     NotReady,

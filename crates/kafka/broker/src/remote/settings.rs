@@ -68,40 +68,44 @@ impl RemoteSettings {
         }
         let prefix = &keys.remote_log_storage_manager_impl_prefix;
         let mut plugin = PluginKeys::of(prefix, &config.keys_with_prefix(prefix));
-        let (store, format) = match (
-            &platform.remote_storage,
-            keys.remote_log_storage_manager_class_name.as_deref(),
-        ) {
-            (Some(url), None) => (
-                StoreSettings::from_url(url, variable)
-                    .map_err(|error| format!("ottla.remote.storage: {error}"))?,
-                Format::Aiven,
-            ),
-            (Some(_), Some(_)) => {
-                return Err("ottla.remote.storage and remote.log.storage.manager.class.name both name a store; remove one".to_owned());
-            }
-            (None, Some(AIVEN)) => {
-                let of_store =
-                    plugin.values.extract_if(.., |key, _| key.starts_with("storage.") || key == "key.prefix");
-                let store = StoreSettings::from_plugin_keys(&of_store.collect());
-                (
-                    store.map_err(|error| format!("among the settings that begin with {prefix}: {error}"))?,
+        let (store, format) =
+            match (&platform.remote_storage, keys.remote_log_storage_manager_class_name.as_deref()) {
+                (Some(url), None) => (
+                    StoreSettings::from_url(url, variable)
+                        .map_err(|error| format!("ottla.remote.storage: {error}"))?,
                     Format::Aiven,
-                )
-            }
-            (None, Some(KAFKA_TESTS)) => {
-                let dir = plugin
-                    .take("dir")?
-                    .ok_or_else(|| format!("{prefix}dir must name the folder of {KAFKA_TESTS}"))?;
-                (StoreSettings::folder(dir), Format::KafkaTests)
-            }
-            (None, _) => {
-                return Err(format!(
-                    "remote.log.storage.system.enable: tiered storage needs ottla.remote.storage, or \
-                     remote.log.storage.manager.class.name with {AIVEN} or {KAFKA_TESTS}"
-                ));
-            }
-        };
+                ),
+                (Some(_), Some(_)) => {
+                    return Err(
+                    "ottla.remote.storage and remote.log.storage.manager.class.name both specify a store; \
+                 remove one of them"
+                        .to_owned(),
+                );
+                }
+                (None, Some(AIVEN)) => {
+                    let of_store = plugin
+                        .values
+                        .extract_if(.., |key, _| key.starts_with("storage.") || key == "key.prefix");
+                    let store = StoreSettings::from_plugin_keys(&of_store.collect());
+                    (
+                        store
+                            .map_err(|error| format!("in the settings that begin with {prefix}: {error}"))?,
+                        Format::Aiven,
+                    )
+                }
+                (None, Some(KAFKA_TESTS)) => {
+                    let dir = plugin
+                        .take("dir")?
+                        .ok_or_else(|| format!("{prefix}dir must specify the folder of {KAFKA_TESTS}"))?;
+                    (StoreSettings::folder(dir), Format::KafkaTests)
+                }
+                (None, _) => {
+                    return Err(format!(
+                        "remote.log.storage.system.enable: tiered storage requires ottla.remote.storage, \
+                     or remote.log.storage.manager.class.name with {AIVEN} or {KAFKA_TESTS}"
+                    ));
+                }
+            };
         let custom_bytes_max =
             usize::try_from(keys.remote_log_metadata_custom_metadata_max_bytes).unwrap_or(0);
         let mut layout = Layout { format, custom_bytes_max, ..Layout::plain(store.prefix.clone()) };
@@ -162,7 +166,7 @@ impl<'a> PluginKeys<'a> {
 
     fn take<T: FromStr>(&mut self, key: &str) -> Result<Option<T>, String> {
         let parse = |text: String| {
-            text.parse().map_err(|_| format!("{}{key}: {text} is not valid here", self.prefix))
+            text.parse().map_err(|_| format!("{}{key}: {text} is not a valid value", self.prefix))
         };
         self.values.remove(key).map(parse).transpose()
     }
@@ -176,7 +180,8 @@ impl<'a> PluginKeys<'a> {
         let prefix = self.prefix;
         if self.is_true("encryption.enabled")? {
             return Err(format!(
-                "{prefix}encryption.enabled: encrypted segments are not supported yet; keep Apache Kafka for them, or let the store encrypt"
+                "{prefix}encryption.enabled: encrypted segments are not supported yet; keep Apache \
+                 Kafka for them, or use the object store's server-side encryption"
             ));
         }
         self.values.retain(|key, _| !key.starts_with("encryption."));
@@ -211,9 +216,10 @@ impl<'a> PluginKeys<'a> {
                 .any(|ignored| key == *ignored || ignored.ends_with('.') && key.starts_with(ignored))
         };
         match self.values.keys().find(|key| !is_ignored(key)) {
-            Some(key) => {
-                Err(format!("{}{key} is not known for this store; correct or remove it", self.prefix))
-            }
+            Some(key) => Err(format!(
+                "{}{key} is not a known setting for this store; correct or remove it",
+                self.prefix
+            )),
             None => Ok(()),
         }
     }
@@ -265,8 +271,8 @@ mod tests {
                 "rsm.config.encryption.enabled: encrypted segments are not supported yet",
             ),
             ("rsm.config.segment.format=iceberg", "rsm.config.segment.format: only kafka"),
-            ("rsm.config.key.prefix=a/", "rsm.config.key.prefix is not known for this store"),
-            ("remote.log.storage.manager.class.name=a.B", "both name a store"),
+            ("rsm.config.key.prefix=a/", "rsm.config.key.prefix is not a known setting for this store"),
+            ("remote.log.storage.manager.class.name=a.B", "both specify a store"),
         ] {
             let error = parsed(&format!("ottla.remote.storage=/store\n{line}")).unwrap_err();
             assert!(error.contains(expected), "{error}");

@@ -62,9 +62,10 @@ impl Requests {
                 break result;
             }
             let (store, seconds) = (&remote.settings.store, began.elapsed().as_secs());
-            remote
-                .problems
-                .note(&self.subject, format!("{store} has not answered a {kind} request for {seconds} s"));
+            remote.problems.note(
+                &self.subject,
+                format!("{store} has not responded to a {kind} request for {seconds} s"),
+            );
         };
         *remote.requests.lock().entry((kind, result.is_ok())).or_default() += 1;
         result.map_err(|error| match error.kind {

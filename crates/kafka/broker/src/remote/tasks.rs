@@ -245,8 +245,9 @@ async fn look_for(tier: PartitionTier, segment: Arc<RemoteSegment>) {
         let (broker, store) = (segment.broker, &remote.settings.store);
         let message = match error {
             TierError::Missing(_) => format!(
-                "{store} lacks {key}, which broker {broker} has copied, so this broker copies and removes nothing. All brokers need the same \
-                 store as before. If only that object is lost, give up the records below offset {} with ottla delete-records",
+                "{store} lacks {key}, which broker {broker} uploaded, so this broker does not upload \
+                 or delete any segments. All brokers must use the same store as before. If only that \
+                 object is lost, delete the records below offset {} with ottla delete-records",
                 segment.next_offset()
             ),
             error => error.to_string(),

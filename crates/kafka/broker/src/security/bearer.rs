@@ -80,7 +80,7 @@ impl BearerTokens {
             ),
         };
         let signing = SigningKeys::open(source);
-        let signing = signing.map_err(|error| wrong(format!("the keys cannot be fetched: {error}")))?;
+        let signing = signing.map_err(|error| wrong(format!("cannot fetch the signing keys: {error}")))?;
         Ok(Self { rules: BearerRules { groups_claim, ..signed(&keys) }, keys: Some(signing) })
     }
 
@@ -189,7 +189,7 @@ mod tests {
         let url = format!("file://{}", file.display());
         let keys = format!("{KEYS_URL}={url}\n{ALLOWED_URLS}={url}\n");
         let refused = tokens(&keys).err().unwrap();
-        assert!(refused.contains("the keys cannot be fetched: No such file"), "{refused}");
+        assert!(refused.contains("cannot fetch the signing keys: No such file"), "{refused}");
         let provider = Provider::new("1");
         std::fs::write(&file, provider.keys()).unwrap();
         let token = provider.token(r#"{"sub":"ann","iat":5,"exp":11}"#);

@@ -35,12 +35,17 @@ pub fn answer_service(
     let principal = connection.principal();
     let is_for_trail = caller.as_ref().is_some_and(|caller| caller.principal == Principal::audit_writer());
     let problem = if !is_node(broker, connection, listener) {
-        Some(format!("{principal} may not act for other users: add the user of the nodes to super.users"))
+        Some(format!(
+            "{principal} is not authorized to act for other users: add the nodes' user to super.users"
+        ))
     } else if is_for_trail
         && listener.is_some_and(|own| own.sasl.is_some())
         && *principal != node_principal(listener)
     {
-        Some(format!("{principal} may not write the audit log: all nodes must log in as the same user"))
+        Some(format!(
+            "{principal} is not authorized to write to the audit log: all nodes must log in as the same \
+         user"
+        ))
     } else {
         None
     };

@@ -53,10 +53,13 @@ impl KeySet {
     /// The JSON is invalid or has no supported key.
     pub(super) fn parse(json: &[u8]) -> Result<Self, String> {
         let published: Value = serde_json::from_slice(json).map_err(|error| error.to_string())?;
-        let keys = published.get("keys").and_then(Value::as_array).ok_or("there is no list \"keys\"")?;
+        let keys = published
+            .get("keys")
+            .and_then(Value::as_array)
+            .ok_or("the JWKS document does not have a \"keys\" array")?;
         let keys: Vec<PublicKey> = keys.iter().filter_map(PublicKey::read).collect();
         if keys.is_empty() {
-            return Err("there is no RSA or EC key".to_owned());
+            return Err("the JWKS document has no RSA or EC key".to_owned());
         }
         Ok(Self(keys))
     }

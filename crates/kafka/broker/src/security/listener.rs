@@ -215,7 +215,8 @@ pub fn probes_tls(config: &ServerConfig) -> Result<Arc<rustls::ServerConfig>, Se
 
 fn unavailable(mechanism: &str) -> SecurityProblem {
     SecurityProblem::Other(format!(
-        "sasl.enabled.mechanisms: {mechanism} is not available; PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER and GSSAPI are"
+        "sasl.enabled.mechanisms: {mechanism} is not available; the supported mechanisms are PLAIN, \
+         SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER and GSSAPI"
     ))
 }
 

@@ -199,7 +199,7 @@ impl LocalAccess {
         let broker = self.broker.upgrade().ok_or("the node has stopped")?;
         let inter_broker = &broker.config.listeners.inter_broker_listener;
         let with_sasl: Vec<_> = self.listeners.iter().filter(|listener| listener.sasl.is_some()).collect();
-        let mut outcome = Err("no listener has OAUTHBEARER".to_owned());
+        let mut outcome = Err("OAUTHBEARER is not enabled on any listener".to_owned());
         for listener in &with_sasl {
             let is_internal = with_sasl.len() > 1 && listener.endpoint.listener == *inter_broker;
             let mut mechanisms = listener.sasl.iter().flat_map(|sasl| &sasl.mechanisms);

@@ -83,15 +83,18 @@ fn login(config: &ServerConfig, endpoint: &Endpoint, mechanism: &str) -> Result<
     let parsed: Result<Mechanism, _> = mechanism.parse();
     let mechanism = parsed.map_err(|_| {
         SecurityProblem::Other(format!(
-            "{mechanism} is not available for logins between nodes: set sasl.mechanism.inter.broker.protocol and \
-             sasl.mechanism.controller.protocol"
+            "{mechanism} is not available for authentication between nodes: set \
+             sasl.mechanism.inter.broker.protocol and sasl.mechanism.controller.protocol"
         ))
     })?;
     let key = ServerConfig::jaas_key(&endpoint.listener, mechanism.as_str());
     let module = login_module(config, endpoint, mechanism)?;
     let module = module.ok_or_else(|| {
         let hint = match mechanism {
-            Mechanism::Gssapi => "; or choose another mechanism by sasl.mechanism.inter.broker.protocol and sasl.mechanism.controller.protocol",
+            Mechanism::Gssapi => {
+                "; or choose another mechanism with sasl.mechanism.inter.broker.protocol and \
+             sasl.mechanism.controller.protocol"
+            }
             _ => "",
         };
         SecurityProblem::Other(format!("{key} is not set, but nodes need it to log in{hint}"))
@@ -108,7 +111,7 @@ fn login(config: &ServerConfig, endpoint: &Endpoint, mechanism: &str) -> Result<
     }
     if mechanism == Mechanism::Oauthbearer {
         return Err(SecurityProblem::Other(
-            "OAUTHBEARER is not supported for logins between nodes yet".to_owned(),
+            "OAUTHBEARER is not supported for authentication between nodes yet".to_owned(),
         ));
     }
     let option = |name: &str| {

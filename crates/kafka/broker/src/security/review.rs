@@ -44,7 +44,7 @@ pub fn answer_review(broker: &Broker, connection: &Connection, request: ReviewRe
         && !is_own_team
         && access.as_ref().is_some_and(|access| !access.cluster(AclOperation::Describe))
     {
-        return json!({"denial": "a review of other users needs the permission DESCRIBE on the cluster"});
+        return json!({"denial": "reviewing the access of other users requires the DESCRIBE permission on the cluster"});
     }
 
     // The client's own principal has the groups of its token.
@@ -234,15 +234,17 @@ pub fn security_report(broker: &Broker) -> SecurityReport {
     let state = broker.identities.directory.as_ref().map(|directory| directory.state()).unwrap_or_default();
     if let Some(failure) = &state.failure {
         add(
-            format!("Logins by LDAP fail, and groups stay as they were last read, since {failure}"),
-            "Check the servers of ottla.ldap.urls, and the password of ottla.ldap.bind.dn.",
+            format!(
+                "LDAP logins fail, and the last known group memberships remain in use, because {failure}"
+            ),
+            "Check the servers in ottla.ldap.urls, and the password of ottla.ldap.bind.dn.",
             true,
         );
     }
     for (name, group) in state.snapshot.groups.iter().filter(|(_, group)| !group.problem.is_empty()) {
         add(
             format!("Group:{name} needs attention: {}", group.problem),
-            "Name a security group by its DN or SID in the team or ACL, or correct the directory.",
+            "Specify a security group by its DN or SID in the team or ACL, or correct the directory.",
             false,
         );
     }
@@ -250,7 +252,7 @@ pub fn security_report(broker: &Broker) -> SecurityReport {
     let reused = state.snapshot.accounts.values().filter(|account| account.presence == Presence::Reused);
     if let Some(names) = some_names(reused.map(|account| account.name.clone())) {
         add(
-            format!("New accounts have the names of former ones, and cannot log in: {names}"),
+            format!("New accounts reuse the names of former accounts, and cannot log in: {names}"),
             "Remove or transfer the ACLs and jobs of the former users. Then add the names to ottla.identity.reused.names with ottla configs.",
             false,
         );
@@ -264,8 +266,8 @@ pub fn security_report(broker: &Broker) -> SecurityReport {
         some_names(renamed.iter().map(|(former, present)| format!("{former} (now {present})")))
     {
         add(
-            format!("ACLs name accounts that were renamed, so only their denials apply: {names}"),
-            "Replace these ACLs by ones for the new names.",
+            format!("ACLs refer to accounts that were renamed, so only the DENY ACLs apply: {names}"),
+            "Replace these ACLs with ACLs for the new names.",
             false,
         );
     }
@@ -273,7 +275,8 @@ pub fn security_report(broker: &Broker) -> SecurityReport {
     if broker.audit.backlog(&broker.metadata.image()).1 > BACKLOG_AGE_MAX {
         add(
             "The audit log cannot record events".to_owned(),
-            "Bring the replicas of _ottla_audit back; the node's log has the cause. Events wait until then.",
+            "Bring the replicas of _ottla_audit back online; the node's log reports the cause. Events \
+             are queued until then.",
             true,
         );
     }

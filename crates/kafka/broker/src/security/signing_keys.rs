@@ -90,10 +90,10 @@ impl KeySource {
             match self.fetch_with_retries() {
                 Ok(keys) => {
                     published.store(Arc::new(keys));
-                    info!(url = ?self.url, "fetched the keys for bearer tokens");
+                    info!(url = ?self.url, "fetched the signing keys for bearer tokens");
                 }
                 Err(error) => {
-                    warn!(url = ?self.url, %error, "cannot fetch the keys for bearer tokens: the old ones stay in use");
+                    warn!(url = ?self.url, %error, "cannot fetch the signing keys for bearer tokens: the old ones stay in use");
                 }
             }
         }

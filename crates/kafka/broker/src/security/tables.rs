@@ -20,7 +20,7 @@ const BYTES_MAX: usize = 4 << 20;
 pub(super) enum UpdateError {
     #[error("no controller answers")]
     Unavailable,
-    #[error("the controller cannot store it")]
+    #[error("the controller cannot store the change")]
     Unsupported,
 }
 

@@ -41,8 +41,8 @@ use crate::internode::Peers;
 use crate::partitions::Partitions;
 
 /// What a broker without a store says.
-const NO_STORE: &str =
-    "a topic has ottla.cross.zone=store, but this broker has no store; set ottla.remote.storage";
+const NO_STORE: &str = "a topic has ottla.cross.zone=store, but this broker has no object store; set \
+     ottla.remote.storage";
 
 /// A file in the log directories, which Kafka ignores. It is there while the store may have objects, also once no topic has the key.
 const MARKER: &str = "ottla-zones";
@@ -229,7 +229,12 @@ impl ZonesPublisher {
             clock: Arc::clone(&broker.clock),
             peers: Arc::clone(&self.peers),
             objects: objects
-                .inspect_err(|cause| tracing::error!(cause, "records cross between zones directly"))
+                .inspect_err(|cause| {
+                    tracing::error!(
+                        cause,
+                        "records are sent between zones directly instead of through the object store"
+                    )
+                })
                 .ok()
                 .map(Arc::new),
             references: Mutex::default(),

@@ -94,7 +94,7 @@ impl Objects {
 
     pub(super) fn note_failure(&self, cause: &str) {
         if self.failure.lock().replace((Instant::now(), cause.to_owned())).is_none() {
-            tracing::warn!(cause, "the store fails, so records cross between zones directly");
+            tracing::warn!(cause, "the object store is failing, so records are sent between zones directly");
         }
     }
 
@@ -106,7 +106,10 @@ impl Objects {
     ) -> Result<T, String> {
         let result = match timeout(limit, request).await {
             Ok(result) => result.map_err(|error| error.message),
-            Err(_) => Err(format!("the store has not answered a {kind} request in {} ms", limit.as_millis())),
+            Err(_) => Err(format!(
+                "the store has not responded to a {kind} request within {} ms",
+                limit.as_millis()
+            )),
         };
         *self.requests.lock().entry((kind, result.is_ok())).or_default() += 1;
         result.inspect_err(|cause| self.note_failure(cause))
@@ -126,7 +129,7 @@ impl Objects {
         ids: BTreeSet<ObjectId>,
     ) -> Result<BTreeMap<ObjectId, Bytes>, String> {
         if ids.len() > DOWNLOADS_MAX {
-            return Err(format!("the records are in {} objects", ids.len()));
+            return Err(format!("the records are spread over too many objects ({})", ids.len()));
         }
         let start = |id| {
             let objects = Arc::clone(self);
@@ -205,7 +208,9 @@ async fn sweep(running: &Running, objects: &Objects, broker: &Broker) {
         if let Some(failed) = failed {
             if failed.elapsed() >= PAUSE && objects.probe().await.is_ok() {
                 *objects.failure.lock() = None;
-                tracing::info!("the store works again, and carries records between zones");
+                tracing::info!(
+                    "the object store has recovered, and cross-zone records are sent through it again"
+                );
             }
             continue;
         }

@@ -45,7 +45,8 @@ fn check_company(config: &ServerConfig) -> Result<(), String> {
         ),
         (
             keys.audit_enable && config.keys.general.authorizer_class_name.is_empty(),
-            "ottla.audit.enable needs authorizer.class.name, or any client could change the audit log",
+            "ottla.audit.enable requires authorizer.class.name; otherwise any client could change the \
+             audit log",
         ),
     ];
     needs.iter().find(|(is_missing, _)| *is_missing).map_or(Ok(()), |(_, problem)| Err((*problem).to_owned()))
@@ -81,7 +82,8 @@ fn check_variables(config: &ServerConfig, written: &Written) -> Result<(), Strin
     match written.iter().find(|(_, value)| has_variable(&value.text)) {
         None => Ok(()),
         Some((key, value)) => Err(format!(
-            "{}: {key} has a variable of config.providers, which are resolved in files alone; write what it stands for",
+            "{}: {key} contains a config.providers variable, but variables are resolved only in \
+             configuration files; specify the actual value",
             value.origin
         )),
     }

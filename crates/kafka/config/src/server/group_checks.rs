@@ -139,7 +139,9 @@ fn check_streams_groups(keys: &BrokerConfig) -> Result<(), String> {
     below(heartbeat.value, session.value)?;
     assignment.check()?;
     if let Some(other) = group.group_streams_assignors.iter().find(|name| !STICKY.contains(&name.as_str())) {
-        return Err(format!("group.streams.assignors has {other}, but the only assignor of tasks is sticky"));
+        return Err(format!(
+            "group.streams.assignors contains {other}, but the only supported task assignor is sticky"
+        ));
     }
     at_least(
         ("group.streams.task.offset.interval.ms", group.group_streams_task_offset_interval_ms),

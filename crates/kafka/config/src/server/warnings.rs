@@ -99,14 +99,14 @@ fn for_controllers(config: &ServerConfig, written: &Written) -> Vec<String> {
     let names = &config.listeners.controller_listener_names;
     if names.len() > 1 {
         warnings.push(format!(
-            "controller.listener.names has several entries, of which a broker uses the first only: {}",
+            "controller.listener.names has several entries, but a broker uses only the first: {}",
             names.join(", ")
         ));
     }
     for key in ["create.topic.policy.class.name", "alter.config.policy.class.name"] {
         if let Some(value) = written.get(key) {
             warnings
-                .push(format!("{}: {key} is set on a broker but belongs to the controllers", value.origin));
+                .push(format!("{}: {key} is set on a broker but applies only to controllers", value.origin));
         }
     }
     for key in ["num.partitions", "default.replication.factor"] {
@@ -131,7 +131,8 @@ fn protocols(config: &ServerConfig, written: &Written) -> Option<String> {
         _ => format!("; it disables {}", disabled.join(", ")),
     };
     Some(format!(
-        "{}: {KEY} is deprecated and goes away in Kafka 5.0, features decide instead{effect}",
+        "{}: {KEY} is deprecated and will be removed in Kafka 5.0; feature versions determine the \
+         enabled protocols instead{effect}",
         set.origin
     ))
 }

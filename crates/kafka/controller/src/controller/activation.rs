@@ -122,7 +122,7 @@ impl Controller {
         if let Some((due, broker)) = active.sessions.next_to_fence(self.image.cluster())
             && due <= now
         {
-            tracing::info!(broker, "fencing a broker that was not heard from in time or refuses connections");
+            tracing::info!(broker, "fencing a broker that missed its heartbeats or refuses connections");
             let mut records = Vec::new();
             self.fence(version, broker, &mut records);
             return Outcome::splittable(records, ());

@@ -105,7 +105,7 @@ impl Controller {
         let mut ignored = layers.set_cluster(configs.texts(&ConfigResource::ALL_BROKERS));
         ignored.extend(layers.set_broker(configs.texts(&ConfigResource::broker(self.options.node_id))));
         for reason in ignored {
-            tracing::debug!(%reason, "a dynamic value does not hold");
+            tracing::debug!(%reason, "a dynamic configuration value is invalid");
         }
         layers
     }
@@ -184,8 +184,8 @@ impl Controller {
             && self.image.features().level(SHARE_VERSION) < SHARE_VERSION_DEAD_LETTERS
         {
             return refused(&format!(
-                "{name} needs {SHARE_VERSION} {SHARE_VERSION_DEAD_LETTERS}. Raise it with: \
-                 ottla features upgrade --feature {SHARE_VERSION}={SHARE_VERSION_DEAD_LETTERS}"
+                "{name} requires {SHARE_VERSION} {SHARE_VERSION_DEAD_LETTERS}. Raise it with: ottla \
+                 features upgrade --feature {SHARE_VERSION}={SHARE_VERSION_DEAD_LETTERS}"
             ));
         }
         if resource.resource_type != ConfigResourceType::Broker {
@@ -196,7 +196,8 @@ impl Controller {
             // A broker refuses this itself, in `ottla_config::validate_alter`.
             "listeners" | "listener.security.protocol.map" if via == Via::Controller && new.is_some() => {
                 refused(
-                    "Listeners cannot be changed while a node runs, not yet; set them in its file and restart it.",
+                    "Listeners cannot be changed while a node is running; set them in its \
+                     configuration file and restart it.",
                 )
             }
             MIN_ISR if elr_enabled && !resource.name.is_empty() => {
@@ -305,7 +306,8 @@ fn check_state_stays(
             topic.violated(key, old.get(key).map(String::as_str), new.get(key).map(String::as_str))
         {
             let message = format!(
-                "{} is an internal topic, and needs {key}={safe} to keep its state. Leave it out of this change.",
+                "{} is an internal topic, and requires {key}={safe} to keep its state. Exclude it \
+                 from this change.",
                 resource.name
             );
             return Err(ApiError::new(ErrorCode::PolicyViolation, message));

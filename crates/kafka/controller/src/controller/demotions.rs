@@ -39,12 +39,15 @@ impl Controller {
         for (broker, evidence) in active.slow_brokers.judge(now, &brokers, self.options.node_id) {
             match evidence {
                 Evidence::StalledDisk => {
-                    tracing::warn!(broker, "a broker's disk stalls: other in-sync replicas become leaders");
+                    tracing::warn!(
+                        broker,
+                        "a broker's disk is stalled: leadership moves to other in-sync replicas"
+                    );
                 }
                 Evidence::Silent(observers) => tracing::warn!(
                     broker,
                     ?observers,
-                    "a broker hangs or has a broken link: other in-sync replicas become leaders"
+                    "a broker is hung or unreachable: leadership moves to other in-sync replicas"
                 ),
             }
         }

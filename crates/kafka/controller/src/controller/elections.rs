@@ -334,7 +334,8 @@ pub(super) fn push_change(change: PartitionChange<'_>, records: &mut Vec<Version
         let (name, RecordLoss { partition, broker, .. }) = (&topic.name, loss);
         let from = loss.from.map_or_else(String::new, |offset| format!(" from offset {offset} on"));
         tracing::warn!(
-            "{name}-{partition} may have lost records{from}: broker {broker} leads, whose replica was not in sync, or has suffered a power loss or damage"
+            "{name}-{partition} may have lost records{from}: the new leader is broker {broker}, whose \
+             replica was not in sync or has suffered a power loss or damage"
         );
         records.push(loss.record());
     }

@@ -32,7 +32,7 @@ impl Controller {
         if ![ErasureRequest::STORE, ErasureRequest::CHECK].contains(&request.action) {
             return Err(ApiError::new(
                 ErrorCode::UnsupportedVersion,
-                "the controller does not know this command",
+                "the controller does not support this command",
             ));
         }
         let time =
@@ -46,7 +46,7 @@ impl Controller {
                 return Ok(Outcome::unchanged(response(stored)));
             }
             None if !order.id.is_zero() => {}
-            _ => return Err(refused(format!("the id {} is taken", order.id))),
+            _ => return Err(refused(format!("the id {} is already in use", order.id))),
         }
         order.check().map_err(refused)?;
         order
@@ -54,7 +54,8 @@ impl Controller {
             .iter()
             .try_for_each(|(partition, offsets)| self.check_erasable(*partition, offsets))?;
         self.check_supported(self.metadata_version()?, FEATURE, 1).map_err(|reason| {
-            let remedy = "all nodes must run a release of Ottla with ottla forget, since others would keep the records";
+            let remedy = "all nodes must run a release of Ottla that supports ottla forget, because other nodes \
+             would keep the records";
             ApiError::new(ErrorCode::UnsupportedVersion, format!("{remedy}: {reason}"))
         })?;
         Ok(match request.action {
@@ -79,8 +80,10 @@ impl Controller {
         };
         let latest = topics.partition(topic_id, partition).map(|partition| partition.leader_epoch);
         if offsets.runs().iter().any(|run| latest.is_some_and(|latest| run.leader_epoch > latest)) {
-            let message =
-                format!("{}-{partition} has no records of such a late leader epoch yet", topic.name);
+            let message = format!(
+                "the request specifies a leader epoch that {}-{partition} has not reached yet",
+                topic.name
+            );
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         }
         if !is_erasable(&topic.name) {

@@ -16,8 +16,9 @@ impl ApiError {
     /// The error for something that nodes of Kafka 4.3 would not understand.
     pub(super) fn needs_4_4(what: &str, current: MetadataVersion) -> Self {
         let message = format!(
-            "{what} needs metadata.version 4.4, and the cluster has {current}. Raise it with `ottla features upgrade \
-             --release-version 4.4`; nodes of Kafka 4.3 cannot join the cluster after that."
+            "{what} requires metadata.version 4.4, and the cluster has {current}. Raise it with \
+             `ottla features upgrade --release-version 4.4`; nodes of Kafka 4.3 cannot join the \
+             cluster after that."
         );
         Self::new(ErrorCode::UnsupportedVersion, message)
     }

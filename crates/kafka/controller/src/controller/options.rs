@@ -43,16 +43,16 @@ pub enum Via {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ActivationError {
     /// The bootstrap records have no level of `metadata.version`.
-    #[error("the bootstrap records hold no level of {METADATA_VERSION}")]
+    #[error("the bootstrap records do not specify {METADATA_VERSION}")]
     NoMetadataVersion,
     /// The bootstrap level is from a later or a very old release.
     #[error(
-        "the metadata log is empty, and bootstrap.checkpoint in metadata.log.dir has it begin at {METADATA_VERSION} {0}: \
-         expected {min} to {max}",
+        "the metadata log is empty, and bootstrap.checkpoint in metadata.log.dir specifies \
+         {METADATA_VERSION} {0}: expected {min} to {max}",
         min = MetadataVersion::MINIMUM.level(), max = MetadataVersion::LATEST_TESTING.level()
     )]
     UnknownMetadataVersion(i16),
     /// The log has an open transaction, but its `metadata.version` does not support transactions.
-    #[error("a transaction is open at offset {0}, but the metadata.version has no transactions")]
+    #[error("a transaction is open at offset {0}, but the metadata.version does not support transactions")]
     UnexpectedTransaction(Offset),
 }

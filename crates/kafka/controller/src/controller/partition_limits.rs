@@ -26,8 +26,8 @@ impl Controller {
             let count: usize = all.filter(|(name, _)| name.starts_with(prefix)).map(|(_, count)| count).sum();
             if (count + more) as u64 > limit {
                 let message = format!(
-                    "The topics that begin with {prefix} have {count} partitions, and may have {limit}. Delete a topic, or ask an \
-                     administrator to raise {PARTITION_LIMITS}."
+                    "The topics that begin with {prefix} have {count} partitions, and the limit is \
+                     {limit}. Delete a topic, or ask an administrator to raise {PARTITION_LIMITS}."
                 );
                 return Err(ApiError::new(ErrorCode::PolicyViolation, message));
             }

@@ -64,7 +64,7 @@ pub(super) fn check_rules_stay(records: &[VersionedRecord]) -> Result<(), ApiErr
         MetadataRecord::Config(config) => [PREFIXES, STORE_RACK].into_iter().find(|key| config.name == *key),
         _ => None,
     });
-    key.map_or(Ok(()), |key| Err(invalid(format!("Change {key} in a request without topics."))))
+    key.map_or(Ok(()), |key| Err(invalid(format!("Change {key} separately, in a request without topics."))))
 }
 
 impl Controller {
@@ -137,8 +137,10 @@ impl Controller {
                 return error;
             }
             let message = format!(
-                "The topic must stay in {region} ({PLACEMENT}), where {brokers} broker(s) can host replicas and {unfenced} of them run. \
-                 It needs {factor} there. Start brokers with such a broker.rack, or choose a lower replication factor."
+                "The topic must stay in {region} ({PLACEMENT}), where {brokers} broker(s) can host \
+                 replicas and {unfenced} of them are running. The replication factor is {factor}. \
+                 Start brokers with a broker.rack in that region, or choose a lower replication \
+                 factor."
             );
             ApiError::new(error.code, message)
         })
@@ -181,7 +183,8 @@ impl Controller {
             let region = self.image.region_of(&topic.name);
             if !region.allows(rack) && former.is_none_or(|former| region.allows(former)) {
                 let message = format!(
-                    "Broker {broker} comes with {}, but has replicas of {}, which must stay in {region}.",
+                    "Broker {broker} is registering with {}, but has replicas of {}, which must stay \
+                     in {region}.",
                     rack_text(rack),
                     topic.name
                 );

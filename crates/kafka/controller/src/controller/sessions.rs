@@ -69,7 +69,10 @@ impl Sessions {
             session.contact = Some(now);
             session.metadata_offset = metadata_offset;
             if std::mem::take(&mut session.is_refusing) {
-                tracing::warn!(broker, "a broker lives that refuses connections from its controller");
+                tracing::warn!(
+                    broker,
+                    "a broker is sending heartbeats but refuses connections from the controller"
+                );
             }
         }
     }

@@ -19,7 +19,7 @@ pub enum ReplayError {
         epoch: i64,
     },
     /// A listener with an unknown security protocol.
-    #[error("node {node} has a listener with the security protocol {protocol}, which is not known")]
+    #[error("node {node} has a listener with the unknown security protocol {protocol}")]
     SecurityProtocol {
         /// The broker or controller.
         node: i32,
@@ -27,7 +27,7 @@ pub enum ReplayError {
         protocol: i16,
     },
     /// A field with an unknown number.
-    #[error("{field} is {value}, which means nothing")]
+    #[error("{field} has the unknown value {value}")]
     Meaningless {
         /// The field.
         field: &'static str,
@@ -35,7 +35,7 @@ pub enum ReplayError {
         value: i8,
     },
     /// A topic that exists already.
-    #[error("topic {name} is there already, with id {existing}; cannot create it with id {id}")]
+    #[error("topic {name} already exists with id {existing}; cannot create it with id {id}")]
     TopicExists {
         /// Its name.
         name: String,
@@ -74,7 +74,7 @@ pub enum ReplayError {
     #[error("metadata.version {0} cannot be read by this release")]
     MetadataVersion(i16),
     /// A level of another feature that this release does not support.
-    #[error("feature {name} has the level {level}, which this release does not have")]
+    #[error("feature {name} is at level {level}, which this release does not support")]
     FeatureLevel {
         /// The feature.
         name: String,
@@ -85,12 +85,12 @@ pub enum ReplayError {
     #[error("there is no ACL with id {0}")]
     UnknownAcl(Uuid),
     /// A transaction that begins within another one.
-    #[error("a transaction begins within a transaction")]
+    #[error("a metadata transaction begins within another transaction")]
     NestedTransaction,
     /// The end of a transaction without its beginning.
-    #[error("a transaction ends that did not begin")]
+    #[error("a metadata transaction ends without having begun")]
     NoTransaction,
     /// A record of a transaction where none is allowed.
-    #[error("a transaction's record stands where none may be")]
+    #[error("a metadata transaction record is in an invalid position")]
     MisplacedTransaction,
 }

@@ -78,7 +78,7 @@ impl ClassicUpdate<'_> {
         self.drop_members_not_joined();
         if !self.group.elect_joined_leader() && self.group.members().len() > 0 {
             // Static members stay until their sessions expire, but none of them has joined.
-            tracing::warn!(group = %self.group.id, "no member joined in time, waiting on");
+            tracing::warn!(group = %self.group.id, "no member joined in time, continuing to wait");
             // If members have no rebalance timeout, the next attempt must still be delayed.
             self.schedule_join(self.group.rebalance_timeout_ms().max(1));
             return;

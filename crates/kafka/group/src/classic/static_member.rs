@@ -41,7 +41,7 @@ impl ClassicUpdate<'_> {
         };
         tracing::info!(
             group = %self.group.id, instance_id = %replacement.instance_id, former = %replacement.old_id,
-            member = %new_id, reason = join.reason(), "static member comes back"
+            member = %new_id, reason = join.reason(), "static member rejoins"
         );
         self.refresh_session(&new_id);
         self.update_and_await(&new_id, join, protocols);
@@ -49,7 +49,7 @@ impl ClassicUpdate<'_> {
             ClassicGroupState::Stable if self.keeps_protocol() => self.write_replacement(replacement),
             ClassicGroupState::Stable => self.prepare_rebalance("static member changes the protocol"),
             // The leader may be computing an assignment for the former id.
-            ClassicGroupState::CompletingRebalance => self.prepare_rebalance("static member comes back"),
+            ClassicGroupState::CompletingRebalance => self.prepare_rebalance("static member rejoins"),
             ClassicGroupState::PreparingRebalance(_) | ClassicGroupState::Empty => {
                 self.complete_join_if_all_joined();
             }

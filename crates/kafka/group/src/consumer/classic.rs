@@ -36,7 +36,7 @@ impl<'a> ConsumerUpdate<'a> {
         new_id: &KafkaString,
     ) -> Result<JoinGroupResponse, Refusal> {
         if self.config.consumer_group_migration_policy == MigrationPolicy::Disabled {
-            return Err(self.inconsistent("members of the classic protocol may not join"));
+            return Err(self.inconsistent("members of the classic protocol are not allowed to join"));
         }
         let is_unknown = request.member_id.is_empty();
         let member_id = if is_unknown { new_id } else { &request.member_id };
@@ -171,7 +171,7 @@ impl<'a> ConsumerUpdate<'a> {
             .as_ref()
             .is_none_or(|name| protocol.is_some_and(|protocol| protocol.name == *name));
         if !is_same_type || !is_same_name {
-            return Err(self.inconsistent("the protocol is not the one that the member has joined with"));
+            return Err(self.inconsistent("the protocol differs from the one with which the member joined"));
         }
         if self.group.target_epoch > member.epoch && member.state != MemberState::UnrevokedPartitions {
             self.expect_join(member);

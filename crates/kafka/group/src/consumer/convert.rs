@@ -47,7 +47,7 @@ impl Upgrade {
     ) -> Result<Self, Refusal> {
         let refuse = |reason: &str| {
             let message = format!("classic group {} cannot become a consumer group: {reason}", classic.id);
-            tracing::info!(group = %classic.id, reason, "classic group stays one");
+            tracing::info!(group = %classic.id, reason, "classic group is not converted to a consumer group");
             Refusal::new(ErrorCode::GroupIdNotFound, message)
         };
         if !config.consumer_group_migration_policy.allows_upgrade() {
@@ -127,7 +127,7 @@ impl ConsumerUpdate<'_> {
         let group =
             self.classic_group(members.map(|member| (member, self.group.target(&member.id))).collect());
         self.plan.records.extend(self.group.tombstones());
-        self.finish_downgrade(group, Some("the last member of the consumer protocol has gone"));
+        self.finish_downgrade(group, Some("the last member of the consumer protocol has left"));
         true
     }
 

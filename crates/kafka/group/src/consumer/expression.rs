@@ -25,7 +25,7 @@ impl TopicExpression {
     /// What is wrong with the expression.
     pub(super) fn new(text: &str) -> Result<Self, String> {
         if text.len() > LENGTH_MAX {
-            return Err(format!("it has {} bytes, and may have {LENGTH_MAX}", text.len()));
+            return Err(format!("its length of {} bytes exceeds the maximum of {LENGTH_MAX}", text.len()));
         }
         let translated = Translator::new(text).translate()?;
         let compiled = RegexBuilder::new(&format!(r"\A(?:{translated})\z"))
@@ -33,8 +33,8 @@ impl TopicExpression {
             .dfa_size_limit(COMPILED_SIZE_MAX)
             .build();
         compiled.map(Self).map_err(|error| match error {
-            regex::Error::CompiledTooBig(_) => "it takes too much memory".to_owned(),
-            _ => "its parentheses or repetitions do not fit together".to_owned(),
+            regex::Error::CompiledTooBig(_) => "it requires too much memory".to_owned(),
+            _ => "its parentheses or repetition operators are invalid".to_owned(),
         })
     }
 
@@ -71,8 +71,10 @@ impl<'a> Translator<'a> {
                 '[' => self.class()?,
                 '\\' => self.escape()?,
                 ')' => {
-                    self.depth =
-                        self.depth.checked_sub(1).ok_or("a parenthesis is closed that was not open")?;
+                    self.depth = self
+                        .depth
+                        .checked_sub(1)
+                        .ok_or("a closing parenthesis has no matching opening parenthesis")?;
                     self.out.push(next);
                 }
                 '|' | '.' | '^' | '$' => self.out.push(next),
@@ -95,7 +97,7 @@ impl<'a> Translator<'a> {
 
     fn repeat(&mut self, repetition: &str, was_repeated: bool) -> Result<(), String> {
         if was_repeated {
-            return Err(format!("`{repetition}` repeats a repetition"));
+            return Err(format!("`{repetition}` follows another repetition operator"));
         }
         self.out.push_str(repetition);
         if self.take_if('?') {
@@ -117,7 +119,9 @@ impl<'a> Translator<'a> {
         let number = |text: &str| text.parse().unwrap_or(u32::MAX);
         let (least, most) = (number(least), if most.is_empty() { REPETITIONS_MAX } else { number(most) });
         if least > REPETITIONS_MAX || most > REPETITIONS_MAX || least > most {
-            return Err(format!("`{{{inner}}}` is not a number of repetitions up to {REPETITIONS_MAX}"));
+            return Err(format!(
+                "`{{{inner}}}` is not a valid repetition count; the maximum is {REPETITIONS_MAX}"
+            ));
         }
         self.rest.nth(inner.chars().count());
         Ok(Some(format!("{{{inner}}}")))
@@ -138,7 +142,7 @@ impl<'a> Translator<'a> {
             return match is_name && self.take_if('>') {
                 // The name of a group does not change what matches.
                 true => Ok(()),
-                false => Err("a group has no valid name".to_owned()),
+                false => Err("a capture group has an invalid name".to_owned()),
             };
         }
         self.out.push('?');
@@ -201,11 +205,11 @@ impl<'a> Translator<'a> {
             }
             false => self.rest.next().map(String::from),
         };
-        let name = name.ok_or("a property of Unicode has no name")?;
+        let name = name.ok_or("a Unicode property name is missing")?;
         let is_negated = name.starts_with('^') != (letter == 'P');
         let characters = property(name.trim_start_matches('^'));
-        let characters =
-            characters.ok_or_else(|| format!("there is no property `{name}` in names of topics"))?;
+        let characters = characters
+            .ok_or_else(|| format!("the Unicode property `{name}` is not supported for topic names"))?;
         Ok(Some(if is_negated { format!("[^[{characters}]]") } else { format!("[{characters}]") }))
     }
 
@@ -287,7 +291,7 @@ impl<'a> Translator<'a> {
             "space", "upper", "word", "xdigit",
         ];
         if !NAMES.contains(&text.trim_start_matches('^')) {
-            return Err(format!("there are no characters called `{text}`"));
+            return Err(format!("`{text}` is not a known character class"));
         }
         self.rest.nth(length + 1);
         self.out.push_str(&format!("[:{text}:]"));
@@ -309,7 +313,7 @@ impl<'a> Translator<'a> {
             None => return Err("a bracket is not closed".to_owned()),
         };
         if last < first {
-            return Err(format!("`{first}-{last}` is the wrong way round"));
+            return Err(format!("the character range `{first}-{last}` is in reverse order"));
         }
         self.out.push('-');
         self.put_char(last);
@@ -371,11 +375,11 @@ mod tests {
     fn invalid_expressions_are_refused_with_a_reason() {
         for (text, reason) in [
             ("[", "bracket"),
-            ("[b-a]", "wrong way round"),
-            ("a**", "repeats a repetition"),
-            ("a{2}{3}", "repeats a repetition"),
-            ("a{1001}", "number of repetitions"),
-            ("*a", "repetitions"),
+            ("[b-a]", "reverse order"),
+            ("a**", "follows another repetition"),
+            ("a{2}{3}", "follows another repetition"),
+            ("a{1001}", "repetition count"),
+            ("*a", "repetition operators"),
             ("(a", "parentheses"),
             ("a)|(b", "parenthesis"),
             (r"(a)\1", "means nothing"),
@@ -383,8 +387,8 @@ mod tests {
             (r"\Z", "means nothing"),
             ("(?=a)", "neither a name nor a flag"),
             ("(?x)a", "neither a name nor a flag"),
-            ("[[:letters:]]", "no characters called"),
-            (r"\p{Klingon}", "no property"),
+            ("[[:letters:]]", "not a known character class"),
+            (r"\p{Klingon}", "is not supported for topic names"),
             ("(a{1000}){1000}", "memory"),
         ] {
             let error = TopicExpression::new(text).unwrap_err();

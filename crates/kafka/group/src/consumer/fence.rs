@@ -27,7 +27,7 @@ impl ConsumerUpdate<'_> {
             }
         };
         if request.instance_id.is_some() && request.member_epoch == AWAY {
-            tracing::info!(group = %group.id, member = %member.id, "static consumer goes for a while");
+            tracing::info!(group = %group.id, member = %member.id, "static consumer leaves temporarily");
             let away = ConsumerMember {
                 epoch: AWAY,
                 assigned: member.assigned.clone().without_epochs(),
@@ -49,10 +49,10 @@ impl ConsumerUpdate<'_> {
     /// Handles a timer of a member: removes the member if the timer's reason still applies.
     pub(crate) fn timed_out(&mut self, timer: &Timer) {
         let (id, reason) = match timer {
-            Timer::ConsumerSession(_, member) => (member, "it was not heard of"),
-            Timer::Revocation(_, member) => (member, "it did not give up its partitions in time"),
-            Timer::ClassicJoin(_, member) => (member, "it did not join again in time"),
-            Timer::ClassicSync(_, member) => (member, "it did not ask for its assignment in time"),
+            Timer::ConsumerSession(_, member) => (member, "its session timed out"),
+            Timer::Revocation(_, member) => (member, "it did not revoke its partitions in time"),
+            Timer::ClassicJoin(_, member) => (member, "it did not rejoin in time"),
+            Timer::ClassicSync(_, member) => (member, "it did not request its assignment in time"),
             Timer::Expiration
             | Timer::Join(_)
             | Timer::Sync(_)

@@ -68,7 +68,7 @@ impl<'a> ConsumerUpdate<'a> {
         if has_place || self.group.members().len() < max {
             return Ok(());
         }
-        let message = format!("group {} has {max} members, which is all that it may have", self.group.id);
+        let message = format!("group {} has reached its maximum size of {max} members", self.group.id);
         Err(Refusal::new(ErrorCode::GroupMaxSizeReached, message))
     }
 
@@ -162,7 +162,7 @@ impl<'a> ConsumerUpdate<'a> {
             return Ok(());
         }
         let message = format!(
-            "member {} is in epoch {}, not in {epoch}: give up all partitions and join again",
+            "member {} has epoch {}, not {epoch}: abandon all partitions and rejoin",
             member.id, member.epoch
         );
         Err(Refusal::new(ErrorCode::FencedMemberEpoch, message))

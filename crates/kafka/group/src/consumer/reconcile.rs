@@ -43,7 +43,7 @@ impl Reconciliation<'_> {
                 Some([]) => Ok(self.advance(&ConsumerMember { epoch: self.target_epoch, ..member.clone() })),
                 _ => Err(Refusal::new(
                     ErrorCode::FencedMemberEpoch,
-                    format!("member {} is in state {state}, which is not known: join again", member.id),
+                    format!("member {} is in the unknown state {state}: rejoin the group", member.id),
                 )),
             },
         }

@@ -155,7 +155,7 @@ impl ConsumerUpdate<'_> {
         let hash = self.hashes.of_all(self.cluster, subscriptions.topics());
         if must_rise || hash != group.metadata_hash {
             let epoch = group.epoch + 1;
-            tracing::info!(group = %group.id, epoch, "expressions match other topics");
+            tracing::info!(group = %group.id, epoch, "the topics that match the subscribed regular expressions have changed");
             self.plan.records.push(group.epoch_record(epoch, hash));
             self.plan.checked_epoch = Some(epoch);
         }
@@ -164,7 +164,7 @@ impl ConsumerUpdate<'_> {
 
 fn check_expression(text: &KafkaString) -> Result<(), Refusal> {
     TopicExpression::new(text).map(drop).map_err(|error| {
-        let message = format!("`{text}` is not a regular expression for topics: {error}");
+        let message = format!("`{text}` is not a valid regular expression for topics: {error}");
         Refusal::new(ErrorCode::InvalidRegularExpression, message)
     })
 }

@@ -55,7 +55,7 @@ impl<'a> ConsumerUpdate<'a> {
         let hash = self.hashes.of_all(self.cluster, subscriptions.topics());
         let epoch = if must_rise || hash != group.metadata_hash { group.epoch + 1 } else { group.epoch };
         if epoch != group.epoch {
-            tracing::info!(group = %group.id, epoch, "group needs another assignment");
+            tracing::info!(group = %group.id, epoch, "group requires a new assignment");
             self.plan.records.push(group.epoch_record(epoch, hash));
         }
         self.plan.checked_epoch = Some(epoch);

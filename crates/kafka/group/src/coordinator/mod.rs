@@ -133,7 +133,7 @@ impl GroupCoordinator {
             let size = update.group.members().len();
             tracing::debug!(group = %id, members = size, generation = update.group.generation, "group is loaded");
             if size > max {
-                update.prepare_rebalance("loaded group is larger than it may be");
+                update.prepare_rebalance("loaded group exceeds the maximum group size");
             }
         }
         self.take_outcome()

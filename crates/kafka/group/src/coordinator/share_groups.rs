@@ -276,7 +276,7 @@ impl GroupCoordinator {
         let (group, partitions) = (&initialized.group, &initialized.partitions);
         if self.share_groups.contains_key(group) {
             if let Err(error) = result {
-                tracing::warn!(%group, %error, "the states of a share group's partitions cannot be kept yet");
+                tracing::warn!(%group, %error, "cannot initialize the state of a share group's partitions yet");
             }
             self.change_share_states(group, |states, cluster| match result {
                 Ok(()) => states.end_initializing(cluster, partitions),

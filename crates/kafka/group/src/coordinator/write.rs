@@ -71,7 +71,7 @@ impl GroupCoordinator {
     /// The records could not be appended, or it is unknown whether they will be committed.
     pub fn failed(&mut self, now: Now, id: WriteId, error: ErrorCode) -> Outcome {
         let Some(write) = self.writes.take(id) else { return self.take_outcome() };
-        tracing::warn!(%error, "records of groups could not be written");
+        tracing::warn!(%error, "cannot write group coordinator records");
         self.outcome.replies.extend(write.replies.into_iter().map(|reply| failed_reply(reply, error)));
         match write.completion {
             Completion::Replay | Completion::Done => {}

@@ -70,7 +70,7 @@ impl<'a> ShareUpdate<'a> {
         let max = self.config.share_group_max_size;
         let known = group.member(id);
         if known.is_none() && group.members().len() >= max {
-            let message = format!("group {} has {max} members, which is all that it may have", group.id);
+            let message = format!("group {} has reached its maximum size of {max} members", group.id);
             return Err(Refusal::new(ErrorCode::GroupMaxSizeReached, message));
         }
         match known {
@@ -80,7 +80,7 @@ impl<'a> ShareUpdate<'a> {
             }
             Some(member) => {
                 let message = format!(
-                    "member {id} is in epoch {}, not in {epoch}: give up all partitions and join again",
+                    "member {id} has epoch {}, not {epoch}: abandon all partitions and rejoin",
                     member.epoch
                 );
                 Err(Refusal::new(ErrorCode::FencedMemberEpoch, message))

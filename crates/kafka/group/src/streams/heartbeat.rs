@@ -219,10 +219,8 @@ impl<'a> StreamsUpdate<'a> {
                 return Err(self.unknown_member(id));
             }
             if group.members().len() >= self.max_size {
-                let message = format!(
-                    "group {} has {} members, which is all that it may have",
-                    group.id, self.max_size
-                );
+                let message =
+                    format!("group {} has reached its maximum size of {} members", group.id, self.max_size);
                 return Err(Refusal::new(ErrorCode::GroupMaxSizeReached, message));
             }
             tracing::info!(group = %group.id, member = %id, "member joins a streams group");
@@ -237,10 +235,8 @@ impl<'a> StreamsUpdate<'a> {
         if epoch == JOINING || epoch == member.epoch || has_lost_answer() {
             return Ok(Cow::Borrowed(member));
         }
-        let message = format!(
-            "member {id} is in epoch {}, not in {epoch}: give up all tasks and join again",
-            member.epoch
-        );
+        let message =
+            format!("member {id} has epoch {}, not {epoch}: abandon all tasks and rejoin", member.epoch);
         Err(Refusal::new(ErrorCode::FencedMemberEpoch, message))
     }
 
@@ -266,7 +262,7 @@ impl<'a> StreamsUpdate<'a> {
                 Ok(Cow::Owned(brought))
             }
             (None, None) => {
-                let message = format!("group {} has no topology: join again", self.group.id);
+                let message = format!("group {} has no topology: rejoin the group", self.group.id);
                 Err(Refusal::new(ErrorCode::FencedMemberEpoch, message))
             }
         }
@@ -465,8 +461,8 @@ impl<'a> StreamsUpdate<'a> {
     /// Handles a timer of a member: removes the member if the timer's reason still applies.
     pub(crate) fn timed_out(&mut self, timer: &Timer) {
         let (id, reason) = match timer {
-            Timer::StreamsSession(_, member) => (member, "it was not heard of"),
-            Timer::StreamsRevocation(_, member) => (member, "it did not give up its tasks in time"),
+            Timer::StreamsSession(_, member) => (member, "its session timed out"),
+            Timer::StreamsRevocation(_, member) => (member, "it did not revoke its tasks in time"),
             _ => return,
         };
         let Some(member) = self.group.member(id) else { return };

@@ -33,7 +33,7 @@ impl Reconciliation<'_> {
                 Some(reported) if reported.is_empty() => Ok(self.advance(member, self.target_epoch)),
                 _ => Err(Refusal::new(
                     ErrorCode::FencedMemberEpoch,
-                    format!("member {} is in state {state}, which is not known: join again", member.id),
+                    format!("member {} is in the unknown state {state}: rejoin the group", member.id),
                 )),
             },
         }

@@ -22,7 +22,7 @@ const FILE: &str = "synced-offset";
 
 /// A batch of the metadata log that was committed and synced, and cannot be read any more.
 #[derive(Debug, Clone, thiserror::Error)]
-#[error("{} is damaged at byte {position}, which cuts off the committed offsets {offset} to {}", path.display(), synced.0 - 1)]
+#[error("{} is damaged at byte {position}, so the committed offsets {offset} to {} cannot be read", path.display(), synced.0 - 1)]
 pub struct Damage {
     path: PathBuf,
     position: u64,

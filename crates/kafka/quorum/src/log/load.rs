@@ -87,7 +87,12 @@ impl MetadataLog {
         log.leave_epochs_to_recovery();
         if let Some(cut) = &summary.truncated {
             let (bytes, end_offset, reason) = (cut.bytes, cut.end_offset.0, &cut.reason);
-            tracing::warn!(bytes, end_offset, reason, "truncated a torn end of the metadata log");
+            tracing::warn!(
+                bytes,
+                end_offset,
+                reason,
+                "truncated an incomplete write at the end of the metadata log"
+            );
         }
         remove_leftovers(&*disk, &dir)?;
         let snapshots = load_snapshots(&*disk, &dir)?;
@@ -124,7 +129,8 @@ impl MetadataLog {
             let log_epoch = self.log.latest_epoch().unwrap_or(LeaderEpoch(0));
             let end_offset = self.log.log_end_offset();
             if newest.epoch > log_epoch || (newest.epoch == log_epoch && newest.end_offset > end_offset) {
-                tracing::warn!(snapshot = %newest, end_offset = end_offset.0, "the metadata log ends before its newest snapshot, and restarts there");
+                tracing::warn!(snapshot = %newest, end_offset = end_offset.0, "the metadata log ends before its newest snapshot, and is reset to the end of that \
+                 snapshot");
                 self.restart_at(newest, now)?;
             }
         }

@@ -61,7 +61,7 @@ async fn new_block(controller: &ControllerHandle, node_id: i32) -> Result<Block,
     let response = controller.allocate_producer_ids(request).await;
     let response = response.map_err(|_| ErrorCode::CoordinatorLoadInProgress)?;
     if response.error_code != ErrorCode::None.number() || response.producer_id_len <= 0 {
-        tracing::warn!(error = response.error_code, "the controller allocates no producer ids");
+        tracing::warn!(error = response.error_code, "the controller did not allocate producer ids");
         return Err(ErrorCode::CoordinatorLoadInProgress);
     }
     let next = response.producer_id_start;

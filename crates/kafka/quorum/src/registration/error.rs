@@ -19,8 +19,9 @@ pub enum RegistrationFailure {
     )]
     UnsupportedFeature,
     #[error(
-        "with this broker.rack, the broker would have replicas outside the region of their topic (ottla.placement), which the \
-         controller's log names; set the former rack again, or first move the replicas away with `ottla drain`"
+        "with this broker.rack, the broker would have replicas outside the region of their topic \
+         (ottla.placement), which the controller's log reports; restore the previous rack, or first \
+         move the replicas away with `ottla drain`"
     )]
     OutsideRegion,
     #[error("the controller refuses to register this broker: {}", .0.message())]

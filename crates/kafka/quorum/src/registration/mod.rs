@@ -373,7 +373,7 @@ impl Registration {
                 self.lifecycle.end();
             }
             error => {
-                tracing::warn!(error = error.name(), "the controller refuses the heartbeat of this broker")
+                tracing::warn!(error = error.name(), "the controller rejected the heartbeat of this broker")
             }
         }
         Some(response)
@@ -394,7 +394,10 @@ impl Registration {
             Ok(response) if response.error_code == 0 => {}
             Ok(response) => {
                 let error = error_of(response.error_code).name();
-                tracing::warn!(error, "the controller refuses the log directories of this broker's replicas");
+                tracing::warn!(
+                    error,
+                    "the controller rejected the log directory assignments of this broker's replicas"
+                );
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot report the log directories of this broker's replicas")
@@ -411,16 +414,18 @@ impl Registration {
             let seconds = CONTROLLED_SHUTDOWN_MAX.as_secs();
             tokio::select! {
                 has_consent = self.hand_over_leadership() => if !has_consent {
-                    tracing::warn!("stopping without the controller's consent: no controller is active");
+                    tracing::warn!("stopping without a controlled shutdown: no controller is active");
                 },
                 QuorumEnded { ended, voters } = controller.quorum_ended() => tracing::warn!(
-                    "stopping without the controller's consent: {ended} of {voters} controllers have ended, and none can become active"
+                    "stopping without a controlled shutdown: {ended} of {voters} controllers have \
+                     stopped, and none can become active"
                 ),
                 () = tokio::time::sleep(CONTROLLED_SHUTDOWN_MAX) => tracing::warn!(
-                    "stopping without the controller's consent: after {seconds} s, this broker's partitions still have no other leaders"
+                    "stopping without a controlled shutdown: after {seconds} s, this broker's \
+                     partitions still have no other leaders"
                 ),
                 () = volume_stays_full(&controller) => tracing::warn!(
-                    "stopping without the controller's consent: the volume of the metadata log is full"
+                    "stopping without a controlled shutdown: the volume of the metadata log is full"
                 ),
                 never = warn_of_long_shutdown() => match never {},
             }
@@ -452,8 +457,9 @@ async fn warn_of_missing_controller(controller: &ControllerHandle) -> Infallible
     tokio::time::sleep(LONG_WAIT).await;
     if controller.active().is_none() {
         tracing::warn!(
-            "no controller is active: this node waits until a majority of the controllers runs, or all of them if some have an empty \
-             disk. If most are permanently lost, stop this node and run `ottla recover --config FILE`"
+            "no controller is active: this node waits until a majority of the controllers is running, \
+             or all of them if some have an empty disk. If most are permanently lost, stop this node \
+             and run `ottla recover --config FILE`"
         );
     }
     std::future::pending().await
@@ -474,7 +480,7 @@ async fn volume_stays_full(controller: &ControllerHandle) {
 
 async fn warn_of_long_shutdown() -> Infallible {
     tokio::time::sleep(LONG_WAIT).await;
-    tracing::warn!("waiting until this broker's partitions have other leaders");
+    tracing::warn!("waiting for leadership of this broker's partitions to move to other brokers");
     std::future::pending().await
 }
 

@@ -59,7 +59,10 @@ pub enum FormatError {
     NoDirectory,
     #[error("The specified metadata log directory, {dir} was not one of the given directories: [{given}]")]
     MetadataLogDir { dir: String, given: String },
-    #[error("controller.listener.names is empty: it must name the listener at which controllers are reached")]
+    #[error(
+        "controller.listener.names is empty: it must specify the listener that is used to connect to \
+     controllers"
+    )]
     NoControllerListener,
     #[error(transparent)]
     FeatureLevel(#[from] FeatureLevelError),

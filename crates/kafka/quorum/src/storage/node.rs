@@ -31,7 +31,8 @@ pub struct NodeStorage {
     pub bootstrap: BootstrapMetadata,
 }
 
-const COPIES_EXIST: &str = "If its disk is lost, the node can copy the metadata from the other controllers, as long as most of them have theirs";
+const COPIES_EXIST: &str = "If its disk is lost, the node can copy the metadata from the other controllers, as long as a \
+ majority of them still have their metadata";
 const NO_COPY_EXISTS: &str =
     "Do not format it: the cluster would start empty, without the partitions in the other directories";
 
@@ -59,8 +60,8 @@ pub enum OpenStorageError {
     },
     /// The directory for the metadata log is not formatted, but others are.
     #[error(
-        "No `meta.properties` found in {dir}, which should have the cluster's metadata: bring its disk back, or set \
-         metadata.log.dir to the directory that has them now. {}",
+        "No `meta.properties` found in {dir}, which should contain the cluster's metadata: restore \
+         its disk, or set metadata.log.dir to the directory that contains the metadata now. {}",
         if *has_copies { COPIES_EXIST } else { NO_COPY_EXISTS }
     )]
     NoMetadata {

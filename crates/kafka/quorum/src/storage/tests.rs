@@ -261,7 +261,7 @@ fn node_refuses_directories_of_others() {
     assert!(error.starts_with("No `meta.properties` found in "), "{error}");
     let replaced = rig.dynamic_quorum(&["c", "b"]);
     let error = rig.open(&replaced).unwrap_err().to_string();
-    assert!(error.contains("which should have the cluster's metadata: bring its disk back"), "{error}");
+    assert!(error.contains("which should contain the cluster's metadata: restore its disk"), "{error}");
 
     let b = MetaProperties { directory_id: rig.properties("a").directory_id, ..rig.properties("b") };
     b.write(&RealDisk, Path::new(&rig.dir("b")), NOW).unwrap();

@@ -87,7 +87,7 @@ impl Raft {
                 epoch = epoch.0,
                 reported = leader_id,
                 ?known,
-                "two leaders are named for one epoch"
+                "two different leaders were reported for the same epoch"
             );
             if let Some(leader) = leader_id
                 && contradicts

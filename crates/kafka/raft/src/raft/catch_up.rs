@@ -125,18 +125,20 @@ impl Raft {
             catch_up.warned_at = Some(now);
             if is_only_voter {
                 tracing::warn!(
-                    "this controller has not finished copying the metadata log, whose rest may add voters, so it does not \
-                     elect itself: start the other controllers. If it is the only voter, stop it, delete \
-                     __cluster_metadata-0/catching-up and start it again"
+                    "this controller has not finished copying the metadata log, the rest of which may \
+                     add voters, so it does not elect itself: start the other controllers. If it is \
+                     the only voter, stop it, delete __cluster_metadata-0/catching-up and start it \
+                     again"
                 );
                 return;
             }
             tracing::warn!(
                 voters = voters.join(","),
-                "this controller began with an empty metadata log or a copy, so it waits for these voters, which may have metadata that \
-                 an election without them would lose; start them, also in a new cluster. If one is permanently lost, start an empty node \
-                 in its place, or restart this one with the id in ottla.quorum.absent.voters: either way, metadata that only that voter \
-                 had is lost"
+                "this controller started with an empty or copied metadata log, so it waits for these \
+                 voters, which may have metadata that an election without them would lose; start \
+                 them, even in a new cluster. If one is permanently lost, start an empty node in its \
+                 place, or restart this one with the id in ottla.quorum.absent.voters: either way, \
+                 metadata that only that voter had is lost"
             );
         }
     }

@@ -47,7 +47,7 @@ pub(super) fn is_history(batch: &Batch<'_>) -> bool {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[expect(missing_docs, reason = "the message says it")]
 pub enum OtherHistory {
-    #[error("node {leader} leads without the committed record at offset {offset}")]
+    #[error("node {leader} is the leader but does not have the committed record at offset {offset}")]
     MissingRecord { leader: i32, offset: Offset },
     #[error("node {leader} was elected for epoch {epoch}, which had been used before")]
     RepeatedEpoch { leader: i32, epoch: LeaderEpoch },

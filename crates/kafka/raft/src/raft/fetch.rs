@@ -170,7 +170,8 @@ impl Raft {
             Ok(()) if fetch.replica.id == self.options.node_id => {
                 tracing::error!(
                     node = fetch.replica.id,
-                    "another node with this node's id asks for the metadata log: each needs a node.id of its own"
+                    "another node with the same id is fetching the metadata log: each node requires a \
+                     unique node.id"
                 );
                 Some(ErrorCode::UnknownServerError)
             }
@@ -381,7 +382,7 @@ impl Raft {
                 tracing::warn!(
                     offset,
                     end_offset,
-                    "the leader sent a batch that is damaged or does not fit the log"
+                    "the leader sent a batch that is damaged or does not continue the log"
                 );
                 break;
             }

@@ -45,7 +45,7 @@ const STEPS_MAX: usize = 8;
 
 /// This replica does not lead in this epoch, so it cannot append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("this node does not lead the metadata quorum in epoch {0}")]
+#[error("this node is not the leader of the metadata quorum in epoch {0}")]
 pub struct NotLeader(pub LeaderEpoch);
 
 /// A replica of the metadata log: voter or observer.
@@ -186,7 +186,7 @@ impl Raft {
         } else {
             self.peers.answered(node, id, false, now);
             self.compare_again();
-            self.voter_change_failed(node, "it does not answer");
+            self.voter_change_failed(node, "it does not respond");
             if failure == SendFailure::Refused {
                 self.leader_refused(now, node);
             }

@@ -26,10 +26,13 @@ const KRAFT_VERSION: &str = "kraft.version";
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum KraftVersionError {
     /// Another node is the leader.
-    #[error("this node does not lead the metadata quorum")]
+    #[error("this node is not the leader of the metadata quorum")]
     NotLeader,
     /// Not all voters support the version.
-    #[error("not all voters support {KRAFT_VERSION} {0}, or some have not said so yet")]
+    #[error(
+        "not all voters support {KRAFT_VERSION} {0}, or some have not reported their supported versions \
+     yet"
+    )]
     Unsupported(i16),
 }
 
@@ -68,22 +71,23 @@ impl Raft {
     /// Checks the conditions for any change of the voters. Returns the current ones.
     pub(super) fn changeable_voters(&self) -> Result<VoterSet, Refusal> {
         let State::Leader(leader) = &self.state else {
-            return Err((ErrorCode::NotLeaderOrFollower, "this node does not lead".to_owned()));
+            return Err((ErrorCode::NotLeaderOrFollower, "this node is not the leader".to_owned()));
         };
         let kraft_version = self.quorum.kraft_version();
         let later = |reason: &str| Err((ErrorCode::RequestTimedOut, reason.to_owned()));
         let Some(high_watermark) = leader.high_watermark else {
-            return later("the leader does not know yet what is committed; try again");
+            return later("the leader has not established the high watermark yet; try again");
         };
         if leader.change.is_some() {
-            return later("another change of the voters is under way; try again");
+            return later("another voter change is in progress; try again");
         }
         if kraft_version == 0 {
-            let reason = format!("voters can be changed from {KRAFT_VERSION} 1 on, the cluster is at 0");
+            let reason =
+                format!("changing voters requires {KRAFT_VERSION} 1 or later, but the cluster is at 0");
             return Err((ErrorCode::UnsupportedVersion, reason));
         }
         if self.quorum.voters_offset().is_none_or(|offset| offset >= high_watermark) {
-            return later("the last change of the voters is not committed yet; try again");
+            return later("the previous voter change is not committed yet; try again");
         }
         Ok(self.voters().clone())
     }
@@ -119,14 +123,14 @@ impl Raft {
         let endpoints: Endpoints = request.listeners.iter().map(of_add_listener).collect();
         let invalid = |reason: &str| Err((ErrorCode::InvalidRequest, reason.to_owned()));
         if voter.id < 0 || voter.directory_id.is_none() {
-            return invalid("the new voter needs a node id and a directory id");
+            return invalid("the new voter requires a node id and a directory id");
         }
         let Some(peer) = self.peer(voter.id, &endpoints) else {
             return invalid(&format!("the new voter has no endpoint for listener {}", self.options.listener));
         };
         let voters = self.changeable_voters()?;
         if voters.node(voter.id).is_some() {
-            return Err((ErrorCode::DuplicateVoter, format!("node {} is a voter already", voter.id)));
+            return Err((ErrorCode::DuplicateVoter, format!("node {} is already a voter", voter.id)));
         }
         // The response has the supported versions of `kraft.version`.
         let (is_sent, expires_at) = self.send(now, peer, |_| {
@@ -137,7 +141,10 @@ impl Raft {
             })
         });
         if !is_sent {
-            return Err((ErrorCode::RequestTimedOut, format!("node {} cannot be asked now", voter.id)));
+            return Err((
+                ErrorCode::RequestTimedOut,
+                format!("cannot send a request to node {} now", voter.id),
+            ));
         }
         let ack_when_committed = request.ack_when_committed;
         let kind = VoterChangeKind::Adding { voter, endpoints, ack_when_committed };
@@ -176,12 +183,13 @@ impl Raft {
         let kraft_versions = range.map_or((0, 0), |range| (range.min_version, range.max_version));
         let level = self.quorum.kraft_version();
         if !(kraft_versions.0..=kraft_versions.1).contains(&level) {
-            let reason = format!("node {node} does not run {KRAFT_VERSION} {level}");
+            let reason = format!("node {node} does not support {KRAFT_VERSION} {level}");
             self.end_change(Some((ErrorCode::InvalidRequest, reason)));
             return true;
         }
         if !is_caught_up {
-            let reason = format!("node {node} has not copied the metadata log yet; start it, and try again");
+            let reason =
+                format!("node {node} has not caught up with the metadata log yet; start it, and try again");
             self.end_change(Some((ErrorCode::RequestTimedOut, reason)));
             return true;
         }
@@ -237,7 +245,7 @@ impl Raft {
         }
         let voters = self.changeable_voters()?;
         if voters.node(voter.id).is_none_or(|known| known.key != voter) {
-            let reason = format!("node {} with that directory is not a voter", voter.id);
+            let reason = format!("node {} with that directory id is not a voter", voter.id);
             return Err((ErrorCode::VoterNotFound, reason));
         }
         if voters.len() == 1 {
@@ -278,7 +286,10 @@ impl Raft {
             |change| matches!(&change.kind, VoterChangeKind::Adding { voter, .. } if voter.id == node),
         );
         if is_asked {
-            self.end_change(Some((ErrorCode::RequestTimedOut, format!("node {node} was asked: {reason}"))));
+            self.end_change(Some((
+                ErrorCode::RequestTimedOut,
+                format!("the request to node {node} failed: {reason}"),
+            )));
         }
     }
 

@@ -159,7 +159,7 @@ impl Raft {
             state = %self.state.name(),
             former = %former.name(),
             leader = self.leader_id(),
-            "the node's part in the metadata quorum has changed"
+            "the node's role in the metadata quorum has changed"
         );
         if let State::Leader(leader) = former {
             self.outputs.push_back(Output::Resigned(former_epoch));
@@ -383,7 +383,9 @@ impl Raft {
         let has_lost_quorum = leader.has_lost_quorum(now);
         if leader.is_resigning || has_lost_quorum || (self.is_shutting_down && !is_alone) {
             if has_lost_quorum {
-                tracing::warn!("a majority of the voters has not asked for records: this node resigns");
+                tracing::warn!(
+                    "a majority of the voters has not fetched in time: this node resigns as leader"
+                );
             }
             let successors = leader.successors();
             let state = self.resigned(now, successors);

@@ -55,7 +55,8 @@ impl Survivor {
         let metadata =
             StoredMetadata::load(Arc::new(copy), config, Timestamp(clock.now_ms())).map_err(|error| {
                 RecoverError(format!(
-                    "{error}\nRecover another node, and bring this one back with `ottla recover rejoin`."
+                    "{error}\nRecover another node, and then rejoin this node with `ottla recover \
+                     rejoin`."
                 ))
             })?;
         let mut unreadable: Vec<_> =
@@ -113,14 +114,14 @@ impl<'a> StoppedNode<'a> {
             let path = Path::new(dir).join(LOCK);
             let lock = disk.try_lock(&path).map_err(failed("lock", &path))?;
             lock.ok_or_else(|| {
-                RecoverError(format!("a node runs on {dir}, so nothing has changed; stop it first"))
+                RecoverError(format!("a node runs on {dir}, so nothing has changed; stop the node first"))
             })
         };
         let dirs = directories(&**disk, config)?.formatted;
         let locks = dirs.keys().map(lock).collect::<Result<_, _>>()?;
         for dir in dirs.keys() {
             journal::replay(disk, Path::new(dir)).map_err(|error| {
-                RecoverError(format!("{error}\nIf that disk is lost, take {dir} out of log.dirs."))
+                RecoverError(format!("{error}\nIf that disk is lost, remove {dir} from log.dirs."))
             })?;
         }
         Ok(Self { disk, config, _locks: locks })

@@ -123,7 +123,7 @@ fn check(
 ) -> Result<MetadataVersion, RecoverError> {
     let (id, image) = (config.node_id, &survivor.metadata.image);
     let Some(version) = image.features().metadata_version() else {
-        return Err(RecoverError(format!("node {id} has no metadata; run this on a node that has")));
+        return Err(RecoverError(format!("node {id} has no metadata; run this on a node that has metadata")));
     };
     let voters = survivor.other_voters();
     let is_other =
@@ -132,16 +132,17 @@ fn check(
         let listener =
             config.listeners.controller_listener_names.first().map_or("CONTROLLER", String::as_str);
         format!(
-            "node {id} is not a controller. In its file, set process.roles=broker,controller, add {listener}://HOST:PORT to listeners, \
-             remove controller.quorum.voters, and set controller.quorum.bootstrap.servers=HOST:PORT; other nodes need the last two \
-             changes, too. Then run this again"
+            "node {id} is not a controller. In its configuration file, set \
+             process.roles=broker,controller, add {listener}://HOST:PORT to listeners, remove \
+             controller.quorum.voters, and set controller.quorum.bootstrap.servers=HOST:PORT; other \
+             nodes need the last two changes, too. Then run this again"
         )
     } else if let Some(dir) = survivor.unreadable.first() {
-        format!("a log directory cannot be read: {dir}; mount its disk, or take it out of log.dirs")
+        format!("a log directory cannot be read: {dir}; mount its disk, or remove it from log.dirs")
     } else if survivor.key.directory_id.is_none() {
         "the directory has no id yet; start the node once, stop it, and run this again".to_owned()
     } else if let Some(other) = lost.iter().find(|other| !is_other(other)) {
-        format!("--lost has {other}, which is not another node in this node's metadata")
+        format!("--lost specifies {other}, which is not another node in this node's metadata")
     } else {
         return Ok(version);
     }))
@@ -176,7 +177,7 @@ impl Planner<'_> {
             }
             match topics.get_mut(name) {
                 Some((id, _)) if log.topic_id.is_some_and(|own| own != *id) => {
-                    self.leave_out(log, "another topic has its name")
+                    self.leave_out(log, "another topic has the same name")
                 }
                 Some((id, logs)) if index < PARTITIONS_MAX || known.partition(*id, index).is_some() => {
                     logs.insert(index, log);
@@ -227,7 +228,7 @@ impl Planner<'_> {
             None => {
                 self.plan.adopted.insert(name.to_owned());
                 let state = only_replica(own, log.map_or(Uuid::UNASSIGNED_DIRECTORY, |log| log.directory));
-                (state, Some((Verdict::MayBeLost, "this node's metadata lack the partition".to_owned())))
+                (state, Some((Verdict::MayBeLost, "the partition is not in this node's metadata".to_owned())))
             }
         };
         if let Some((verdict, reason)) = loss {
@@ -249,7 +250,7 @@ impl Planner<'_> {
             }
         }
         if let Some(log) = log.filter(|_| !state.replicas.contains(&own)) {
-            self.leave_out(log, "other nodes have its replicas");
+            self.leave_out(log, "its replicas are on other nodes");
         }
         state.leader_epoch =
             leap(log.map_or(state.leader_epoch, |log| log.epoch.max(state.leader_epoch)), self.now);
@@ -285,7 +286,10 @@ impl Planner<'_> {
                 .unwrap_or(NO_LEADER);
             state.last_known_elr = if state.has_leader() { Vec::new() } else { vec![complete[0]] };
             (state.isr, state.elr) = (isr, elr);
-            (Verdict::MayBeLost, format!("only what the in-sync replicas on {} lack", id_list(complete)))
+            (
+                Verdict::MayBeLost,
+                format!("only records that are missing from the in-sync replicas on {}", id_list(complete)),
+            )
         } else if let Some(log) = log {
             let place = state.replicas.iter().position(|id| *id == own).unwrap_or(state.replicas.len());
             state.replicas.resize(state.replicas.len().max(place + 1), own);

@@ -148,9 +148,9 @@ fn survivor_leads_its_last_copies_and_names_each_loss() {
         [
             "left out: deleted-0 offsets 0 to 2: its topic was deleted, or is unknown, so the node renames /data/deleted-0 to *-stray",
             "may be lost: orders-0 offsets 3 and later: in sync, as far as this node knows",
-            "may be lost: orders-2 offsets 3 and later: only what the in-sync replicas on 4 lack",
-            "may be lost: young-0 offsets 0 and later: this node's metadata lack the partition",
-            "may be lost: young-1 offsets 3 and later: this node's metadata lack the partition",
+            "may be lost: orders-2 offsets 3 and later: only records that are missing from the in-sync replicas on 4",
+            "may be lost: young-0 offsets 0 and later: the partition is not in this node's metadata",
+            "may be lost: young-1 offsets 3 and later: the partition is not in this node's metadata",
             "lost: orders-1 offsets 3 and later: this replica was out of sync",
             "lost: orders-3 offsets 0 and later: its only replicas were on 2",
             "lost: orders-4 offsets 3 and later: this replica was out of sync",

@@ -49,7 +49,8 @@ impl Archive {
     ) -> Result<Self, RecoverError> {
         if layout.format != Format::Aiven {
             return Err(RecoverError::of(
-                "LocalTieredStorage writes no manifests, so its segments cannot be listed again",
+                "LocalTieredStorage does not write manifests, so the list of its segments cannot be \
+                 rebuilt",
             ));
         }
         let known = catalog.partitions().flat_map(|(_, segments)| segments.iter());

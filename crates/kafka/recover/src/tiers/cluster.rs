@@ -55,7 +55,8 @@ impl ClusterState {
         for (broker, (report, _)) in reports(admin).await? {
             if report.store != *store.to_string() || report.prefix != *store.prefix {
                 return Err(RecoverError(format!(
-                    "broker {broker} has the store {}, not {store}; give its file",
+                    "broker {broker} uses the store {}, not {store}; specify that broker's \
+                     configuration file",
                     report.store
                 )));
             }
@@ -105,7 +106,8 @@ async fn reports(admin: &Admin) -> Result<BTreeMap<i32, (TierReport, HeldReport)
         let fields = found.map_err(failed(&format!("describe the logs of broker {broker}")))?.fields;
         let both = TierReport::within(&fields).zip(HeldReport::within(&fields)).ok_or_else(|| {
             RecoverError(format!(
-                "broker {broker} needs ottla.remote.storage, and a release of Ottla that has this command"
+                "broker {broker} requires ottla.remote.storage, and a release of Ottla that supports \
+                 this command"
             ))
         })?;
         reports.insert(broker, both);
@@ -140,7 +142,8 @@ pub async fn relist(
     {
         if Instant::now() >= deadline {
             return Err(RecoverError(format!(
-                "{METADATA_TOPIC} does not exist, or the user may not describe it; see ottla disk"
+                "{METADATA_TOPIC} does not exist, or the user is not authorized to describe it; see \
+                 ottla disk"
             )));
         }
         sleep(PAUSE).await;
@@ -181,8 +184,9 @@ async fn write(
     let count = producer.topic(METADATA_TOPIC).await.map_err(failed(&action))?.partitions.len();
     if count < list_partitions {
         return Err(RecoverError(format!(
-            "{METADATA_TOPIC} has {count} partitions, but rlmm.config.remote.log.metadata.topic.num.partitions is {list_partitions}; \
-             give the file of a broker"
+            "{METADATA_TOPIC} has {count} partitions, but \
+             rlmm.config.remote.log.metadata.topic.num.partitions is {list_partitions}; specify a \
+             broker's configuration file"
         )));
     }
     let mut deliveries = Vec::new();
@@ -243,9 +247,9 @@ async fn progress(admin: &Admin, relistings: &[Relisting]) -> Result<Progress, R
             Some((false, broker)) => progress.obstacles.push(format!("{name}: broker {broker} is down")),
             Some((true, broker)) => {
                 progress.may_advance = true;
-                progress
-                    .obstacles
-                    .push(format!("{name}: broker {broker} has not taken the segments; see ottla disk"));
+                progress.obstacles.push(format!(
+                    "{name}: broker {broker} has not loaded the recovered segments; see ottla disk"
+                ));
             }
         }
     }

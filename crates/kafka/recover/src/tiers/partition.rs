@@ -68,7 +68,7 @@ impl<'a> Partition<'a> {
                 Verdict::LeftOut,
                 end,
                 Some(newest.next_offset()),
-                "the log has other records; a new cluster can recover these",
+                "the log has different records at these offsets; recover them into a new cluster",
             );
         }
         let (floor, reason) = self.floor(continues);
@@ -89,7 +89,7 @@ impl<'a> Partition<'a> {
                 break;
             }
             if offsets.end < target {
-                note(Verdict::Lost, offsets.end, Some(target), "the store lacks them");
+                note(Verdict::Lost, offsets.end, Some(target), "they are missing from the store");
                 if !self.takes_all {
                     reason = "they are before a gap; --all lists them, and consumers must seek over the gap";
                     break;
@@ -123,7 +123,12 @@ impl<'a> Partition<'a> {
                 .chain(std::iter::once(start..start))
             {
                 if offsets.end.max(start) < next {
-                    note(Verdict::Lost, offsets.end.max(start), Some(next), "the store lacks them");
+                    note(
+                        Verdict::Lost,
+                        offsets.end.max(start),
+                        Some(next),
+                        "they are missing from the store",
+                    );
                 }
                 next = offsets.start;
             }
@@ -177,7 +182,7 @@ impl<'a> Partition<'a> {
 
     /// The offset below which records were deleted on purpose, as far as there is a sign of that, and the sign.
     fn floor(&self, continues: bool) -> (Offset, &'static str) {
-        const DELETED: &str = "the log had given them up; if that was not a deletion, add --all";
+        const DELETED: &str = "the log had discarded them; if they were not deleted on purpose, add --all";
         let start = Offset(self.log.log_start);
         let listed = || self.listed.iter().filter(|segment| self.is_listed(segment));
         // After the loss of the list, earlier releases raised the start to the first segment that the list or the disk still had.
@@ -194,7 +199,7 @@ impl<'a> Partition<'a> {
         } else if is_deliberate {
             (start, DELETED)
         } else if listed().any(|segment| segment.broker == RECOVERED && segment.start_offset == start) {
-            (start, "an earlier recovery left them out; --all lists them")
+            (start, "an earlier recovery left them out; add --all to include them")
         } else {
             (recorded, DELETED)
         }

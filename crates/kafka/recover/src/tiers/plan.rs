@@ -89,7 +89,10 @@ impl Plan {
                     .logs
                     .get(&(name.clone(), id.index))
                     .or_else(|| scope.unfinished.contains(name).then_some(&empty));
-                log.ok_or((true, "the partition needs a leader, and its topic remote.storage.enable=true"))
+                log.ok_or((
+                    true,
+                    "the partition must have a leader, and its topic must have remote.storage.enable=true",
+                ))
             } else if listed_topics.contains(&id.topic)
                 || latest.get(name).is_none_or(|(_, latest)| *latest != id.topic)
             {
@@ -97,12 +100,13 @@ impl Plan {
             } else if !is_new && !scope.is_named {
                 Err((
                     false,
-                    "their topic was deleted, or is another cluster's; if neither, name it with --topics",
+                    "their topic was deleted, or belongs to another cluster; otherwise, specify it \
+                     with --topics",
                 ))
             } else if id.index >= PARTITIONS_MAX {
-                Err((false, "a new topic cannot have so many partitions"))
+                Err((false, "the partition number exceeds the maximum for a new topic"))
             } else if here.is_some() {
-                Err((true, "another topic has the name; stop its clients, and delete it"))
+                Err((true, "another topic has the same name; stop its clients, and delete it"))
             } else {
                 Ok(&empty)
             };
@@ -146,7 +150,7 @@ impl Plan {
                 partition: format!("{name}-{index}"),
                 start: Offset(0),
                 end: None,
-                reason: "the store has nothing of the partition".to_owned(),
+                reason: "the store has no segments of the partition".to_owned(),
             }));
         }
         plan.relistings.sort_by_key(|relisting| relisting.topic.clone());

@@ -112,7 +112,7 @@ impl ShareCoordinator {
     /// The records could not be appended, or it is unknown whether they will be committed.
     pub fn failed(&mut self, id: WriteId, error: ErrorCode) -> StateOutcome {
         if let Some(write) = self.writes.take(id) {
-            tracing::warn!(%error, "states of share groups could not be written");
+            tracing::warn!(%error, "cannot write share group state records");
             let error = append_error(error);
             self.outcome.replies.extend(write.replies.into_iter().map(|reply| failed_reply(reply, error)));
         }

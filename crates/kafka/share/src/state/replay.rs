@@ -28,7 +28,7 @@ impl ShareCoordinator {
         });
         match decoded {
             Ok((key, value)) => self.replay(offset, key, value),
-            Err(error) => tracing::error!(%offset, %error, "a record of share groups cannot be read"),
+            Err(error) => tracing::error!(%offset, %error, "cannot read a share group state record"),
         }
     }
 

@@ -175,6 +175,6 @@ fn check_end_v2(transaction: &Transaction, request: &EndTxn) -> Result<bool, Err
 
 fn invalid_state(transaction: &Transaction, state: TransactionState, request: &EndTxn) -> ErrorCode {
     let (id, requested) = (&transaction.id, request.result);
-    tracing::warn!(transactional_id = %id, ?state, ?requested, "transaction cannot end so");
+    tracing::warn!(transactional_id = %id, ?state, ?requested, "cannot end the transaction as requested in its current state");
     ErrorCode::InvalidTxnState
 }

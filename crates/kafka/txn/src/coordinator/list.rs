@@ -73,7 +73,7 @@ fn whole_pattern(pattern: &str) -> Result<Regex, ErrorCode> {
     let compile = |pattern: &str| {
         let regex = RegexBuilder::new(pattern).size_limit(PATTERN_BYTES_MAX).build();
         regex.map_err(|error| {
-            tracing::debug!(%error, "pattern of transactional ids is not understood");
+            tracing::debug!(%error, "invalid transactional id pattern");
             ErrorCode::InvalidRegularExpression
         })
     };

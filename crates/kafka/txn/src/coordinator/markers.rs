@@ -81,12 +81,12 @@ impl TransactionCoordinator {
                 }
                 MarkerVerdict::Retry => {
                     if transaction.failures == 0 {
-                        tracing::info!(transactional_id = %id, %topic, partition, ?outcome, "marker is to be written again");
+                        tracing::info!(transactional_id = %id, %topic, partition, ?outcome, "retrying the write of a transaction marker");
                     }
                     marking.again.insert(topic, *partition);
                 }
                 MarkerVerdict::Fenced => {
-                    tracing::warn!(transactional_id = %id, %topic, partition, ?outcome, "transaction is not ended here");
+                    tracing::warn!(transactional_id = %id, %topic, partition, ?outcome, "the coordinator is fenced and stops writing the transaction's markers");
                     marking.is_fenced = true;
                 }
             }

@@ -125,7 +125,7 @@ impl TransactionCoordinator {
         let prepared = self.transactions.iter().filter(|(_, transaction)| transaction.is_prepared());
         let ids: Vec<KafkaString> = prepared.map(|(id, _)| id.clone()).collect();
         for id in ids {
-            tracing::info!(transactional_id = %id, "transaction was about to end and does so now");
+            tracing::info!(transactional_id = %id, "resuming the completion of a prepared transaction");
             self.begin_markers(now, &id);
         }
         self.take_outcome()

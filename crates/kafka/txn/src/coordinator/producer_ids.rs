@@ -52,7 +52,7 @@ impl TransactionCoordinator {
                 }
             }
             Err(error) => {
-                tracing::warn!(%error, "there is no producer id");
+                tracing::warn!(%error, "cannot allocate a producer id");
                 self.outcome.replies.extend(parked.map(|parked| parked.into_failure(error)));
             }
         }

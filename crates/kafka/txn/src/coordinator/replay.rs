@@ -36,7 +36,7 @@ impl TransactionCoordinator {
     /// that the rest stays usable.
     pub fn replay_bytes(&mut self, offset: Offset, key: Option<&[u8]>, value: Option<&[u8]>) {
         let Some(key) = key else {
-            tracing::warn!(%offset, "a record of transactions has no key");
+            tracing::warn!(%offset, "a transaction state record has no key");
             return;
         };
         let decoded = TransactionKey::decode(Bytes::copy_from_slice(key)).and_then(|key| {
@@ -46,10 +46,10 @@ impl TransactionCoordinator {
         match decoded {
             Ok((key, value)) => {
                 if let Err(error) = self.replay(key, value) {
-                    tracing::error!(%offset, %error, "a record of transactions cannot be true");
+                    tracing::error!(%offset, %error, "a transaction state record is invalid");
                 }
             }
-            Err(error) => tracing::error!(%offset, %error, "a record of transactions cannot be read"),
+            Err(error) => tracing::error!(%offset, %error, "cannot read a transaction state record"),
         }
     }
 }

@@ -61,7 +61,7 @@ impl TransactionCoordinator {
         transaction.metadata = *next;
         let metadata = &transaction.metadata;
         tracing::debug!(transactional_id = %id, state = ?metadata.state, producer_id = %metadata.producer_id,
-            producer_epoch = metadata.producer_epoch, "transactional id is in another state");
+            producer_epoch = metadata.producer_epoch, "the state of a transactional id has changed");
         if transaction.is_prepared() {
             self.begin_markers(now, id);
         }
@@ -70,7 +70,7 @@ impl TransactionCoordinator {
     /// The records could not be appended, or it is unknown whether they will be committed.
     pub fn failed(&mut self, now: Now, id: WriteId, error: ErrorCode) -> Outcome {
         let Some(write) = self.writes.take(id) else { return self.take_outcome() };
-        tracing::warn!(%error, "records of transactions could not be written");
+        tracing::warn!(%error, "cannot write transaction state records");
         let error = append_error(error);
         self.outcome.replies.extend(write.replies.into_iter().map(|reply| failed_reply(reply, error)));
         match write.completion {

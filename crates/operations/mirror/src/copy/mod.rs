@@ -230,7 +230,11 @@ impl PartitionCopy {
         } else if end < log.end() {
             self.compare(end, log);
         } else {
-            self.handle_failure(now, State::Retrying, "the source refuses an offset that its log has");
+            self.handle_failure(
+                now,
+                State::Retrying,
+                "the source rejected an offset that is within its log's range",
+            );
         }
     }
 

@@ -98,9 +98,13 @@ impl Plan {
                 || topic.partitions.iter().any(|span| self.erased.contains_key(&span.series))
         };
         let names = listed(self.topics.iter().filter(is_concerned).map(|topic| &topic.new_name));
-        (!names.is_empty()).then(|| format!(
-            "records that ottla forget has erased are left out. Those that had left the cluster before it searched, as by retention or compaction, may come back, so run it again for: {names}"
-        ))
+        (!names.is_empty()).then(|| {
+            format!(
+                "records that ottla forget has erased are left out. Records that retention or compaction \
+             had already removed when ottla forget searched may be restored, so run it again for: \
+             {names}"
+            )
+        })
     }
 
     /// Names the queries that lose rows of their state. `ottla forget` has appended cleaned copies of the rows that people share, but
@@ -114,10 +118,15 @@ impl Plan {
         };
         let parts = later.flat_map(|(_, parts)| parts).filter(loses_rows);
         let queries: BTreeSet<&str> = parts.filter_map(|part| query_of(&part.topic.new_name)).collect();
-        (!queries.is_empty()).then(|| format!(
-            "ottla forget has erased rows in the state of queries after this moment. The cleaned rows that replaced them are not restored, so sums of other people may be lost. Restore a run from after the erasure, or TERMINATE each query, DROP its result and create it again with auto.offset.reset=earliest: {}",
-            Vec::from_iter(queries).join(", ")
-        ))
+        (!queries.is_empty()).then(|| {
+            format!(
+                "ottla forget has erased rows in the state of queries after this restore point. The \
+             cleaned rows that replaced them are not restored, so aggregates that include other \
+             people's data may be lost. Restore a run from after the erasure, or TERMINATE each \
+             query, DROP its result and create it again with auto.offset.reset=earliest: {}",
+                Vec::from_iter(queries).join(", ")
+            )
+        })
     }
 
     /// The orders that the new cluster must get, for its receipts and for later copies. `ids` are those of the restored topics, and

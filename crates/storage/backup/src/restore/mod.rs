@@ -180,7 +180,9 @@ impl Plan {
             let run = plan.base.run;
             (plan, _) = Box::pin(Self::at(backup, Moment::Run(run), filter)).await?;
             plan.warnings.push(format!(
-                "this is run {run}, the last one before the time of --until: queries had records under way then, and deleted them before the next run, so their results would be wrong. Without the queries' topics, the time itself is restored: {}",
+                "this is run {run}, the last run before the --until time: queries had records under \
+                 way at that time and deleted them before the next run, so their results would be \
+                 wrong. To restore to the exact time, exclude these query topics: {}",
                 listed(purged)
             ));
         }
@@ -304,14 +306,15 @@ impl Plan {
         if !is_before_run {
             if matches!(moment, Moment::Until(until) if until > after.time_ms) {
                 self.warnings.push(format!(
-                    "the backup has nothing after run {run}, which is earlier than the time of --until"
+                    "the backup has nothing after run {run}, which is earlier than the --until time"
                 ));
             }
             return;
         }
         if self.base.run == run {
             self.warnings.push(format!(
-                "no run is earlier than the time of --until, so groups and configurations are those of run {run}, and queries do not agree with their offsets"
+                "no run is earlier than the --until time, so groups and configurations are restored \
+                 from run {run}, and the state of queries does not match their offsets"
             ));
         }
         let is_cut = |piece: &&Piece| {
@@ -330,7 +333,9 @@ impl Plan {
         let compacted: BTreeSet<_> = compacted.map(|(topic, ..)| &topic.name).collect();
         if !compacted.is_empty() {
             self.warnings.push(format!(
-                "compaction had removed records before run {run} copied them, so keys may lack their values of that time; --run restores a run exactly: {}",
+                "compaction had removed records before run {run} copied them, so some keys may be \
+                 missing the values that they had at that time; use --run to restore a run exactly: \
+                 {}",
                 listed(compacted)
             ));
         }
@@ -456,7 +461,7 @@ async fn groups(
         let cut = reaches.get(&piece.series).map_or(0, |reach| reach.cut);
         offsets.read(piece.series, &bytes, cut, transactions).map_err(|error| {
             BackupError::Refused(format!(
-                "cannot read the commits of groups in {}: {error}",
+                "cannot read the committed offsets of groups in {}: {error}",
                 after.described(piece)
             ))
         })?;
@@ -549,8 +554,9 @@ fn topics(
     }
     if !shortened.is_empty() {
         warnings.push(format!(
-            "run {next} has copied partitions again after their first records were deleted, perhaps later than the time of --until. These \
-             are not restored, and --run {run} has them: {}",
+            "run {next} copied partitions again after their first records were deleted, perhaps after \
+             the --until time. The following records are not restored; use --run {run} to restore \
+             them: {}",
             listed(shortened)
         ));
     }

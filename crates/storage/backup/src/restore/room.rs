@@ -146,12 +146,13 @@ impl<'a, R> Paced<'a, R> {
             let cause = format!("a disk of broker {broker} is nearly full");
             if began.elapsed() >= self.patience {
                 return Err(BackupError::Unavailable(format!(
-                    "{cause}; add space, or keep less of the tiered topics there with --local-bytes 0. ottla disk shows what fills it, and whether the tiered store fails"
+                    "{cause}; add space, or use --local-bytes 0 to keep less data of tiered topics on \
+                     the disk. ottla disk shows the disk usage, and whether tiered storage is failing"
                 )));
             }
             if began.elapsed() >= report_due {
                 report_due += REPORT_INTERVAL;
-                (self.report)(&format!("{cause}, until segments are tiered, compacted or removed"));
+                (self.report)(&format!("{cause}; waiting until segments are tiered, compacted or removed"));
             }
             sleep(POLL_INTERVAL).await;
         }

@@ -179,7 +179,8 @@ impl<'a> Sender<'a> {
                     self.eraser.erase(batch, erased, &mut destination.unsent).map_err(|error| {
                         let (partition, offset) = (&destination.partition, batch.base_offset);
                         BackupError::Damaged(format!(
-                            "cannot leave the erased records out of the batch at offset {offset} of {partition}: {error}"
+                            "cannot remove the erased records from the batch at offset {offset} of \
+                             {partition}: {error}"
                         ))
                     })?;
                 }
@@ -268,7 +269,7 @@ impl Receiver for Leaders<'_> {
                 join_all(by_leader.into_iter().map(|(leader, appends)| self.ask(leader, appends))).await
             {
                 for (append, error) in answer? {
-                    cause = format!("{}-{} accepts no records: {error}", append.topic, append.partition);
+                    cause = format!("{}-{} does not accept records: {error}", append.topic, append.partition);
                     appends.push(append);
                 }
             }
@@ -318,7 +319,9 @@ impl Leaders<'_> {
             Err(error) => return again(request.appends, format!("broker {leader}: {error}").into()),
         };
         let response = response.ok_or_else(|| {
-            BackupError::Refused(format!("broker {leader} runs no release of Ottla that knows restores"))
+            BackupError::Refused(format!(
+                "broker {leader} does not run a release of Ottla that supports restores"
+            ))
         })?;
         let mut failed = Vec::new();
         for (append, result) in request.appends.into_iter().zip(response.results) {

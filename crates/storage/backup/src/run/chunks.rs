@@ -140,7 +140,7 @@ impl Chunks {
         if bytes.is_empty() {
             return Ok(None);
         }
-        let number = |size: usize| i32::try_from(size).map_err(|_| "that is too large".to_owned());
+        let number = |size: usize| i32::try_from(size).map_err(|_| "the data is too large".to_owned());
         (piece.chunk, piece.position, piece.size) = (self.number, number(start)?, number(bytes.len())?);
         piece.checksum = crc32c(bytes).into();
         piece.open = if piece.last_marker_ms < 0 { Vec::new() } else { open };

@@ -168,7 +168,7 @@ impl Run<'_> {
                     if moved_at.elapsed() > PATIENCE {
                         let name = &self.manifest.topics[job.topic].name;
                         let text = format!(
-                            "broker {broker} gives no records of {name}-{} from offset {end} on",
+                            "broker {broker} returns no records of {name}-{} starting at offset {end}",
                             job.partition
                         );
                         return Err(BackupError::Unavailable(text));
@@ -249,7 +249,9 @@ impl Run<'_> {
             ErrorCode::None => {}
             ErrorCode::TopicAuthorizationFailed if topic.name == OFFSETS_TOPIC => {
                 self.reads_offsets_topic = false;
-                return Err(BackupError::Unavailable(format!("this user may not read {OFFSETS_TOPIC}")));
+                return Err(BackupError::Unavailable(format!(
+                    "this user is not authorized to read {OFFSETS_TOPIC}"
+                )));
             }
             _ => return Err(self.failure(job, data.error_code)),
         }
@@ -262,7 +264,8 @@ impl Run<'_> {
             Ok(None) => partition.end_offset > before,
             Err(cause) => {
                 return Err(BackupError::Refused(format!(
-                    "the cluster has a damaged batch in {}-{} {cause}; leave the topic out with --exclude, or give the records up with ottla delete-records",
+                    "the cluster has a damaged batch in {}-{} {cause}; skip the topic with --exclude, \
+                     or delete the records with ottla delete-records",
                     topic.name, job.partition
                 )));
             }

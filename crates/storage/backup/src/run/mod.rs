@@ -77,7 +77,8 @@ pub async fn back_up(
     let last = backup.last_run_or_zero().await?;
     if last < options.known_run {
         return Err(BackupError::Unavailable(format!(
-            "the store {backup} lacks the earlier runs, so no backup is taken; check the URL, and if it is on a share, mount it"
+            "the store {backup} lacks the earlier runs, so no backup is taken; check the URL, and if \
+             the store is on a network share, mount it"
         )));
     }
     let (previous, mut full_runs) = match last {
@@ -92,7 +93,7 @@ pub async fn back_up(
             }
             Err(BackupError::Damaged(cause)) => {
                 return Err(BackupError::Damaged(format!(
-                    "{cause}; --full makes a run that does not need it"
+                    "{cause}; use --full to take a backup that does not depend on it"
                 )));
             }
             Err(error) => return Err(error),
@@ -142,7 +143,11 @@ pub async fn back_up(
     match orders_of(admin).await {
         Ok(orders) => backup.add_orders(&orders).await?,
         Err(cause) => manifest.notes.push(
-            format!("the orders of ottla forget could not be read, so a restore may bring erased records back: {cause:.500}").into(),
+            format!(
+                "the erasure requests of ottla forget could not be read, so a restore may bring erased \
+             records back: {cause:.500}"
+            )
+            .into(),
         ),
     }
     backup.commit(&manifest).await?;
@@ -320,7 +325,8 @@ impl Run<'_> {
         let known = self.previous.as_ref().map_or(&self.manifest.cluster_id, |previous| &previous.cluster_id);
         if !known.is_empty() && *known != found {
             return Err(BackupError::Refused(format!(
-                "{} is a backup of the cluster {known}, and this one is {found}; choose another place, or add --full once if this cluster has taken the other's place",
+                "{} is a backup of the cluster {known}, but this cluster is {found}; choose another \
+                 location, or add --full once if this cluster has replaced that cluster",
                 self.backup
             )));
         }
@@ -333,7 +339,9 @@ impl Run<'_> {
         match &self.previous {
             Some(previous) if !self.options.is_full && has_lost_all_topics(previous, topics) => {
                 Err(BackupError::Refused(format!(
-                    "this cluster has none of the topics of run {} of {}, or only tiered ones, so it may be a new one with the old id; restore it first, or add --full once if it is as it should be",
+                    "this cluster has none of the topics of run {} of {}, or only tiered ones, so it \
+                     may be a new cluster with the old id; restore it first, or add --full once if \
+                     this is expected",
                     previous.run, self.backup
                 )))
             }
@@ -426,7 +434,8 @@ impl Run<'_> {
         };
         if let Some(Manifest { run, .. }) = self.previous.as_ref().filter(has_topic) {
             loss += &format!(
-                ", which only earlier runs have; to get them beside the topic: ottla restore URL --run {run} --topics {name} --rename {name}={name}-recovered"
+                ", which only earlier runs contain; to restore them to a separate topic, run: ottla \
+                 restore URL --run {run} --topics {name} --rename {name}={name}-recovered"
             );
         }
         self.manifest.losses.push(loss.into());
@@ -437,14 +446,16 @@ impl Run<'_> {
         (manifest.pieces, manifest.marker_time_ms) = (chunks.pieces, chunks.marker_time_ms);
         if manifest.topic(OFFSETS_TOPIC).is_none() && !manifest.groups.is_empty() {
             let note = format!(
-                "this user may not read {OFFSETS_TOPIC}, so groups are restored to the start of a run, and exactly-once applications process some records twice"
+                "this user is not authorized to read {OFFSETS_TOPIC}, so groups are restored to the \
+                 start of a run, and exactly-once applications process some records twice"
             );
             manifest.notes.push(note.into());
         }
         if !slow_topics.is_empty() {
             let note = format!(
-                "the copy of these topics has taken longer than their delete.retention.ms, so keys that were deleted meanwhile may be \
-                 back after a restore; raise it, and run a backup with --full: {}",
+                "copying these topics took longer than their delete.retention.ms, so keys that were \
+                 deleted during the copy may reappear after a restore; raise that setting, and run a \
+                 backup with --full: {}",
                 listed(slow_topics)
             );
             manifest.notes.push(note.into());
@@ -497,13 +508,14 @@ fn note_changes(previous: &Manifest, manifest: &mut Manifest) {
     if !missed.is_empty() {
         let (partitions, which) = (count(missed.len(), "partition"), listed(missed));
         let loss = format!(
-            "records of {partitions} were deleted before they were backed up; back up more often, or keep them longer: {which}"
+            "records of {partitions} were deleted before they were backed up; back up more often, or \
+             increase their retention: {which}"
         );
         manifest.losses.push(loss.into());
     }
     if !gone.is_empty() {
         let note = format!(
-            "these topics were deleted, recreated or left out; --run {} restores them: {}",
+            "these topics were deleted, recreated or excluded; --run {} restores them: {}",
             previous.run,
             listed(gone)
         );

@@ -66,7 +66,7 @@ pub(super) async fn metadata(
         }
         if let Some(partition) = topic.partitions.iter().find(|partition| partition.leader_id < 0) {
             return Err(BackupError::Unavailable(format!(
-                "{name}-{} has no leader; start its brokers, or leave the topic out with --exclude",
+                "{name}-{} has no leader; start its brokers, or skip the topic with --exclude",
                 partition.partition_index
             )));
         }
@@ -126,8 +126,9 @@ pub(super) fn check_regions(
         return Ok(());
     }
     Err(BackupError::Refused(format!(
-        "the place of the backup has {}, and these topics must stay in their region: {outside}; if the place is in it, declare that \
-         with --rack, or else leave them out with --exclude",
+        "the backup location has {}, but these topics must stay in their region: {outside}; if the \
+         location is in that region, declare that with --rack; otherwise, skip the topics with \
+         --exclude",
         rack_text(rack)
     )))
 }
@@ -261,7 +262,8 @@ pub(super) async fn add_access(admin: &Admin, manifest: &mut Manifest) -> Result
         ErrorCode::SecurityDisabled => Ok(()),
         _ if error.is_retriable() => Err(BackupError::of_client(format_args!("read the {what}"), &error)),
         _ => {
-            notes.push(format!("the {what} are not in the backup, since the cluster does not show them to this user: {error:.500}").into());
+            notes.push(format!("the {what} are not in the backup, because the cluster does not return them to this user: \
+             {error:.500}").into());
             Ok(())
         }
     };
@@ -286,11 +288,11 @@ pub(super) async fn add_access(admin: &Admin, manifest: &mut Manifest) -> Result
     }
     let (rules, error) = rules_of(admin).await;
     manifest.rules = rules.pairs();
-    error.map_or(Ok(()), |error| refused("group settings or the rules for prefixes", error))?;
+    error.map_or(Ok(()), |error| refused("group settings or topic prefix rules", error))?;
     if !manifest.acls.is_empty() {
         match bindings_of(admin).await {
             Ok(bindings) => manifest.rules.extend(bindings.pairs),
-            Err(error) => refused("bindings of names to the directory", error)?,
+            Err(error) => refused("LDAP name bindings", error)?,
         }
     }
 

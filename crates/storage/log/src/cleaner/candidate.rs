@@ -76,12 +76,12 @@ fn first_dirty_offset(log: &Log, clean_to: Option<Offset>) -> (Offset, bool) {
         None => (log_start_offset, false),
         Some(clean_to) if clean_to < log_start_offset => {
             if !log.config().cleanup_policy.delete {
-                tracing::warn!(partition = %log.partition(), %clean_to, %log_start_offset, "the clean part ends below the log's start");
+                tracing::warn!(partition = %log.partition(), %clean_to, %log_start_offset, "the cleaner checkpoint is below the log start offset");
             }
             (log_start_offset, true)
         }
         Some(clean_to) if clean_to > log_end_offset => {
-            tracing::warn!(partition = %log.partition(), %clean_to, %log_end_offset, "the clean part ends above the log's end: all is taken for dirty");
+            tracing::warn!(partition = %log.partition(), %clean_to, %log_end_offset, "the cleaner checkpoint is above the log end offset; the whole log is treated as dirty");
             (log_start_offset, true)
         }
         Some(clean_to) => (clean_to, false),

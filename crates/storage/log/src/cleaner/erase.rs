@@ -290,7 +290,7 @@ fn visit_keys(
     let (mut scanner, mut scratch) = (reader.scan(position, IO_BUFFER_BYTES), Scratch::new());
     while let Some(scanned) = scanner.next()? {
         let corrupt = |what: String| reader.corrupt(scanned.position, what);
-        let batch = scanned.batch.ok_or_else(|| corrupt("the batch was not read whole".to_owned()))?;
+        let batch = scanned.batch.ok_or_else(|| corrupt("the batch was not read completely".to_owned()))?;
         if !batch.attributes.is_control() {
             for record in
                 batch.records(&mut scratch.decompressor).map_err(|error| corrupt(error.to_string()))?
@@ -326,7 +326,8 @@ fn has_records(
                 return check_end(scanner.into_end()).map(|()| false);
             };
             let corrupt = |what: String| reader.corrupt(scanned.position, what);
-            let batch = scanned.batch.ok_or_else(|| corrupt("the batch was not read whole".to_owned()))?;
+            let batch =
+                scanned.batch.ok_or_else(|| corrupt("the batch was not read completely".to_owned()))?;
             if eraser.count(&batch, offsets).map_err(|error| corrupt(error.to_string()))? > 0 {
                 return Ok(true);
             }

@@ -11,10 +11,10 @@ use crate::log::{ReadError, StorageError};
 #[derive(Debug, thiserror::Error)]
 pub enum CleanError {
     /// Segments were truncated, deleted or moved meanwhile, or the topic is no longer compacted. It can be tried again.
-    #[error("the log was changed while it was cleaned")]
+    #[error("the log changed during compaction")]
     Changed,
     /// The [`Pace`](super::Pace) stopped it.
-    #[error("the cleaning was stopped")]
+    #[error("the compaction was stopped")]
     Stopped,
     /// The volume is full. It can be tried again when there is room.
     #[error(transparent)]
@@ -37,7 +37,7 @@ pub enum UncleanableError {
     #[error(transparent)]
     Log(StorageError),
     /// Cleaned batches are not always smaller than before, and the new segment would exceed its maximum size.
-    #[error("the segment cleaned into base offset {base_offset} would have more than {} bytes", i32::MAX)]
+    #[error("the compacted segment with base offset {base_offset} would exceed {} bytes", i32::MAX)]
     TooLarge {
         /// Base offset of the segment.
         base_offset: Offset,

@@ -132,7 +132,8 @@ impl Rewrite<'_> {
         let mut next_offset = base_offset;
         while let Some(scanned) = scanner.next()? {
             let corrupt = |what: String| reader.corrupt(scanned.position, what);
-            let batch = scanned.batch.ok_or_else(|| corrupt("the batch was not read whole".to_owned()))?;
+            let batch =
+                scanned.batch.ok_or_else(|| corrupt("the batch was not read completely".to_owned()))?;
             // The checksum does not cover the offset.
             let (first, last) = (batch.header().base_offset, batch.last_offset());
             if first < next_offset || last < first || last >= upper_bound {

@@ -130,7 +130,8 @@ impl Round<'_> {
         let mut unpaced = 0;
         while let Some(scanned) = scanner.next()? {
             let corrupt = |what: String| reader.corrupt(scanned.position, what);
-            let batch = scanned.batch.ok_or_else(|| corrupt("the batch was not read whole".to_owned()))?;
+            let batch =
+                scanned.batch.ok_or_else(|| corrupt("the batch was not read completely".to_owned()))?;
             let size = batch.size_in_bytes() as u64;
             if batch.attributes.is_control() {
                 self.check_marker(&batch, transactions, corrupt)?;

@@ -254,10 +254,10 @@ impl<const N: usize> Entries<N> {
 
     fn open(&self, mode: OpenMode) -> Result<Opened<N>, IndexError> {
         let file = self.place.open(mode)?;
-        let file_len = file.len().map_err(|source| self.place.failed("take the length of", source))?;
+        let file_len = file.len().map_err(|source| self.place.failed("get the length of", source))?;
         let Ok(slots) = u32::try_from(file_len / N as u64) else {
             return Err(self
-                .corrupt(u32::MAX, format!("{file_len} bytes, more than positions of a segment"))
+                .corrupt(u32::MAX, format!("its length of {file_len} bytes exceeds the maximum for an index"))
                 .into());
         };
         let mut opened = Opened::new(file, slots, file_len);

@@ -318,7 +318,7 @@ impl TransactionIndex {
 
         let mut content = Content::default();
         if self.exists {
-            let len = self.file()?.len().map_err(|source| self.place.failed("take the length of", source))?;
+            let len = self.file()?.len().map_err(|source| self.place.failed("get the length of", source))?;
             let entries = len / ENTRY_LEN as u64;
             let mut buffer = [0; BLOCK_LEN];
             while content.entries < entries {

@@ -227,7 +227,7 @@ impl Damage {
         if self.text() != before
             && let Err(error) = self.store(disk, dir)
         {
-            tracing::error!(%error, "cannot store which records this replica lacks");
+            tracing::error!(%error, "cannot record which offsets are missing from this replica");
         }
     }
 

@@ -111,7 +111,8 @@ pub struct PoisonedError {
 /// An offset that is not in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "offset {offset} is outside the log, which holds {log_start_offset} up to, not including, {log_end_offset}"
+    "offset {offset} is outside the log, whose start offset is {log_start_offset} and whose end \
+     offset is {log_end_offset}"
 )]
 pub struct OffsetOutOfRangeError {
     /// The requested offset.
@@ -132,7 +133,7 @@ pub enum ReadError {
     #[error(transparent)]
     OffsetOutOfRange(#[from] OffsetOutOfRangeError),
     /// The offset is in the log, but below its first segment on this disk.
-    #[error("offset {0} is only in the remote store")]
+    #[error("offset {0} is only in remote storage")]
     Remote(Offset),
     /// The records at this offset are missing or corrupt, or may depend on such records.
     #[error("offset {0} cannot be read until this replica is repaired")]
@@ -171,7 +172,8 @@ pub enum IncrementError {
 /// Batches copied from a leader do not continue the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "batches from {first_offset} to {last_offset} do not continue the log, whose end is {log_end_offset}; truncate first"
+    "batches from {first_offset} to {last_offset} do not continue the log, whose end offset is \
+     {log_end_offset}; truncate first"
 )]
 pub struct UnexpectedOffsetError {
     /// First offset of the first batch.
@@ -185,7 +187,8 @@ pub struct UnexpectedOffsetError {
 /// Batches whose offsets are not in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "batch {index} begins at offset {first_offset}, not above {previous_last_offset}, the end of the one before"
+    "batch {index} begins at offset {first_offset}, not above {previous_last_offset}, the last offset \
+     of the previous batch"
 )]
 pub struct OffsetsOutOfOrderError {
     /// Number of the batch within the append, from 0.
@@ -198,7 +201,7 @@ pub struct OffsetsOutOfOrderError {
 
 /// A batch with another leader epoch than the leader that appends it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("batch carries leader epoch {found}, the leader appends in epoch {expected}")]
+#[error("batch has leader epoch {found}, but the leader's epoch is {expected}")]
 pub struct LeaderEpochMismatchError {
     /// Epoch in the batch.
     pub found: LeaderEpoch,

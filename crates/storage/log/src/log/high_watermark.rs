@@ -120,7 +120,7 @@ impl Log {
     pub(super) fn set_high_watermark(&mut self, new: LogOffsetMetadata) {
         if new.offset < self.high_watermark.offset {
             let (partition, from, to) = (&self.partition, self.high_watermark.offset, new.offset);
-            tracing::warn!(%partition, %from, %to, "high watermark moves back");
+            tracing::warn!(%partition, %from, %to, "the high watermark is moving backward");
         }
         self.high_watermark = new;
         self.producers.on_high_watermark_updated(new.offset);
@@ -163,7 +163,7 @@ impl Log {
                 }
                 Ok(None) => {}
                 Err(error) => {
-                    tracing::warn!(partition = %self.partition, %offset, %error, "cannot look an offset up");
+                    tracing::warn!(partition = %self.partition, %offset, %error, "cannot look up an offset");
                     if error.is_damage() {
                         self.suspect(segment_base_offset);
                     }

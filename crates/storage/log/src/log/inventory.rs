@@ -267,7 +267,7 @@ impl Log {
         self.inventory.may_exist = true;
 
         if let Err(error) = write(&*self.disk, &self.dir, |listed| Some(listed.size), &[segment]) {
-            tracing::debug!(partition = %self.partition, %error, "cannot list a segment");
+            tracing::debug!(partition = %self.partition, %error, "cannot add a segment to the segment list");
         }
     }
 
@@ -297,7 +297,7 @@ impl Log {
         self.inventory.may_exist = true;
         write(&*self.disk, &self.dir, |listed| Some(listed.size), &self.oldest_segments(flushed))
             .inspect_err(
-                |error| tracing::debug!(partition = %self.partition, %error, "cannot list the segments"),
+                |error| tracing::debug!(partition = %self.partition, %error, "cannot write the segment list"),
             )
             .ok()?;
 

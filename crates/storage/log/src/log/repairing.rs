@@ -58,7 +58,7 @@ impl Log {
     /// Makes a repair copy these offsets again, and with them the earlier records as its source has compacted them.
     pub fn align_with_leader(&mut self, offsets: Range<Offset>, epoch: LeaderEpoch) {
         if offsets.end <= self.log_end_offset {
-            tracing::warn!(partition = %self.partition, "this replica may have missed tombstones, and copies its older records again");
+            tracing::warn!(partition = %self.partition, "this replica may have missed tombstones, and is replicating its older records again");
             self.damage.aligned_in = Some(epoch);
             self.note_damage(|damage| damage.add_hole(offsets));
         }

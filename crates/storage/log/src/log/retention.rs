@@ -96,7 +96,7 @@ impl Log {
         self.segments_version += 1;
         let removed = self.segments.split_off_oldest(copied);
         let local_start_offset = self.local_start_offset();
-        tracing::info!(partition = %self.partition, count = copied, %local_start_offset, "removed copied segments from the disk");
+        tracing::info!(partition = %self.partition, count = copied, %local_start_offset, "deleted local segments that are in remote storage");
         self.retire(removed, now)?;
         Ok(copied)
     }
@@ -141,7 +141,7 @@ impl Log {
             let largest = self.time_of_segment(index, now)?;
             let segment = self.segments.as_slice()[index].base_offset();
             if largest > now && self.future_timestamp_segment.replace(segment) != Some(segment) {
-                tracing::warn!(partition = %self.partition, %segment, %largest, "a timestamp in the future keeps a segment");
+                tracing::warn!(partition = %self.partition, %segment, %largest, "a segment is retained because it has a timestamp in the future");
             }
             if now.0.saturating_sub(largest.0) <= retention_ms || self.has_wrong_age(index)? {
                 break;

@@ -62,7 +62,10 @@ impl Checkpoints {
 
     /// Offsets below which all records are replicated. The broker writes this checkpoint.
     pub(super) fn read_high_watermarks(&self) -> BTreeMap<TopicPartition, Offset> {
-        read_or_nothing(&self.high_watermarks, "no record is shown before enough replicas have it")
+        read_or_nothing(
+            &self.high_watermarks,
+            "records are not visible to consumers until enough replicas have them",
+        )
     }
 
     /// First dirty offsets of all logs that were ever cleaned; `None` if the file is unreadable, since then any log may

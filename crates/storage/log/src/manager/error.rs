@@ -42,7 +42,7 @@ pub enum ManagerError {
         source: OpenError,
     },
     /// Two directories contain the same partition.
-    #[error("{} and {} are both a copy of {partition}; remove the one that is not wanted", first.display(), second.display())]
+    #[error("{} and {} both contain {partition}; remove the directory that you do not need", first.display(), second.display())]
     Duplicate {
         /// The partition.
         partition: TopicPartition,

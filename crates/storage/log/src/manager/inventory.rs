@@ -48,7 +48,7 @@ impl Inventory {
 
         let text = format!("{broker_epoch}\n{lines}");
         if let Err(error) = disk.write_atomically(&dir.join(CLOSED_SEGMENTS), text.as_bytes()) {
-            tracing::warn!(dir = %dir.display(), %error, "cannot list the segments; the next start may overlook a missing one");
+            tracing::warn!(dir = %dir.display(), %error, "cannot write the segment list; the next start may not detect a missing segment");
         }
     }
 

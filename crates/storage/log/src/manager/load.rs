@@ -147,7 +147,7 @@ impl LogManager {
         }
         let segments = journal::replay(&disk, dir)?;
         if segments > 0 {
-            tracing::info!(dir = %dir.display(), segments, "wrote the records of the journal to their segments");
+            tracing::info!(dir = %dir.display(), segments, "replayed the journal's records into their segments");
         }
         let checkpoints = Checkpoints::new(&disk, dir);
         let (recovery_points, log_starts) =
@@ -285,7 +285,7 @@ impl LogManager {
     pub(super) fn remove_unfinished(&self, dir: &Path) {
         let removed = self.disk.remove_dir_all(dir).and_then(|()| self.disk.sync_dir(&self.dir));
         if let Err(error) = removed {
-            tracing::warn!(dir = %dir.display(), %error, "cannot remove what was created of a log");
+            tracing::warn!(dir = %dir.display(), %error, "cannot remove a partially created log");
         }
     }
 }

@@ -209,7 +209,7 @@ impl LogManager {
         if self.offline.is_some() {
             return;
         }
-        tracing::error!(dir = %self.dir.display(), cause, "log directory goes offline");
+        tracing::error!(dir = %self.dir.display(), cause, "taking a log directory offline");
         self.offline = Some(OfflineError { dir: self.dir.clone(), cause: cause.to_owned() });
         for handle in self.logs.values().chain(self.future_logs.values()) {
             lock(handle).take_out_of_use(cause);

@@ -124,7 +124,7 @@ impl LogManager {
             return Ok(false);
         };
         let dir = lock(&handle).dir().to_owned();
-        tracing::warn!(%partition, dir = %dir.display(), "log is not known to the cluster and put aside");
+        tracing::warn!(%partition, dir = %dir.display(), "a log is unknown to the cluster and was renamed as stray");
         self.stray_dirs.push(dir);
         self.sync_names()?;
         self.checkpoint_clean_to_if_outdated()?;

@@ -76,7 +76,8 @@ pub enum ProducerStateError {
     },
     /// A batch of a transaction that the coordinator has not confirmed: INVALID_TXN_STATE (KIP-890).
     #[error(
-        "the batch of producer {producer_id} at offset {offset} is part of no open transaction that is known here"
+        "the batch of producer {producer_id} at offset {offset} does not belong to a known open \
+         transaction"
     )]
     UnverifiedTransaction {
         /// The producer.
@@ -262,7 +263,10 @@ impl ProducerAppendInfo {
         };
         if let Some(verification) = &self.verification {
             if verification.supports_epoch_bump && sequence != 0 && self.former_sequence.is_none() {
-                return refuse(NO_SEQUENCE, "a transaction's producer without state begins with 0");
+                return refuse(
+                    NO_SEQUENCE,
+                    "a transactional producer without state must start at sequence 0",
+                );
             }
             if sequence > verification.lowest_sequence {
                 return refuse(verification.lowest_sequence, "a lower sequence has yet to be verified");
@@ -270,7 +274,7 @@ impl ProducerAppendInfo {
         }
         if epoch != self.updated.producer_epoch {
             if sequence != 0 && self.updated.producer_epoch != NO_PRODUCER_EPOCH {
-                return refuse(NO_SEQUENCE, "a new epoch begins with 0");
+                return refuse(NO_SEQUENCE, "a new epoch must start at sequence 0");
             }
             return Ok(());
         }
@@ -298,7 +302,7 @@ impl ProducerAppendInfo {
         let producer_id = self.producer_id();
         if self.origin == AppendOrigin::Replication {
             // The leader has accepted the batch; rejecting it here would make the partition unusable.
-            tracing::warn!(%producer_id, %offset, %first_offset, "plain batch within a transaction");
+            tracing::warn!(%producer_id, %offset, %first_offset, "non-transactional batch within a transaction");
             return Ok(());
         }
         Err(ProducerStateError::InvalidTransactionState { producer_id, offset, first_offset })
@@ -311,7 +315,7 @@ impl ProducerAppendInfo {
             return Ok(());
         }
         if self.origin == AppendOrigin::Replication {
-            tracing::info!(%producer_id, %offset, epoch, current, "replicated marker of an old coordinator");
+            tracing::info!(%producer_id, %offset, epoch, current, "replicated marker with an old coordinator epoch");
             return Ok(());
         }
         Err(ProducerStateError::CoordinatorFenced { producer_id, offset, epoch, current })

@@ -376,7 +376,7 @@ impl ProducerStateManager {
                 }
                 // The snapshot was found corrupt while an index was rebuilt, or was removed by other software.
                 Err(error) => {
-                    tracing::warn!(%error, "a producer snapshot is of no use, taking the one before");
+                    tracing::warn!(%error, "a producer snapshot is unusable; falling back to the previous snapshot");
                     self.snapshots.remove(offset)?;
                 }
             }

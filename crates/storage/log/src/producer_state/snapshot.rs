@@ -78,7 +78,10 @@ pub fn decode_snapshot(path: &Path, bytes: &[u8]) -> Result<Vec<ProducerStateEnt
     let (entries, _) = body.as_chunks::<ENTRY_LEN>();
     let wanted = usize::try_from(count).ok().and_then(|count| entries.get(..count));
     let Some(entries) = wanted else {
-        return Err(corrupt(CRC_END, format!("{count} producers counted, {} are there", entries.len())));
+        return Err(corrupt(
+            CRC_END,
+            format!("the header specifies {count} producers, but the file contains {}", entries.len()),
+        ));
     };
     Ok(entries.iter().map(decode_entry).collect())
 }

@@ -91,7 +91,7 @@ fn sequences_must_follow() {
         "sequence 17 of producer 7, epoch 0, at offset 11 does not follow 15: sequences are gapless";
     assert_eq!(error.to_string(), expected);
     client(&mut state, &data(0, 15, 11, 1)).expect_err("a repetition that is no longer kept");
-    client(&mut state, &data(1, 1, 11, 1)).expect_err("a new epoch begins with 0");
+    client(&mut state, &data(1, 1, 11, 1)).expect_err("a new epoch must start at sequence 0");
     client(&mut state, &data(1, 0, 11, 1)).expect("a new epoch");
     let error = client(&mut state, &data(0, 16, 12, 1)).expect_err("fenced");
     assert_eq!(error.to_string(), "epoch 0 of producer 7 at offset 12 is below the last seen epoch 1");
@@ -261,14 +261,14 @@ fn invalid_snapshots_are_rejected() {
             bytes[6..10].fill(0x7f);
             fix_crc(bytes);
         },
-        "2139062143 producers counted, 1 are there",
+        "the header specifies 2139062143 producers, but the file contains 1",
     );
     check(
         |bytes| {
             bytes[6..10].fill(0xff);
             fix_crc(bytes);
         },
-        "-1 producers counted",
+        "the header specifies -1 producers",
     );
 }
 

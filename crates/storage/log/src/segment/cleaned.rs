@@ -115,7 +115,7 @@ impl Segment {
     pub(crate) fn append_aborted(&mut self, transaction: &AbortedTransaction) -> Result<(), SegmentError> {
         let last = self.transaction_index.last_marker()?.unwrap_or(Offset::NONE);
         if last >= transaction.last_offset {
-            let what = format!("the marker of {transaction:?} would stand behind that at {last}");
+            let what = format!("the marker of {transaction:?} would follow the marker at {last}");
             let path = self.transaction_index.place().path();
             return Err(SegmentError::Index(CorruptIndexError { path, position: 0, what }));
         }

@@ -110,7 +110,13 @@ impl Segment {
         if walk.position() == self.size() {
             return Ok(());
         }
-        Err(self.log.corrupt(walk.position(), "the batch there is longer than the file".to_owned()).into())
+        Err(self
+            .log
+            .corrupt(
+                walk.position(),
+                "the batch at that position extends past the end of the file".to_owned(),
+            )
+            .into())
     }
 
     /// Offset after the last batch, read from the end of the log file; the base offset if there is none.
@@ -254,7 +260,9 @@ impl Segment {
         }
         let what = match walk.peek() {
             Ok(Some(found)) if found.header.base_offset <= offset => return Ok(walk),
-            Ok(Some(found)) => format!("the batch there begins at offset {}", found.header.base_offset),
+            Ok(Some(found)) => {
+                format!("the batch at that position begins at offset {}", found.header.base_offset)
+            }
             Ok(None) => format!("the log has {} bytes", self.size()),
             Err(SegmentError::Batch(error)) => error.what,
             Err(error) => return Err(error),

@@ -144,7 +144,7 @@ impl<'a> BatchScanner<'a> {
         Ok(match BatchHeader::parse(&self.buffer[start..]) {
             Ok(header) if header.size_in_bytes() <= left => Ok(header),
             Ok(header) => {
-                let what = format!("the batch has {} bytes, {left} are there", header.size_in_bytes());
+                let what = format!("the batch has {} bytes, but only {left} remain", header.size_in_bytes());
                 Err(ScanEnd::Torn(self.log.corrupt(position, what)))
             }
             Err(cause) if cause.is_truncated() => {

@@ -8,10 +8,10 @@ use ottla_record::{
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidBatch {
     /// The append has no complete batch.
-    #[error("the append holds no whole batch")]
+    #[error("the records do not contain a complete batch")]
     NoBatch,
     /// Exactly one is allowed.
-    #[error("the append holds more than one batch, exactly one is allowed")]
+    #[error("the records contain more than one batch, but exactly one is allowed")]
     MoreThanOne,
     /// Only magic 2 is allowed.
     #[error("batch has magic {0}, only magic 2 can be appended")]
@@ -20,13 +20,13 @@ pub enum InvalidBatch {
     #[error("base offset is {0}, a batch from a client must have 0")]
     BaseOffset(Offset),
     /// Only coordinators may write control records.
-    #[error("batch holds control records, which clients must not write")]
+    #[error("batch contains control records, which clients must not write")]
     Control,
     /// The header has no positive number of records.
     #[error("records count is {0}, must be at least 1")]
     Count(i32),
     /// The number of records and the last offset delta in the header contradict each other.
-    #[error("last offset delta {last_offset_delta} does not go with {count} records")]
+    #[error("last offset delta {last_offset_delta} does not match {count} records")]
     OffsetRange {
         /// Last offset less base offset.
         last_offset_delta: i32,
@@ -34,7 +34,10 @@ pub enum InvalidBatch {
         count: i32,
     },
     /// A record of a compressed batch exceeds the topic's limit.
-    #[error("a record has {size} bytes after decompression, max.decompressed.message.bytes is {size_max}")]
+    #[error(
+        "a record has {size} bytes after decompression, which exceeds max.decompressed.message.bytes \
+     ({size_max})"
+    )]
     DecompressedSize {
         /// Bytes of the record.
         size: usize,
@@ -42,10 +45,10 @@ pub enum InvalidBatch {
         size_max: usize,
     },
     /// An idempotent producer must set a sequence.
-    #[error("base sequence is {0}, a batch with a producer id must have one of at least 0")]
+    #[error("base sequence is {0}, but it must be at least 0 in a batch with a producer id")]
     Sequence(i32),
     /// An [inspector](super::Inspector) has not admitted the batch, and knows why.
-    #[error("the batch is not admitted")]
+    #[error("the batch was rejected")]
     NotAdmitted,
     /// The records are malformed.
     #[error(transparent)]
@@ -74,7 +77,7 @@ pub enum CorruptBatch {
     #[error("batch is corrupt: {0}")]
     Crc(#[from] CrcMismatch),
     /// The offsets, which the checksum does not cover, are invalid.
-    #[error("batch is corrupt: it goes from offset {first} to {last}")]
+    #[error("batch is corrupt: its offsets range from {first} to {last}")]
     Offsets {
         /// Offset of the first record.
         first: Offset,
@@ -107,10 +110,10 @@ pub struct RecordError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RecordErrorCause {
     /// A record of a compacted topic needs a key.
-    #[error("a compacted topic accepts no record without a key")]
+    #[error("a compacted topic does not accept records without a key")]
     NoKey,
     /// The timestamp differs too much from the leader's time.
-    #[error("timestamp {timestamp} is outside {earliest} to {latest}")]
+    #[error("timestamp {timestamp} is outside the allowed range of {earliest} to {latest}")]
     Timestamp {
         /// The record's timestamp.
         timestamp: Timestamp,
@@ -120,7 +123,7 @@ pub enum RecordErrorCause {
         latest: Timestamp,
     },
     /// Only leaders may use append times.
-    #[error("the batch says LogAppendTime, which only the leader may set")]
+    #[error("the batch has the timestamp type LogAppendTime, which only the leader may set")]
     TimestampType,
 }
 

@@ -314,8 +314,9 @@ pub(crate) fn lost(segment: &RemoteSegment, cause: &str) -> String {
     let RemoteSegment { topic, partition, start_offset, end_offset, .. } = segment;
     let cause = cause.trim_end_matches('.');
     format!(
-        "offsets {start_offset} to {end_offset} of {topic}-{} cannot be read: {cause}. Check that the store is the one that they were \
-         copied to. Else restore the object, or give up all records below offset {} with ottla delete-records",
+        "offsets {start_offset} to {end_offset} of {topic}-{} cannot be read: {cause}. Check that the \
+         store is the one that they were copied to. Otherwise, restore the object, or delete all \
+         records below offset {} with ottla delete-records",
         partition.index,
         segment.next_offset()
     )

@@ -41,11 +41,12 @@ const UNWANTED_MS: i64 = 30_000;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unavailable {
     /// A download is queued or running.
-    #[error("the records are being fetched from the store")]
+    #[error("the records are being fetched from remote storage")]
     Pending,
     /// The metadata have no finished copy for the offset.
     #[error(
-        "no remote segment has offset {0}; if that lasts, `ottla recover tiers --config FILE` lists the segments of the store again"
+        "no remote segment has offset {0}; if this persists, run `ottla recover tiers --config FILE` \
+         to rebuild the list of remote segments"
     )]
     NoSegment(ottla_record::Offset),
     /// The last download has failed, or an object is damaged.

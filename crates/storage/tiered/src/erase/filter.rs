@@ -75,7 +75,7 @@ impl Filter {
         }
         self.rest.drain(..taken);
         if self.log.len as usize + kept.len() > i32::MAX as usize {
-            return Err(unwritable("it would have more than 2 GiB"));
+            return Err(unwritable("it would exceed 2 GiB"));
         }
         self.log.file.write_all_at(&kept, self.log.len.into()).map_err(unwritable)?;
         for batch in Batches::new(&kept).flatten() {
@@ -134,7 +134,7 @@ fn damaged(segment: &RemoteSegment, cause: impl Display) -> TierError {
 
 fn unwritable(cause: impl Display) -> TierError {
     TierError::Failed(format!(
-        "a segment without its erased records cannot be written to the cache's volume: {cause}"
+        "cannot write the segment without its erased records to the cache volume: {cause}"
     ))
 }
 

@@ -190,23 +190,26 @@ impl ErasureView<'_> {
         if first_in(SegmentState::CopyFinished).is_some() {
             return match self.tiering {
                 Tiering::On(tier) if !tier.copies => Progress::failed(
-                    "remote segments have the records, and the tier is read-only; set remote.log.copy.disable=false on the topic",
+                    "remote segments contain the records, but remote storage is read-only; set \
+                     remote.log.copy.disable=false on the topic",
                 ),
                 Tiering::Off { deletes_remote: false } => Progress::failed(
-                    "remote segments have the records, and tiered storage is off; set remote.log.delete.on.disable=true on the topic",
+                    "remote segments contain the records, but tiered storage is disabled; set \
+                     remote.log.delete.on.disable=true on the topic",
                 ),
                 Tiering::Off { deletes_remote: true } => {
                     Progress::waiting("the remote segments are being deleted")
                 }
                 Tiering::On(_) | Tiering::Unknown => {
-                    Progress::waiting("the leader uploads remote segments again")
+                    Progress::waiting("the leader is rewriting the remote segments")
                 }
             };
         }
         if let Some(segment) = first_in(SegmentState::CopyStarted) {
             return Progress::waiting(format_args!(
-                "an unfinished copy of broker {} may have the records; unless that broker deletes it, it goes after \
-                 ottla.remote.abandoned.copy.ms, once another copy has its offsets",
+                "an unfinished upload by broker {} may contain the records; unless that broker \
+                 deletes it, it is deleted after ottla.remote.abandoned.copy.ms, once another upload \
+                 covers its offsets",
                 segment.broker
             ));
         }
@@ -216,7 +219,7 @@ impl ErasureView<'_> {
             );
         }
         if self.cache.segments().iter().any(|segment| segment.partition == self.partition && holds(segment)) {
-            return Progress::waiting("the cache has pieces of the old remote segments");
+            return Progress::waiting("the local cache still contains parts of the old remote segments");
         }
         Progress::done()
     }

@@ -42,11 +42,14 @@ fn segment_that_left_the_disk_is_replaced_in_each_format() {
         assert_eq!(rig.consume(0), (6, None));
         let (old, _) = rig.object(".log");
         rig.order(&[1, 2]);
-        assert_eq!(rig.progress(), "the leader uploads remote segments again");
+        assert_eq!(rig.progress(), "the leader is rewriting the remote segments");
         run(erase(&rig)).unwrap();
         assert!(rig.progress().contains("ottla.remote.delete.delay.ms"));
         assert_eq!(run(expire(&rig)).unwrap().segments, 1);
-        assert!(rig.progress().contains("the cache has pieces") && !rig.objects.borrow().contains_key(&old));
+        assert!(
+            rig.progress().contains("the local cache still contains parts")
+                && !rig.objects.borrow().contains_key(&old)
+        );
         rig.trim();
         assert_eq!((rig.progress().as_str(), rig.cached_files()), ("done", 0));
         assert_eq!([offsets_from(&rig, 0), offsets_from(&rig, 4)], [vec![0, 3, 4, 5], vec![4, 5]]);

@@ -231,7 +231,7 @@ mod tests {
             TOPIC   PARTITIONS  STATE      LAG  TIME-LAG
             orders           2  DIVERGED    20     0.2 s
             stock            2  NO_LEADER    -         -
-            Problem: the source does not have 3 records of this cluster; ottla mirror accept-cut old saves them to files, removes them and continues: orders-1
+            Problem: the source does not have 3 records of this cluster; run ottla mirror accept-cut old to save them to files, remove them and resume mirroring: orders-1
             Problem: stock-0: no route
         "#]]
         .assert_eq(&String::from_utf8(out).unwrap());

@@ -298,7 +298,7 @@ fn gap_before(batch: &BatchHeader) -> AppendFailure {
         epoch: batch.producer_epoch,
         sequence: batch.base_sequence,
         last: NO_SEQUENCE,
-        why: "the topic's contract has refused an earlier batch",
+        why: "an earlier batch was rejected because it violates the topic's contract",
     }))
 }
 

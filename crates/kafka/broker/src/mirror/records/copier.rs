@@ -108,7 +108,7 @@ impl Copied {
         self.copy.handle_failure(
             now,
             State::Retrying,
-            format_args!("the source answers {}{remedy}", error.name()),
+            format_args!("the source cluster returned {}{remedy}", error.name()),
         );
     }
 
@@ -470,11 +470,12 @@ impl<'a> Copier<'a> {
                 }
                 // The next request begins a new session.
                 Err(ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch) => return,
-                Err(error) => Err(format!("the source answers {}", error.name())),
+                Err(error) => Err(format!("the source cluster returned {}", error.name())),
             },
         };
-        let error =
-            outcome.err().unwrap_or_else(|| "the source's response leaves the partition out".to_owned());
+        let error = outcome
+            .err()
+            .unwrap_or_else(|| "the source cluster's response does not include the partition".to_owned());
         for id in asked {
             if let Some(copied) = answered.take(id) {
                 copied.copy.handle_failure(now, State::Retrying, &error);

@@ -78,7 +78,7 @@ pub(super) async fn end_transactions(task: &LinkTask) {
                 .end_mirrored_transactions(|transaction| link.commits(transaction), task.broker.now())
                 .err()?;
             Some(format!(
-                "transactions of {}-{} cannot be ended: {error}",
+                "cannot end the open transactions of {}-{}: {error}",
                 partition.topic().name,
                 partition.index()
             ))

@@ -129,7 +129,9 @@ impl Partitions {
         if state.isr.is_none() {
             match IsrSender::start(self, Arc::clone(peers)) {
                 Ok(isr) => state.isr = Some(isr),
-                Err(error) => tracing::error!(%error, "cannot start the thread for in-sync replicas"),
+                Err(error) => {
+                    tracing::error!(%error, "cannot start the thread that updates in-sync replicas")
+                }
             }
         }
         let (id, takes_references) = (partition.id(), partition.topic().settings().crosses_by_store);

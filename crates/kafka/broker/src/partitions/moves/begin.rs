@@ -23,7 +23,7 @@ pub enum MoveError {
     #[error("the topic name is too long")]
     TopicName,
     /// The path is not in `log.dirs`.
-    #[error("it is not a log directory of this broker")]
+    #[error("the path is not a log directory of this broker")]
     UnknownDirectory,
     /// A log directory has failed: the requested one, or another that may already have a copy.
     #[error("log directory {0} is offline")]

@@ -64,11 +64,12 @@ impl Partitions {
         if let Some(offline) = offline.filter(|_| assigned != Some(directory.id())) {
             tracing::error!(
                 partition = %name, copy = %directory.path().display(), offline = %offline.path().display(),
-                "a replica only has an unfinished copy; remove the offline directory from log.dirs to use the copy"
+                "the only available log of a replica is the copy from an unfinished move; remove the \
+                 offline directory from log.dirs to use that copy"
             );
             return false;
         }
-        tracing::warn!(partition = %name, dir = %directory.path().display(), "a log is missing and was replaced by its copy");
+        tracing::warn!(partition = %name, dir = %directory.path().display(), "a log is missing and was replaced by the copy from its unfinished move");
         let promoted = directory.manager().as_mut().map(|manager| manager.promote_future_log(name));
         if let Some(Err(error)) = promoted {
             directory.report(&error);

@@ -43,7 +43,8 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(10);
 const FAILURE_PAUSE: Duration = Duration::from_secs(60);
 
 /// The obstacle of a follower whose leader has not given up the records. One of Apache Kafka never does.
-const NO_COPY: &str = "no other replica has these records; if that lasts, make this broker the leader, so that it gives them up";
+const NO_COPY: &str = "no other replica has these records; if this persists, make this broker the leader, so that it \
+ discards the missing offsets";
 
 /// Sends a request to another broker, and blocks until it is answered.
 pub type AskBroker<'a> = dyn Fn(i32, RequestBody) -> Result<ResponseBody, AskError> + 'a;
@@ -201,7 +202,10 @@ impl Partitions {
         let directory = partition.directory();
         let bytes = repair.room_bytes();
         if bytes > 0 && !directory.has_room_for(bytes) {
-            return Ok(Some(format!("{} has no room to rewrite a segment", directory.path().display())));
+            return Ok(Some(format!(
+                "{} does not have enough free space to rewrite a segment",
+                directory.path().display()
+            )));
         }
         self.repairs().corrupt_segments.add(repair.remove_corrupt_batches()?);
 
@@ -257,10 +261,10 @@ impl Partitions {
         });
         match appended {
             Ok(()) => {
-                "the followers must first fetch the markers of the transactions that it aborts".to_owned()
+                "the followers must first fetch the abort markers of the affected transactions".to_owned()
             }
             Err(failure) => format!(
-                "it cannot abort a transaction that may have ended in the lost range: {}",
+                "the broker cannot abort a transaction that may have ended in the lost range: {}",
                 failure.code().name()
             ),
         }

@@ -99,7 +99,7 @@ impl<'a> ReplicaSource<'a> {
                 },
             )?;
             if data.error_code == ErrorCode::NotLeaderOrFollower.number() {
-                return Err("this broker's principal needs the permission READ on the topic".to_owned());
+                return Err("this broker's principal requires the READ permission on the topic".to_owned());
             }
         }
         self.reply_of(offset, &data)
@@ -145,7 +145,7 @@ impl<'a> ReplicaSource<'a> {
             ErrorCode::None
                 if self.partition.is_in_sync(self.broker) && offset < self.partition.high_watermark() =>
             {
-                Err("it does not know yet that they are committed".to_owned())
+                Err("it has not yet learned that they are committed".to_owned())
             }
             ErrorCode::OffsetOutOfRange if data.log_start_offset > offset.0 => {
                 Ok(RangeReply::Lacks(Offset(data.log_start_offset)))

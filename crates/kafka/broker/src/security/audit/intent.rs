@@ -55,7 +55,7 @@ impl ChangeIntent {
                 Err(UpdateError::Unsupported) => open.stored = None,
                 Err(error) => {
                     return Err(format!(
-                        "the change is not made, since the audit log cannot record it: {error}; try again"
+                        "the change was rejected because the audit log cannot record it: {error}; try again"
                     ));
                 }
             }

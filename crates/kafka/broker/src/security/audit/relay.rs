@@ -50,7 +50,11 @@ pub async fn relay_forever(broker: Arc<Broker>) {
 
         let problem = relay(&broker).await.err().map(|error| error.to_string());
         if let Some(problem) = problem.as_ref().filter(|_| problem != last_problem) {
-            tracing::warn!(problem, "changes wait in the cluster's metadata for the audit log");
+            tracing::warn!(
+                problem,
+                "audit events are queued in the cluster metadata until they can be written to the audit \
+             log"
+            );
         }
         last_problem = problem;
     }

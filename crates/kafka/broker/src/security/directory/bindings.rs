@@ -169,7 +169,8 @@ impl Adoption {
                 own.doubtful.append(&mut own.members);
                 own.doubtful.extend(other.members.into_iter().chain(other.doubtful));
                 own.problem = format!(
-                    "it means {} here and {} in ACLs that were copied, so only its denials apply to both",
+                    "the name refers to {} in this cluster and to {} in copied ACLs, so only its DENY \
+                     ACLs apply, to both groups",
                     own.dn, other.dn
                 );
             }
@@ -261,7 +262,7 @@ fn changes(image: &MetadataImage, bindings: &Bindings) -> Result<Vec<RowChange>,
 
     let added = changes.iter().filter(|change| !table.contains_key(&change.key)).count();
     if table.len() + added > ROWS_MAX {
-        return Err(format!("a cluster stores at most {ROWS_MAX} names of other clusters"));
+        return Err(format!("a cluster can store at most {ROWS_MAX} LDAP name bindings from other clusters"));
     }
     Ok(changes)
 }

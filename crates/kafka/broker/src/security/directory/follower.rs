@@ -115,7 +115,7 @@ impl Follower {
 
         // The library panics at some malformed answers.
         let read = catch_unwind(AssertUnwindSafe(|| self.read(directory, &known.snapshot, now_ms)));
-        match read.unwrap_or_else(|_| Err("the directory has sent a malformed answer".to_owned())) {
+        match read.unwrap_or_else(|_| Err("the LDAP directory sent a malformed response".to_owned())) {
             Ok((snapshot, adoption)) => {
                 self.adoption = adoption;
                 log_news(&known, &snapshot);
@@ -132,7 +132,7 @@ impl Follower {
             }
             Err(failure) => {
                 if known.failure.as_ref() != Some(&failure) {
-                    error!("{failure}; groups stay as they were last read");
+                    error!("{failure}; the last known group memberships remain in use");
                 }
                 self.apply(directory, DirectoryState { failure: Some(failure), ..known }, true);
             }
@@ -240,7 +240,8 @@ impl Follower {
             && !self.has_warned
         {
             warn!(
-                "the groups of the directory are not stored, so a restart without it would lack them: {error}"
+                "cannot store the LDAP groups, so they would be missing after a restart while the \
+                 directory is unavailable: {error}"
             );
         }
         self.has_warned = stored.is_err();
@@ -272,7 +273,8 @@ fn report_idle_denials(snapshot: &mut Snapshot, rules: &AccessRules) {
         if let Some(group) =
             snapshot.groups.get_mut(name).filter(|group| group.dn.is_empty() && group.problem.is_empty())
         {
-            "the directory has no such group, so its denials apply to nobody".clone_into(&mut group.problem);
+            "the directory has no such group, so its DENY ACLs do not apply to any user"
+                .clone_into(&mut group.problem);
         }
     }
 }
@@ -299,7 +301,7 @@ fn cluster_names(directory: &NodeDirectory, rules: &AccessRules, image: &Metadat
 
 fn log_news(before: &DirectoryState, snapshot: &Snapshot) {
     if before.failure.is_some() {
-        info!("the directory answers again");
+        info!("the LDAP directory is responding again");
     }
     for (name, group) in snapshot.groups.iter().filter(|(_, group)| !group.problem.is_empty()) {
         if before.snapshot.groups.get(name).is_none_or(|known| known.problem != group.problem) {

@@ -90,7 +90,10 @@ impl NodeDirectory {
         };
         let is_plain = |url: &String| url.starts_with("ldap://") && !keys.ldap_starttls;
         if keys.ldap_urls.iter().any(is_plain) {
-            warn!("passwords go to the directory without TLS, since ottla.ldap.starttls is false");
+            warn!(
+                "passwords are sent to the LDAP directory without TLS, because ottla.ldap.starttls is \
+             false"
+            );
         }
         let tls = TlsSettings {
             truststore_type: "PEM".to_owned(),
@@ -158,8 +161,10 @@ impl NodeDirectory {
             .get(&account.name)
             .is_some_and(|former| former.is_succeeded_by(&account))
         {
-            let cause =
-                format!("{} was the name of another account: see ottla.identity.reused.names", account.name);
+            let cause = format!(
+                "{} was previously the name of another account: see ottla.identity.reused.names",
+                account.name
+            );
             return Err(PasswordError::Wrong(cause));
         }
 

@@ -56,9 +56,9 @@ pub(super) enum DeadLetterError {
     Create { topic: KafkaString, reason: String },
     #[error(transparent)]
     Residency(#[from] Breach),
-    #[error("the records to copy cannot be read: {0}")]
+    #[error("cannot read the original records: {0}")]
     Read(ErrorCode),
-    #[error("partition {partition} of {topic} does not accept them: {error}: {reason}")]
+    #[error("partition {partition} of {topic} does not accept the dead-letter records: {error}: {reason}")]
     Produce { topic: KafkaString, partition: i32, error: ErrorCode, reason: String },
 }
 
@@ -89,7 +89,7 @@ impl Target {
     fn refused(&self, error: ErrorCode, message: Option<String>) -> DeadLetterError {
         let reason = match error {
             ErrorCode::TopicAuthorizationFailed => {
-                "allow the principal of the brokers to write to the topic".to_owned()
+                "allow the brokers' principal to write to the topic".to_owned()
             }
             _ => message.unwrap_or_else(|| error.message().to_owned()),
         };
@@ -133,7 +133,8 @@ impl DeadLetterWriter {
             *logged_at = Some(now);
             tracing::error!(
                 group = %source.key.group_id, topic = %source.partition.topic().name, partition = source.key.partition, %error,
-                "dead-letter records cannot be written; their records are kept, and the group will stall at them"
+                "dead-letter records cannot be written; the original records are kept, and the group \
+                 will stall at them"
             );
         }
     }
@@ -226,7 +227,7 @@ impl DeadLetterWriter {
         let failed = |reason: String| DeadLetterError::Create { topic: topic.clone(), reason };
         self.create(topic, region).await.map_err(failed)?;
         self.find(topic, source_partition)?
-            .ok_or_else(|| failed("this broker does not know it yet".to_owned()))
+            .ok_or_else(|| failed("the topic is not in this broker's metadata yet".to_owned()))
     }
 
     /// None if the topic is missing and may be created.

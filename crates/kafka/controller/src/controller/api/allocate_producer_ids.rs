@@ -36,7 +36,7 @@ impl Controller {
         let start = self.image.next_producer_id().max(0);
         let next = start
             .checked_add(BLOCK_LEN.into())
-            .ok_or_else(|| ApiError::new(ErrorCode::UnknownServerError, "all producer ids are used up"))?;
+            .ok_or_else(|| ApiError::new(ErrorCode::UnknownServerError, "all producer ids are exhausted"))?;
         let record = ProducerIdsRecord {
             broker_id: request.broker_id,
             broker_epoch: request.broker_epoch,

@@ -105,9 +105,10 @@ impl Controller {
         let query =
             name.split_once("query_").and_then(|(_, rest)| rest.strip_suffix("-positions")).unwrap_or(name);
         let message = format!(
-            "The query {query} keeps state by the partitions of {topic}, and with more of them its results would be wrong. \
-             TERMINATE the query and DROP its result, add the partitions, and create it again after SET 'auto.offset.reset'='earliest'. \
-             If the query no longer exists, delete its topic {name}."
+            "The query {query} keeps state for each partition of {topic}, so adding partitions would \
+             make its results wrong. TERMINATE the query and DROP its result, add the partitions, and \
+             create it again after SET 'auto.offset.reset'='earliest'. If the query no longer exists, \
+             delete its topic {name}."
         );
         Err(ApiError::new(ErrorCode::PolicyViolation, message))
     }

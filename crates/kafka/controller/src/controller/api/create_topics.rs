@@ -70,7 +70,7 @@ impl Controller {
                 }
                 Err(error) => {
                     let reason = error.message.as_deref().unwrap_or_default();
-                    tracing::info!(topic = %topic.name, code = error.code.name(), reason, "a topic is not created");
+                    tracing::info!(topic = %topic.name, code = error.code.name(), reason, "cannot create a topic");
                     results.push(refusal(&topic.name, &error));
                 }
             }

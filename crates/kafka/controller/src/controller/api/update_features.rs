@@ -175,8 +175,9 @@ impl Controller {
             {
                 let group = &resource.name;
                 return Err(format!(
-                    "The group {group} would get no more dead-letter records. First remove its setting with: ottla configs --alter \
-                     --entity-type groups --entity-name {group} --delete-config {key}"
+                    "The group {group} would no longer write dead-letter records. First remove its \
+                     setting with: ottla configs --alter --entity-type groups --entity-name {group} \
+                     --delete-config {key}"
                 ));
             }
         }

@@ -158,7 +158,8 @@ impl Controller {
         }
         change.records.truncate(ACLS_PER_SYNC_MAX);
         if !withheld.is_empty() {
-            let cause = "these changes of ACLs are not copied, since they could lock the clients of promoted topics out";
+            let cause = "these ACL changes are not copied, because they could deny clients access to promoted \
+             topics";
             change.warn(&format!(
                 "{cause}; apply the changes that you need in this cluster with ottla acls: {}",
                 listed(withheld)
@@ -175,7 +176,8 @@ impl Controller {
     ) -> Result<(), ApiError> {
         if !change.version.has_scram() {
             return Err(refused(
-                "users need metadata.version 3.5 or later; raise it with ottla features upgrade",
+                "SCRAM users require metadata.version 3.5 or later; raise it with ottla features \
+                 upgrade",
             ));
         }
         check_size(users.len())?;
@@ -186,7 +188,10 @@ impl Controller {
                 .ok_or_else(|| refused(format!("the credentials of user {} are not valid", user.name)))?;
             match self.image.scram().credential(mechanism, &user.name) {
                 None => change.records.push(VersionedRecord::new(user.clone(), 0)),
-                Some(_) => change.warn(&format!("user {} exists here and keeps the password", user.name)),
+                Some(_) => change.warn(&format!(
+                    "user {} already exists on this cluster and keeps the existing password",
+                    user.name
+                )),
             }
         }
         Ok(())

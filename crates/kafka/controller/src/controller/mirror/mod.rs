@@ -57,7 +57,7 @@ impl Controller {
         let (version, name) = (self.metadata_version()?, request.name.as_str());
         check_name(name).map_err(refused)?;
         let unknown =
-            || ApiError::new(ErrorCode::UnsupportedVersion, "the controller does not know this command");
+            || ApiError::new(ErrorCode::UnsupportedVersion, "the controller does not support this command");
         let action = Action::from_id(request.action).ok_or_else(unknown)?;
         let link = match self.image.mirrors().link(name) {
             Some(link) => link.clone(),
@@ -108,7 +108,8 @@ impl Controller {
     fn start_mirror(&mut self, change: &mut Change<'_>, settings: &Settings) -> Result<(), ApiError> {
         settings.check().map_err(refused)?;
         self.check_supported(change.version, FEATURE, 1).map_err(|reason| {
-            let remedy = "all nodes must run a release of Ottla with mirrors, since others would accept writes to mirrored topics";
+            let remedy = "all nodes must run a release of Ottla that supports mirrors, because other nodes would \
+             accept writes to mirrored topics";
             ApiError::new(ErrorCode::UnsupportedVersion, format!("{remedy}: {reason}"))
         })?;
         let (name, former) = (change.name, change.link.settings());
@@ -158,7 +159,10 @@ impl Controller {
         let message = match link.is_restore() {
             true => format!("{topic} is being restored from {source}; see ottla mirror status {name}"),
             false => {
-                format!("{topic} follows {source}; change it there, or after ottla mirror promote {name}")
+                format!(
+                    "{topic} follows {source}; change it on the source cluster, or on this cluster after \
+                 ottla mirror promote {name}"
+                )
             }
         };
         Err(ApiError::new(ErrorCode::PolicyViolation, message))

@@ -60,7 +60,7 @@ impl Controller {
             };
             if mirrored.phase != from {
                 return Err(refused(format!(
-                    "another command has changed {name} meanwhile; see ottla mirror status"
+                    "another command changed {name} concurrently; see ottla mirror status"
                 )));
             }
             change.set(Entry::topic(name, &MirroredTopic { phase: to, ..mirrored }));
@@ -96,7 +96,7 @@ impl Controller {
                 topic.partitions.contains_key(partition) && (0..*end_offset).contains(offset)
             });
             let (topic, _) = topic.ok_or_else(|| {
-                refused(format!("{name}-{partition} does not follow, or has nothing to cut"))
+                refused(format!("{name}-{partition} is not being mirrored, or has no records to truncate"))
             })?;
             let cut = Cut {
                 offset: Offset(*offset),
@@ -116,7 +116,8 @@ impl Controller {
             if let Some(topic_id) = self.image.topics().topic_id(name) {
                 if !change.link.topic(name).is_some_and(|topic| topic.holds(topic_id)) {
                     return Err(refused(format!(
-                        "{name} is an ordinary topic of this cluster; if its records may go, delete it with ottla topics --delete"
+                        "{name} is an ordinary topic of this cluster; if you do not need its records, \
+                         delete it with ottla topics --delete"
                     )));
                 }
                 change.records.push(VersionedRecord::new(

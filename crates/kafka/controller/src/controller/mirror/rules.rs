@@ -94,7 +94,8 @@ impl Controller {
         for ((key, value), _) in settings(&prefixes).zip(settings(&own)).filter(|(new, old)| new != old) {
             if value.len() > TEXT_BYTES_MAX {
                 change.warn(&format!(
-                    "{key} is not copied, since the rules of both clusters are too long for one value"
+                    "{key} is not copied, since the combined rules of both clusters exceed the \
+                     maximum length of a value"
                 ));
                 resources.remove(&ConfigResource::ALL_BROKERS);
                 break;

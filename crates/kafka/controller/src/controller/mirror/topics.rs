@@ -50,20 +50,22 @@ impl Controller {
         inherited: &Inherited,
     ) -> Result<(), ApiError> {
         if source.leader_epoch > LEADER_EPOCH_MAX {
-            return Err(refused("its leader epoch leaves no room for higher ones"));
+            return Err(refused("its leader epoch is too high to be incremented"));
         }
         let name = &source.name;
         let here = self.image.topics().topic_by_name(name).cloned();
         let relation = relation(change.link, source, here.as_ref().map(|topic| topic.id));
         let id = match (relation, &here) {
             (Relation::Left, _) => return Ok(()),
-            (Relation::Taken, _) => return Err(refused("another topic has its name here")),
+            (Relation::Taken, _) => {
+                return Err(refused("a different topic with this name exists on this cluster"));
+            }
             (_, None) => self.create_mirrored(change, source, relation)?,
             (_, Some(topic)) => {
                 if let Some((other, ..)) =
                     self.image.mirrors().of_topic(name, topic.id).filter(|(of, ..)| *of != change.name)
                 {
-                    return Err(refused(format!("the mirror {other} has it")));
+                    return Err(refused(format!("it already belongs to the mirror {other}")));
                 }
                 self.raise_epochs(change, topic, source, relation == Relation::Returning);
                 topic.id

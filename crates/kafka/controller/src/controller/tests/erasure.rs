@@ -26,7 +26,7 @@ fn order_is_stored_once_and_survives_a_snapshot() {
     let stored = cluster.erase(ErasureRequest::STORE, topic, 0, 4);
     assert_eq!(stored.orders[0].time_ms, cluster.now.0);
     assert_eq!(cluster.erase(ErasureRequest::STORE, topic, 0, 4), stored);
-    assert!(cluster.erase(ErasureRequest::STORE, topic, 0, 5).error_message.contains("is taken"));
+    assert!(cluster.erase(ErasureRequest::STORE, topic, 0, 5).error_message.contains("is already in use"));
 
     let image = cluster.image();
     assert_eq!(image.erasures().order(ID).unwrap().count(), 2);

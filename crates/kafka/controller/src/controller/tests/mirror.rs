@@ -106,7 +106,7 @@ fn own_topic_is_neither_mirrored_nor_deleted() {
     let own = [SourceTopic { name: "own".into(), id: Uuid::from_halves(8, 8), ..orders() }];
     assert_eq!(
         cluster.with_topics(Action::SyncTopics, &own).warnings,
-        ["own is not copied: another topic has its name here"]
+        ["own is not copied: a different topic with this name exists on this cluster"]
     );
     assert_code(cluster.with_topics(Action::CopyAnew, &own).error_code, ErrorCode::InvalidRequest);
     assert_eq!((cluster.phase("own"), cluster.partition("own", 0).leader_epoch.0), (None, 0));

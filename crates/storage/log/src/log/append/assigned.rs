@@ -165,7 +165,7 @@ impl Log {
             } else if self.leader_epochs.latest_epoch().is_some() {
                 // Old-format messages have no epoch. After them, the known epochs no longer describe the end of the
                 // log.
-                tracing::warn!(partition = %self.partition, "messages of an old format, forgetting the leader epochs");
+                tracing::warn!(partition = %self.partition, "found messages in an old format; clearing the leader epoch cache");
                 self.leader_epochs.clear();
             }
         }
@@ -227,7 +227,7 @@ impl Accept {
         match self {
             Self::UpToEpoch(epoch) => {
                 if found > epoch {
-                    tracing::info!(offset = %batch.base_offset, %found, %epoch, "leaving out batches of an epoch not known yet");
+                    tracing::info!(offset = %batch.base_offset, %found, %epoch, "skipping batches with a leader epoch that is not known yet");
                 }
                 Ok(found <= epoch)
             }

@@ -62,7 +62,7 @@ impl From<PoisonedError> for AppendError {
 
 /// Batches larger than a segment may be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("batches of {size} bytes are larger than segment.bytes, {size_max}")]
+#[error("batches of {size} bytes exceed segment.bytes ({size_max})")]
 pub struct SegmentSizeError {
     /// Their size in bytes.
     pub size: usize,

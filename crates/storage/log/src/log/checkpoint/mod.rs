@@ -179,7 +179,7 @@ impl Log {
 
     fn postpone_checkpoint(&mut self, error: &StorageError) {
         if !self.checkpoints.watch.has_failed {
-            tracing::warn!(partition = %self.partition, %error, "cannot checkpoint a log; a start after a crash will read more of it");
+            tracing::warn!(partition = %self.partition, %error, "cannot checkpoint a log; recovery after a crash will take longer");
         }
         self.checkpoints.watch = Watch { has_failed: true, ..Watch::default() };
     }

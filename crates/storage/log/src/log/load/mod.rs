@@ -418,7 +418,8 @@ impl<'a> Loader<'a> {
             }
             tracing::warn!(
                 dir = %self.dir.display(), log_end_offset = %end, %log_start_offset,
-                "the log ends below its start, as when files were removed; it is reset to its start offset"
+                "the log end offset is below the log start offset, possibly because files were \
+                 removed; the log is reset to its start offset"
             );
             self.checkpoints.discard(&*self.disk, &self.dir)?;
             self.delete_segments_from(0)?;
@@ -467,7 +468,8 @@ impl<'a> Loader<'a> {
         if end_offset < recovery_point {
             tracing::error!(
                 dir = %self.dir.display(), %end_offset, %recovery_point,
-                "records that were on stable storage are gone; only a replica can bring them back"
+                "records that were flushed to disk are missing; they can be restored only from \
+                 another replica"
             );
             self.summary.lost_flushed = Some(LostFlushedRecords { end_offset, recovery_point });
         }

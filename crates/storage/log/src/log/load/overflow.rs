@@ -34,7 +34,7 @@ impl Loader<'_> {
         let index = self.segments.partition_point(|segment| segment.base_offset() < overflow.base_offset);
         let next_segment = self.segments.get(index + 1).map(Segment::base_offset);
         let mut parts = self.segments[index].split(next_segment)?;
-        tracing::info!(%overflow, parts = parts.len(), "split a segment that its offsets have outgrown");
+        tracing::info!(%overflow, parts = parts.len(), "split a segment because of offset overflow");
         let (first, others) = parts.split_first_mut().expect("there is a first part");
         sync_dir(&*self.disk, &self.dir)?;
         // While the first part has its old suffix, loading treats all parts as incomplete.

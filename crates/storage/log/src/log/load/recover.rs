@@ -197,7 +197,7 @@ impl Loader<'_> {
             (None, None) => "unused space".to_owned(),
         };
         let log = self.log_path(index);
-        tracing::warn!(log = %log.display(), position, bytes, %end_offset, %reason, "cut what a crash left behind");
+        tracing::warn!(log = %log.display(), position, bytes, %end_offset, %reason, "truncated an incomplete write left by a crash");
         let segment_base_offset = self.segments[index].base_offset();
         self.summary.truncated =
             Some(TruncatedTail { segment_base_offset, position, bytes, end_offset, reason });

@@ -23,7 +23,7 @@ impl Loader<'_> {
             names.retain(|other| other != name);
         }
         if !names.is_empty() {
-            tracing::debug!(dir = %self.dir.display(), ?names, "removing checkpoints that do not fit the log");
+            tracing::debug!(dir = %self.dir.display(), ?names, "removing checkpoints that do not match the log");
             CheckpointFiles::remove(&*self.disk, &self.dir, &names)?;
         }
         Ok(kept.into_iter().next().map(|(_, checkpoint)| checkpoint))

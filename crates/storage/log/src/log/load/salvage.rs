@@ -130,7 +130,10 @@ impl Loader<'_> {
             self.is_shortened(segment) && !self.salvaging.done.contains(&segment.base_offset())
         };
         if let Some(segment) = self.segments.iter().find(is_due) {
-            return Err(segment.reader()?.corrupt(segment.size(), "the file was longer".to_owned()).into());
+            return Err(segment
+                .reader()?
+                .corrupt(segment.size(), "the file is shorter than expected".to_owned())
+                .into());
         }
 
         if is_unchanged && self.inventory.may_exist && !self.salvaging.listed.is_empty() {

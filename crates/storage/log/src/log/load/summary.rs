@@ -67,7 +67,7 @@ pub enum OpenError {
     #[error(transparent)]
     TopicId(#[from] TopicIdMismatchError),
     /// The directory is not named like a partition.
-    #[error("directory {} is not named topic-partition; a log directory must hold nothing else", _0.display())]
+    #[error("directory {} is not named topic-partition; a log directory must not contain other directories", _0.display())]
     Name(PathBuf),
 }
 

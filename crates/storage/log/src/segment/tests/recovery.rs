@@ -91,7 +91,7 @@ fn recovery_truncates_at_invalid_batch() {
     check(
         |bytes, _| bytes.truncate(bytes.len() - 1),
         2,
-        expect!["158: the batch has 79 bytes, 78 are there"],
+        expect!["158: the batch has 79 bytes, but only 78 remain"],
     );
     check(
         |bytes, third| bytes[third + 70] ^= 1,
@@ -106,7 +106,7 @@ fn recovery_truncates_at_invalid_batch() {
     check(
         |bytes, third| bytes[third + 8..third + 12].copy_from_slice(&i32::MAX.to_be_bytes()),
         2,
-        expect!["158: the batch has 2147483659 bytes, 79 are there"],
+        expect!["158: the batch has 2147483659 bytes, but only 79 remain"],
     );
     check(|bytes, third| bytes[third + 16] = 3, 2, expect!["158: magic 3 is unknown, expected 0, 1 or 2"]);
     check(

@@ -116,7 +116,9 @@ impl Partitions {
         let not_yet = || Progress::waiting("the log has not been checked yet");
         let partition = match partition {
             Ok(partition) => partition,
-            Err(PartitionError::Offline) => return Some(Progress::failed("its log directory is offline")),
+            Err(PartitionError::Offline) => {
+                return Some(Progress::failed("the replica's log directory is offline"));
+            }
             Err(_) => {
                 return state
                     .filter(|state| state.log.is_none())
@@ -277,7 +279,7 @@ impl Partitions {
             if !directory.has_room_for(erasure.room_bytes()) {
                 let (path, bytes) = (directory.path().display(), erasure.room_bytes());
                 return Ok(Err(Progress::failed(format!(
-                    "{path} has no room for a new segment of {bytes} bytes"
+                    "{path} does not have enough free space for a new segment of {bytes} bytes"
                 ))));
             }
             let is_prepared = erasure.prepare(self.now())?;
@@ -289,7 +291,7 @@ impl Partitions {
                 )));
             }
             if !directory.manager().as_mut().is_some_and(|manager| manager.begin_erasure(&name)) {
-                return Ok(Err(Progress::waiting("a cleaning or a repair of the log has not ended yet")));
+                return Ok(Err(Progress::waiting("a compaction or repair of the log is still in progress")));
             }
             let rewritten = erasure.rewrite(self.now(), pace);
             if let Some(manager) = directory.manager().as_mut() {
@@ -335,10 +337,11 @@ impl Partitions {
             result = result.and(match state {
                 PartitionDirState::Live if is_home => Ok(()),
                 PartitionDirState::Live | PartitionDirState::Future => Err(Progress::waiting(format!(
-                    "the replica moves, and {shown} may have the records until then"
+                    "the replica is being moved, and {shown} may contain the records until the move \
+                     finishes"
                 ))),
                 PartitionDirState::Stray => Err(Progress::failed(format!(
-                    "{shown} was set aside and may have the records; remove it"
+                    "{shown} is a stray log that may still contain the records; remove it"
                 ))),
                 PartitionDirState::Delete => {
                     let removed = self.disk.remove_dir_all(&path).or_else(|error| match error.kind() {
@@ -379,7 +382,7 @@ fn obstacle(home: &Home, error: CleanError) -> Progress {
             let log = lock(&home.log);
             return log
                 .poison()
-                .map_or_else(|| Progress::waiting("the log has changed meanwhile"), Progress::failed);
+                .map_or_else(|| Progress::waiting("the log changed during the erasure"), Progress::failed);
         }
         CleanError::Storage(error) => home.directory.report_failure(error),
         CleanError::DiskFull(_) | CleanError::Uncleanable(_) => {}

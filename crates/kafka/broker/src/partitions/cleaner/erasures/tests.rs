@@ -159,7 +159,7 @@ fn replica_is_not_done_while_a_copy_of_a_move_exists() {
     rig.partitions().move_replica(TOPIC, 0, target.path().to_str().unwrap()).unwrap();
     let copy = target.manager().as_ref().unwrap().log(LogKind::Future, &partition.name()).cloned().unwrap();
     ottla_log::copy::copy_some(&home.log, &copy, 1 << 20, &mut Vec::new(), NOW).unwrap();
-    assert!(round(&rig, &orders).cause.contains("the replica moves") && is_on_disk(&rig, "secret"));
+    assert!(round(&rig, &orders).cause.contains("the replica is being moved") && is_on_disk(&rig, "secret"));
     rig.partitions().cancel_move(&partition);
     assert!(round(&rig, &orders).is_done && !is_on_disk(&rig, "secret"));
 }
@@ -181,7 +181,7 @@ fn erasure_waits_until_a_cleaning_has_ended() {
     rig.append_batch(0, &batch(0, 0, &["before", "secret"]));
     let (name, directory) = (rig.partition(0).name(), rig.partition(0).directory());
     assert!(directory.manager().as_mut().unwrap().begin_erasure(&name));
-    assert!(round(&rig, &orders).cause.contains("a cleaning") && is_on_disk(&rig, "secret"));
+    assert!(round(&rig, &orders).cause.contains("a compaction") && is_on_disk(&rig, "secret"));
     directory.manager().as_mut().unwrap().end_erasure(&name);
     assert!(round(&rig, &orders).is_done);
 }

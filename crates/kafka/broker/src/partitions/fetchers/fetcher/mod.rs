@@ -209,7 +209,11 @@ impl Fetcher {
         let keys = &config.keys.replication;
         let added = changes.iter().filter(|change| matches!(change, Change::Follow { .. })).count();
         if added > 0 {
-            tracing::info!(source = self.options.source, partitions = added, "started to copy partitions");
+            tracing::info!(
+                source = self.options.source,
+                partitions = added,
+                "started to replicate partitions"
+            );
         }
         for change in changes {
             match change {
@@ -507,7 +511,7 @@ impl Fetcher {
                 let (topic, number) = (&partition.topic().name, id.partition);
                 // The directory logs a lack of descriptors once.
                 if !error.storage().is_some_and(|error| error.is_out_of_files()) {
-                    tracing::error!(%topic, partition = number, %error, "cannot copy a partition from its leader");
+                    tracing::error!(%topic, partition = number, %error, "cannot replicate a partition from its leader");
                 }
                 if let Some(error) = error.storage() {
                     partition.report_failure(error);

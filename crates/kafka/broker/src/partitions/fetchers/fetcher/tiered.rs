@@ -55,10 +55,10 @@ impl Fetcher {
         let started = partition.start_behind_remote(epoch, &start, partitions.now());
         match started.and_then(|()| partition.as_follower(epoch, |log| follower.resume(log))) {
             Ok(()) => {
-                tracing::info!(%topic, partition = index, offset = %start.next_offset, "following from the end of the remote segments")
+                tracing::info!(%topic, partition = index, offset = %start.next_offset, "replicating from the end of the remote segments")
             }
             Err(error) => {
-                tracing::warn!(%topic, partition = index, %error, "cannot start after the remote segments");
+                tracing::warn!(%topic, partition = index, %error, "cannot start replicating from the end of the remote segments");
                 error.storage().into_iter().for_each(|error| partition.report_failure(error));
             }
         }
